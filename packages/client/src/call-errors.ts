@@ -19,3 +19,7 @@ export function isTimeout(error: unknown): boolean {
 export function timeoutError(what: string, timeoutMs: number, cause: unknown): CoterieError {
   return new CoterieError('ERR_TIMEOUT', { message: `${what} did not finish within ${timeoutMs} ms`, cause });
 }
+
+export function closedError(): CoterieError {
+  return new CoterieError('ERR_CLOSED', { message: 'the client is closed' });
+}

@@ -71,9 +71,15 @@ export async function connectLocal(options: LocalClientOptions): Promise<Cluster
     },
   };
   return openClient({
-    ...{ dialler, logger, home, urls: [home], keepAliveMs, patient: requestTimeoutMs === undefined },
-    ...{ requestTimeoutMs: requestTimeoutMs ?? 10_000, idleTimeoutMs: timerMsMax },
-    ...{ member: options.member, limits: options.limits, closeTimeoutMs: options.closeTimeoutMs },
+    ...options,
+    dialler,
+    logger,
+    home,
+    urls: [home],
+    keepAliveMs,
+    patient: requestTimeoutMs === undefined,
+    requestTimeoutMs: requestTimeoutMs ?? 10_000,
+    idleTimeoutMs: timerMsMax,
     policy: others && new FollowPolicy(others.plain ? ['ws://localhost'] : [], others.insecure),
     lasting: (error, url) => {
       if (url !== home) return lastingFault(error, url, others!.clusterId);

@@ -20,7 +20,7 @@ import {
   type MemberEngine,
   type Members,
 } from '@coterie/session';
-import { clearInterval, setInterval, SystemClock, systemRandom } from '@coterie/system';
+import { clearInterval, setInterval, SystemClock, systemRandom, timerMsMax } from '@coterie/system';
 import { lastingFault, MemberDialler } from '@coterie/transport-ws';
 import { FollowPolicy } from './follow-policy.js';
 import type { PoolOptions } from './member-pool.js';
@@ -63,8 +63,6 @@ export interface ClusterClient extends Client, CoterieKv {
   transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void>;
 }
 
-const longestMs = 2 ** 31 - 1;
-
 class ClientHandle extends KvHandle implements ClusterClient {
   readonly members: Members;
   readonly #engine: RemoteEngine;
@@ -102,16 +100,18 @@ export async function connect(options: ClientOptions<'secret'>): Promise<Cluster
   const times = checkClientOptions(options);
   const { urls, cluster, name, tls } = options;
   const logger = guardedLogger(options.logger);
-  const dialler = new MemberDialler({
-    ...{ clusterId: cluster.id, name, urls, tls, logger, insecure: cluster.insecure === true },
-    secrets: cluster.secret === undefined ? [] : [cluster.secret],
-    ...{ dialTimeoutMs: times.dialTimeoutMs, keepAliveMs: times.keepAliveMs },
-  });
+  const insecure = cluster.insecure === true;
+  const secrets = cluster.secret === undefined ? [] : [cluster.secret];
+  const dialler = new MemberDialler({ ...times, clusterId: cluster.id, name, urls, tls, logger, insecure, secrets });
   urls.forEach((url, at) => dialler.check(url, `urls[${at}]`));
   return openClient({
-    ...{ dialler, logger, urls: [...new Set(urls)], ...times, member: name },
+    ...times,
+    dialler,
+    logger,
+    urls: [...new Set(urls)],
+    member: name,
     patient: options.requestTimeoutMs === undefined,
-    policy: new FollowPolicy(urls, cluster.insecure === true),
+    policy: new FollowPolicy(urls, insecure),
     lasting: (error, url) => lastingFault(error, url, cluster.id),
   });
 }
@@ -129,7 +129,7 @@ interface ClientParts extends PoolOptions, Pick<ClientPorts, 'logger' | 'lasting
   /** Undefined if no advertised address may be dialled. */
   readonly policy: FollowPolicy | undefined;
   readonly patient: boolean;
-  readonly member: string | undefined;
+  readonly member?: string | undefined;
   readonly limits?: Partial<KvLimits> | undefined;
   /** How long a close waits for its handlers, leases and session. Default 5,000. */
   readonly closeTimeoutMs?: number | undefined;
@@ -141,7 +141,7 @@ export async function openClient(parts: ClientParts): Promise<ClusterClient> {
   const clock = new SystemClock();
   const ports = portsOf(parts, clock, () => engine.pool.report?.members ?? []);
   const engine: RemoteEngine = new RemoteEngine(ports, parts);
-  const holder = setInterval(() => undefined, longestMs);
+  const holder = setInterval(() => undefined, timerMsMax);
   const end = async (): Promise<void> => {
     await engine.close(closeTimeoutMs / 2);
     await dialler.close();
@@ -207,9 +207,11 @@ function portsOf(parts: ClientParts, clock: SystemClock, members: () => readonly
       const { port, member, local } = await dialler.dial(url, signal, members());
       if (local) policy?.connectedLocally();
       const connection = connectEngine<MemberEngine>(port, { surface: memberSurface, limits: memberPortLimits });
-      const { engine, closed } = connection;
       return {
-        ...{ url, member, engine, closed },
+        url,
+        member,
+        engine: connection.engine,
+        closed: connection.closed,
         get bytesRead() {
           return port.bytesRead;
         },

@@ -5,8 +5,7 @@ import { AddressBook } from './address-book.js';
 import type { ClusterHistory } from './cluster-history.js';
 import { readReport } from './member-reports.js';
 import type { ClientPorts, FoundMember, MemberLink } from './ports.js';
-import { ReplacementCheck } from './replacement-check.js';
-import { maySucceed } from './replacement-rule.js';
+import { maySucceed, ReplacementCheck } from './replacement-check.js';
 
 /** While a dial is under way, the next member is dialled after this many ms. */
 const staggerMs = 250;

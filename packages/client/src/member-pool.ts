@@ -1,15 +1,14 @@
-import { CoterieError, fromPlainError, invariant } from '@coterie/errors';
+import { fromPlainError, invariant, type CoterieError } from '@coterie/errors';
 import type { CallControl, EngineStream } from '@coterie/kv';
 import { type Deadlines, type MemberReport } from '@coterie/session';
 import { inRootContext } from '@coterie/system';
 import { AwaitedAnswers } from './awaited-answers.js';
-import { closedError } from './closed-error.js';
+import { closedError, isTimeout } from './call-errors.js';
 import { ClusterHistory } from './cluster-history.js';
-import { readReport, hasStopped } from './member-reports.js';
+import { hasStopped, readReport, rolledBack } from './member-reports.js';
 import { IdleRefresh } from './idle-refresh.js';
 import { MemberFinder } from './member-finder.js';
 import { ResponseTimeout } from './response-timeout.js';
-import { rolledBack } from './rollback-check.js';
 import type { ClientPorts, FoundMember, MemberLink } from './ports.js';
 import { tickMs, LivenessProbe } from './liveness-probe.js';
 
@@ -166,8 +165,7 @@ export class MemberPool {
         return () => (this.#waiting = this.#waiting.filter((each) => each !== check));
       });
     } catch (error) {
-      if (!(error instanceof CoterieError) || error.code !== 'ERR_TIMEOUT') throw error;
-      throw this.#finder.whyNone(error);
+      throw isTimeout(error) ? this.#finder.whyNone(error) : error;
     }
   }
 
@@ -222,12 +220,9 @@ export class MemberPool {
 
   #use({ link, report }: FoundMember): void {
     // The client may have learnt or changed its history while this member was being dialled.
-    if (this.closed || (report !== undefined && this.#finder.whyUnusable(report) !== undefined)) {
-      link.close();
-      return;
-    }
-    if (report !== undefined && this.history.differs(report)) this.#changeHistory(report);
-    if (this.closed) {
+    const usable = !this.closed && (report === undefined || this.#finder.whyUnusable(report) === undefined);
+    if (usable && report !== undefined && this.history.differs(report)) this.#changeHistory(report);
+    if (!usable || this.closed) {
       link.close();
       return;
     }

@@ -1,6 +1,8 @@
 import { onceAborted } from '@coterie/kv';
-import type { MemberEngine, MemberReport } from '@coterie/session';
+import { memberCapabilities, type MemberEngine, type MemberReport } from '@coterie/session';
 import type { MemberLink } from './ports.js';
+import { CoterieError } from '@coterie/errors';
+import type { ClusterHistory } from './cluster-history.js';
 
 /** Reads a member's current status. If the member hangs, the connection's keep-alive ends the wait. */
 export async function readReport(link: MemberLink, signal: AbortSignal): Promise<MemberReport> {
@@ -27,4 +29,49 @@ export async function currentRevision(engine: MemberEngine): Promise<number> {
 /** Whether the member has stopped serving for good. */
 export function hasStopped({ state }: MemberReport): boolean {
   return ['closed', 'failed', 'removed'].includes(state);
+}
+
+/** What the member of each connection has announced. An upgrade restarts the member, and so ends the connection. */
+const announced = new WeakMap<MemberEngine, readonly string[]>();
+
+/**
+ * Checks that the member of a connection has a capability. Only the first check asks the member.
+ *
+ * @throws CoterieError ERR_FEATURE_LEVEL that names the required release; ERR_CLOSED
+ */
+export async function requireCapability(engine: MemberEngine, name: keyof typeof memberCapabilities): Promise<void> {
+  if (!announced.has(engine)) {
+    const stream = engine.news(null);
+    const report = (await stream.next().finally(() => stream.close()))?.at(-1);
+    if (report === undefined) throw new CoterieError('ERR_CLOSED', { message: 'the member has stopped' });
+    announced.set(engine, report.capabilities ?? []);
+  }
+  if (announced.get(engine)!.includes(name)) return;
+  const message = `the connected member does not support ${name}, which needs release ${memberCapabilities[name]} or newer`;
+  throw new CoterieError('ERR_FEATURE_LEVEL', { message });
+}
+
+/**
+ * Detects that all members' disks were put back to an earlier copy, which keeps the cluster's uid. A member that
+ * reports a lower revision may only lag, so a linearizable read decides.
+ *
+ * @returns the member's report, if the cluster is behind what this client has seen
+ */
+export async function rolledBack(
+  history: ClusterHistory,
+  link: MemberLink,
+  reported: MemberReport,
+  signal: AbortSignal,
+): Promise<MemberReport | undefined> {
+  const { revision: seen, epoch } = history;
+  // A member that is joining or rebuilding reports revision 0.
+  const isBehind = (report: MemberReport): boolean =>
+    !history.differs(report) && (report.history?.revision ?? 0) > 0 && report.history!.revision < seen;
+  if (reported.leader === undefined || !isBehind(reported)) return undefined;
+  // Any client may look up a lease, whatever keys it may read.
+  await link.engine.lease({ id: Number.MAX_SAFE_INTEGER }, { timeoutMs: 1_000 }).catch((error: unknown) => {
+    if (!(error instanceof CoterieError) || error.code !== 'ERR_PERMISSION') throw error;
+  });
+  const report = await readReport(link, signal);
+  return epoch === history.epoch && isBehind(report) ? report : undefined;
 }

@@ -40,15 +40,8 @@ export interface ClientOptions<Tls extends 'secret' = never> {
 
 const times = { dialTimeoutMs: 2_000, requestTimeoutMs: 10_000, keepAliveMs: 1_000, idleTimeoutMs: 300_000 } as const;
 
-const known: Readonly<Record<keyof ClientOptions, true>> = {
-  ...{ urls: true, cluster: true, name: true, tls: true, logger: true },
-  ...{ dialTimeoutMs: true, requestTimeoutMs: true, keepAliveMs: true, idleTimeoutMs: true },
-};
-const knownOfCluster: Readonly<Record<keyof ClientOptions['cluster'], true>> = {
-  id: true,
-  secret: true,
-  insecure: true,
-};
+const known = { urls: true, cluster: true, name: true, tls: true, logger: true, ...times };
+const knownOfCluster = { id: true, secret: true, insecure: true };
 
 const example = "{ urls: ['ws://127.0.0.1:7001'], cluster: { id: 'orders' } }";
 
@@ -58,12 +51,12 @@ const example = "{ urls: ['ws://127.0.0.1:7001'], cluster: { id: 'orders' } }";
  */
 export function checkClientOptions(options: ClientOptions<'secret'>): Readonly<Record<keyof typeof times, number>> {
   if (!isObject(options)) throw invalid('options', `must be an object such as ${example}`);
-  checkOptionNames('', options, known);
+  checkOptionNames('', options, known satisfies Record<keyof ClientOptions, unknown>);
   const { urls, cluster, name } = options as { readonly [K in keyof ClientOptions]: unknown };
   if (!Array.isArray(urls) || urls.length === 0 || urls.some((url) => typeof url !== 'string'))
     throw invalid('urls', "must be a list of addresses such as ['ws://127.0.0.1:7001']");
   if (!isObject(cluster)) throw invalid('cluster', "must be an object such as { id: 'orders' }");
-  checkOptionNames('cluster.', cluster, knownOfCluster);
+  checkOptionNames('cluster.', cluster, knownOfCluster satisfies Record<keyof ClientOptions['cluster'], unknown>);
   checkName('cluster.id', cluster['id']);
   if (cluster['secret'] !== undefined && (typeof cluster['secret'] !== 'string' || cluster['secret'].length < 16))
     throw invalid('cluster.secret', "must be a string of 16 characters or more (32 with tls: 'secret')");
@@ -71,14 +64,14 @@ export function checkClientOptions(options: ClientOptions<'secret'>): Readonly<R
     throw invalid('name', "must be a name in the members' clients option");
   checkTls(options.tls, options.urls);
   checkMethods('logger', options.logger, ['debug', 'info', 'warn', 'error']);
-  const complete: Partial<Record<keyof typeof times, number>> = {};
+  const complete: Record<keyof typeof times, number> = { ...times };
   for (const each of Object.keys(times) as (keyof typeof times)[]) {
     const value: unknown = options[each] ?? times[each];
     if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 1 || value > 2 ** 31 - 1)
       throw invalid(each, `must be a whole number of ms from 1 to ${2 ** 31 - 1}`);
     complete[each] = value;
   }
-  return complete as Record<keyof typeof times, number>;
+  return complete;
 }
 
 function checkTls(tls: unknown, urls: readonly string[]): void {

@@ -32,19 +32,16 @@ import {
   type WriteQueueOptions,
 } from '@coterie/session';
 import { backoffDelay, RetryBudget } from '@coterie/system';
-import { isGone, isTimeout, outdatedError, timeoutError } from './call-errors.js';
-import { requireCapability } from './capabilities.js';
-import { closedError } from './closed-error.js';
-import { replacedText } from './cluster-history.js';
-import { currentRevision } from './member-reports.js';
-import { isHistoryBound } from './history-bound.js';
+import { closedError, isGone, isTimeout, outdatedError, timeoutError } from './call-errors.js';
+import { currentRevision, requireCapability } from './member-reports.js';
+import { isHistoryBound, replacedText } from './cluster-history.js';
 import { MemberPool, type PoolOptions, type Use } from './member-pool.js';
 import { openWatch } from './open-watch.js';
+import { ResumingIterate, type StreamHost } from './resuming-streams.js';
 import type { ClientPorts } from './ports.js';
 import { RemoteManagement } from './remote-management.js';
 import { RemoteSession, sentBytesMax } from './remote-session.js';
 import { ReopenQueue } from './reopen-queue.js';
-import { ResumingIterate, type StreamHost } from './resuming-streams.js';
 import { WatchFeeds } from './watch-feeds.js';
 
 /** The wait before a call is sent again: at random up to a bound that doubles from the first to the longest. */
@@ -92,10 +89,12 @@ export class RemoteEngine implements KvEngine {
     this.pool = new MemberPool(ports, options, this.#deadlines);
     this.management = new RemoteManagement((...call) => this.#read(...call), this.pool.history);
     const session = (this.#session = new RemoteSession(this.pool, ports, (ask) => this.#recall(ask)));
-    const leaderKnown = (): boolean => this.pool.current !== undefined && this.pool.report?.leader !== undefined;
     const { requestTimeoutMs, patient } = options;
+    const common = { clock, requestTimeoutMs, patient, leaderKnown: () => this.#leaderKnown };
     this.#proposer = new Proposer({
-      ...{ replica: session, clock, requestTimeoutMs, patient, leaderKnown, sentBytesMax },
+      ...common,
+      replica: session,
+      sentBytesMax,
       random: { nextInt: (n) => Math.floor(random() * n) },
       submit: (commands, traces) => session.submit(commands, traces),
       later: (submit) => void Promise.resolve().then(submit),
@@ -104,7 +103,8 @@ export class RemoteEngine implements KvEngine {
     });
     session.follow(this.#proposer);
     this.#queue = new WriteQueue({
-      ...{ clock, turns: scheduler, requestTimeoutMs, patient, leaderKnown },
+      ...common,
+      turns: scheduler,
       featureLevel: () => this.pool.report?.featureLevel ?? featureLevels.base,
       // Every client may make this linearizable read, because no lease has the id 0.
       catchUp: () => this.#read('a write', {}, (engine, left) => engine.lease({ id: 0 }, left)),
@@ -170,8 +170,7 @@ export class RemoteEngine implements KvEngine {
       return this.#deadlines
         .race('an iterate', {}, timeoutMs, () => stream.next())
         .catch((error: unknown) => {
-          if (!isTimeout(error) || (this.pool.current !== undefined && this.pool.report?.leader !== undefined))
-            throw error;
+          if (!isTimeout(error) || this.#leaderKnown) throw error;
           throw this.pool.outage ?? new CoterieError('ERR_NO_LEADER', { message: `no leader within ${timeoutMs} ms` });
         });
     };
@@ -228,6 +227,10 @@ export class RemoteEngine implements KvEngine {
     this.#proposer.close(closedError());
     this.pool.close();
     this.#deadlines.close(closedError());
+  }
+
+  get #leaderKnown(): boolean {
+    return this.pool.current !== undefined && this.pool.report?.leader !== undefined;
   }
 
   async #deleted(revision: number, control: CallControl): Promise<void> {
@@ -397,9 +400,13 @@ export class RemoteEngine implements KvEngine {
       },
       epoch: () => epoch,
       now: () => ({
-        ...{ revision: Math.max(this.#revision, history.revision), knowsHistory: history.known },
-        ...{ firstRevision: history.firstRevision, compactRevision: history.compactRevision },
-        ...{ writes: this.#writesIssued, redials: this.pool.redials, engine: this.pool.current?.engine },
+        revision: Math.max(this.#revision, history.revision),
+        knowsHistory: history.known,
+        firstRevision: history.firstRevision,
+        compactRevision: history.compactRevision,
+        writes: this.#writesIssued,
+        redials: this.pool.redials,
+        engine: this.pool.current?.engine,
       }),
     };
   }
@@ -434,9 +441,6 @@ export class RemoteEngine implements KvEngine {
 
 async function all<T>(stream: EngineStream<T>): Promise<readonly T[]> {
   const items: T[] = [];
-  for (;;) {
-    const more = await stream.next();
-    if (more === undefined) return items;
-    items.push(...more);
-  }
+  for (let more = await stream.next(); more !== undefined; more = await stream.next()) items.push(...more);
+  return items;
 }

@@ -7,7 +7,7 @@ import {
   type MemberEngine,
   type MemberInfo,
 } from '@coterie/session';
-import { requireCapability } from './capabilities.js';
+import { requireCapability } from './member-reports.js';
 import { replacedText, type ClusterHistory } from './cluster-history.js';
 
 /** The most time that is reserved for a member's response to reach the client. */

@@ -1,9 +1,8 @@
-import type { MemberReport } from '@coterie/session';
+import { isRestoredUid, type MemberReport } from '@coterie/session';
 import type { AddressBook } from './address-book.js';
 import type { ClusterHistory } from './cluster-history.js';
 import { readReport, hasStopped } from './member-reports.js';
 import type { ClientPorts, FoundMember, MemberLink } from './ports.js';
-import { hasAllVoters, isRestored } from './replacement-rule.js';
 
 /** How long the client's own cluster may be without a leader before another can replace it: an election or restart. */
 export const replaceAfterMs = 3_000;
@@ -90,4 +89,25 @@ export class ReplacementCheck {
       return undefined;
     }
   }
+}
+
+/** Releases up to 0.3.0 mark a restore or a forced recovery only by its default jump of the revision. */
+const restoredRevisionMin = 1_000_000_000;
+
+/** Whether the member's cluster was started by a restore or a forced recovery. */
+function isRestored({ history }: MemberReport): boolean {
+  return isRestoredUid(history?.uid ?? 0) || (history?.revision ?? 0) >= restoredRevisionMin;
+}
+
+/** Whether the member's cluster has taken the place of all these voters, which are then not about to return. */
+function hasAllVoters({ members }: MemberReport, voters: readonly string[]): boolean {
+  return voters.length > 0 && voters.every((voter) => members.some(({ name }) => name === voter));
+}
+
+/**
+ * Whether another cluster can be the successor of the client's own. If not, it is most likely a wiped founder that has
+ * bootstrapped again, and the disks of the other members still hold the data. No length of an outage changes that.
+ */
+export function maySucceed(own: AddressBook, other: MemberReport): boolean {
+  return isRestored(other) || hasAllVoters(other, own.voters) || own.inMemory;
 }

@@ -33,12 +33,16 @@ export { SocketTracker } from './signals/socket-tracker.js';
 export { prepareSharedPeer, tryHostPeer } from './host-peer.js';
 export { openPeer, openPeerEngine } from './open-peer.js';
 export type { DiscoveryService } from './options/discovery-options.js';
-export type { ThreadOptions } from './options/thread-options.js';
 export type { AutopilotOptions } from './options/autopilot-options.js';
-export type { ClusterOptions, ListenOptions, PeerOptions, ReplicaOptions } from './options/peer-options.js';
+export type {
+  ClusterOptions,
+  ListenOptions,
+  PeerOptions,
+  ReplicaOptions,
+  ThreadOptions,
+} from './options/peer-options.js';
 export type { Members, Peer, PeerClosed, Quotas } from './api/peer.js';
-export type { MemberChange } from './api/members.js';
-export { memberCalls } from '@coterie/session';
+export { memberCalls, type MemberChange } from '@coterie/session';
 export { PeerHandle } from './calls/peer-handle.js';
 export {
   inspectDataDir,

@@ -9,8 +9,7 @@ import { PeerHandle } from './calls/peer-handle.js';
 import { accountPartOf } from './clients/client-reads.js';
 import { withGatewayHost } from './clients/gateway-host.js';
 import { serveLocally } from './clients/serve-locally.js';
-import { diskStorage, memoryStorage, PortStorage } from './data-dir/port-storage.js';
-import { sharedPorts } from './data-dir/shared-ports.js';
+import { diskStorage, memoryStorage, PortStorage, sharedPorts } from './data-dir/port-storage.js';
 import type { PeerOptions, ReplicaOptions } from './options/peer-options.js';
 import { ThreadedPeer } from './thread/threaded-peer.js';
 
@@ -51,12 +50,8 @@ export async function openPeerHandle(
     limits: limits.kv,
     closeTimeoutMs,
     initial: open.status,
-    onHandlerError: (error) => {
-      logger.error({ error: String(error) }, 'an onClose handler failed');
-    },
-    keepAlive: (on) => {
-      open.keepAlive(on);
-    },
+    onHandlerError: (error) => logger.error({ error: String(error) }, 'an onClose handler failed'),
+    keepAlive: (on) => open.keepAlive(on),
   });
   return withGatewayHost(peer, {
     engine: open.gateway,

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { openPeer } from '../src/index.js';
-import { keptHistory } from '../src/options/auto-compact.js';
+import { keptHistory } from '../src/options/peer-limits.js';
 
 const solo = { name: 'a', cluster: { id: 'test', solo: true } } as const;
 

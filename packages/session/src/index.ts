@@ -34,11 +34,10 @@ export type { MemberChange, MemberInfo, Members } from './members.js';
 export { Proposer } from './proposer.js';
 export type { ProposerOptions } from './proposer-options.js';
 export { Deadlines, remaining } from './deadlines.js';
-export { refuseLater } from './refuse-later.js';
 export type { KeptOutcome, SessionListener, SessionLookup, SessionReplica } from './replica.js';
 export { ownerOf } from './session-opening.js';
 export { closedError, sessionExpiredError, withOutcome } from './write-errors.js';
-export { WriteQueue, type WriteQueueOptions } from './write-queue.js';
+export { refuseLater, WriteQueue, type WriteQueueOptions } from './write-queue.js';
 export {
   /** @deprecated Use `WriteQueue`. */
   WriteQueue as WriteLine,

@@ -134,7 +134,11 @@ const { get, range, lease, leases, watch } = kvSurface;
 
 /** How the calls of a {@link MemberEngine} cross a connection. */
 export const memberSurface: Surface<MemberEngine> = {
-  ...{ get, range, lease, leases, watch },
+  get,
+  range,
+  lease,
+  leases,
+  watch,
   news: 'stream',
   session: 'stream',
   submit: 'notice',

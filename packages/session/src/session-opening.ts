@@ -22,7 +22,6 @@ export class SessionOpening {
   readonly #owner: string;
   #nonce: string | undefined;
   #latest: string | undefined;
-  #command: Uint8Array | undefined;
 
   /** @param owner the nonce prefix; see `ownerLength` */
   constructor(random: Random, owner = '') {
@@ -45,17 +44,15 @@ export class SessionOpening {
     while (nonce.length < nonceLength) nonce += String.fromCharCode(this.#random.nextInt(256));
     this.#nonce = nonce;
     this.#latest = nonce;
-    this.#command = encodeOpenSession(nonce);
-    return this.#command;
+    return this.again();
   }
 
   again(): Uint8Array {
-    invariant(this.#command !== undefined, 'a session is being opened');
-    return this.#command;
+    invariant(this.#nonce !== undefined, 'a session is being opened');
+    return encodeOpenSession(this.#nonce);
   }
 
   done(): void {
     this.#nonce = undefined;
-    this.#command = undefined;
   }
 }

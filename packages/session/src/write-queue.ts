@@ -11,7 +11,6 @@ import {
   type WriteResult,
 } from '@coterie/kv/commands';
 import { type CallControl, onceAborted } from '@coterie/kv';
-import { refuseLater } from './refuse-later.js';
 import { abortError, closedError, timeoutError, withOutcome } from './write-errors.js';
 
 /** Options of a {@link WriteQueue}. */
@@ -325,4 +324,12 @@ function bytesOf(request: WriteRequest | Operation): number {
   for (const { operand } of request.compare) bytes += typeof operand === 'number' ? 8 : operand.length;
   for (const branch of [request.success, request.failure]) for (const each of branch) bytes += bytesOf(each);
   return bytes;
+}
+
+/**
+ * Rejects in the next event-loop iteration. Otherwise a caller that retries at once would starve the event loop, and
+ * the condition that it waits for could never change.
+ */
+export function refuseLater(turns: TurnScheduler, refusal: CoterieError): Promise<never> {
+  return new Promise((_, reject) => turns.defer(() => reject(refusal)));
 }

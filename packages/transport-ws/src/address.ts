@@ -17,19 +17,15 @@ export function isLoopback(host: string): boolean {
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
 export function parsePeerAddress(address: string, insecure = false, argument = 'address'): URL {
+  const refuse = (why: string, cause?: unknown): never => {
+    throw new CoterieError('ERR_INVALID_ARGUMENT', { message: `${argument}: ${address} ${why}`, argument, cause });
+  };
   let url: URL;
   try {
     url = new URL(address);
   } catch (cause) {
-    throw new CoterieError('ERR_INVALID_ARGUMENT', {
-      message: `${argument}: ${address} is not a URL`,
-      argument,
-      cause,
-    });
+    return refuse('is not a URL', cause);
   }
-  const refuse = (why: string): never => {
-    throw new CoterieError('ERR_INVALID_ARGUMENT', { message: `${argument}: ${address} ${why}`, argument });
-  };
   if (url.protocol !== 'ws:' && url.protocol !== 'wss:') refuse('is neither ws: nor wss:');
   if (url.hostname === '') refuse('has no host');
   if (url.username !== '' || url.password !== '' || url.hash !== '')

@@ -2,7 +2,7 @@ import type { Server as HttpServer } from 'node:http';
 import type { Server as HttpsServer, ServerOptions as TlsServerOptions } from 'node:https';
 import type { LookupFunction } from 'node:net';
 import type { ConnectionOptions as TlsClientOptions } from 'node:tls';
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, invalid } from '@coterie/errors';
 import type { Random, TransportPeer } from '@coterie/raft';
 import { isLoopback } from './address.js';
 import type { ClientService } from './clients/client-gate.js';
@@ -172,9 +172,8 @@ const defaultLimits: WsTransportLimits = {
 export function completeOptions(options: WsTransportOptions<'secret'>): CompleteOptions {
   const insecure = options.insecure ?? false;
   const incarnation = options.incarnation ?? new Uint8Array();
-  if (incarnation.length > maxIncarnationBytes) {
-    invalid('incarnation', `incarnation has ${incarnation.length} bytes, more than ${maxIncarnationBytes}`);
-  }
+  if (incarnation.length > maxIncarnationBytes)
+    throw invalid('incarnation', `has ${incarnation.length} bytes, more than ${maxIncarnationBytes}`);
   const secrets = options.secrets ?? [];
   checkSecrets(secrets);
   checkListen(options.listen);
@@ -205,10 +204,11 @@ export function completeOptions(options: WsTransportOptions<'secret'>): Complete
 }
 
 function checkSecrets(secrets: readonly string[]): void {
-  if (secrets.length > secretsMax) invalid('secrets', `secrets must have at most ${secretsMax} entries, for rotation`);
+  if (secrets.length > secretsMax) throw invalid('secrets', `must have at most ${secretsMax} entries, for rotation`);
+  const message = `each secret must have ${secretCharactersMin} characters or more`;
   for (const secret of secrets)
     if (typeof secret !== 'string' || secret.length < secretCharactersMin)
-      invalid('secrets', `each secret must have ${secretCharactersMin} characters or more`);
+      throw new CoterieError('ERR_INVALID_ARGUMENT', { message, argument: 'secrets' });
 }
 
 /** Whether callers have to show a certificate that names them. */
@@ -228,33 +228,29 @@ function completeLimits(given: NonNullable<WsTransportOptions['limits']>): WsTra
   const limits = { ...defaultLimits };
   for (const name of Object.keys(defaultLimits) as (keyof WsTransportLimits)[]) {
     const value = given[name] ?? defaultLimits[name];
-    if (!Number.isSafeInteger(value) || value < 1 || value > 0x7fff_ffff) {
-      invalid(`limits.${name}`, `limits.${name} must be a whole number in [1, 2147483647], got ${String(value)}`);
-    }
+    if (!Number.isSafeInteger(value) || value < 1 || value > 0x7fff_ffff)
+      throw invalid(`limits.${name}`, `must be a whole number in [1, 2147483647], got ${String(value)}`);
     limits[name] = value;
   }
-  if (limits.snapshotWindowBytes < limits.snapshotChunkBytes) {
-    invalid('limits.snapshotWindowBytes', 'limits.snapshotWindowBytes must hold at least one snapshotChunkBytes');
-  }
-  if (limits.maxFrameBytes < limits.snapshotChunkBytes + 1024) {
-    invalid('limits.maxFrameBytes', 'limits.maxFrameBytes must hold a snapshot chunk and 1 KiB more');
-  }
+  if (limits.snapshotWindowBytes < limits.snapshotChunkBytes)
+    throw invalid('limits.snapshotWindowBytes', 'must hold at least one snapshotChunkBytes');
+  if (limits.maxFrameBytes < limits.snapshotChunkBytes + 1024)
+    throw invalid('limits.maxFrameBytes', 'must hold a snapshot chunk and 1 KiB more');
   return limits;
 }
 
 function checkListen(listen: ListenOnPort<'secret'> | AttachToServer | undefined): void {
-  if (typeof listen !== 'object' || listen === null) invalid('listen', 'listen must be { port } or { server, path }');
+  if (typeof listen !== 'object' || listen === null) throw invalid('listen', 'must be { port } or { server, path }');
   if ('server' in listen) {
     if (typeof listen.server?.on !== 'function')
-      invalid('listen.server', 'listen.server must be an http.Server or https.Server');
+      throw invalid('listen.server', 'must be an http.Server or https.Server');
     checkPath(listen.path);
     return;
   }
   const { port, host = '127.0.0.1', path = '/' } = listen;
-  if (!Number.isInteger(port) || port < 0 || port > 65_535) {
-    invalid('listen.port', `listen.port must be a whole number in [0, 65535], got ${String(port)}`);
-  }
-  if (typeof host !== 'string' || host === '') invalid('listen.host', 'listen.host must be a host name or an address');
+  if (!Number.isInteger(port) || port < 0 || port > 65_535)
+    throw invalid('listen.port', `must be a whole number in [0, 65535], got ${String(port)}`);
+  if (typeof host !== 'string' || host === '') throw invalid('listen.host', 'must be a host name or an address');
   checkPath(path);
 }
 
@@ -262,15 +258,10 @@ function checkReach(listen: ListenOnPort<'secret'> | AttachToServer, insecure: b
   if ('server' in listen || insecure || isLoopback(listen.host ?? '127.0.0.1')) return;
   if (listen.tls !== undefined && proves) return;
   const missing = listen.tls === undefined ? 'listen.tls is not set' : 'peers are not authenticated';
-  invalid('listen.host', `listen.host ${listen.host} is beyond loopback and ${missing}: set insecure to allow it`);
+  throw invalid('listen.host', `${listen.host} is beyond loopback and ${missing}: set insecure to allow it`);
 }
 
 function checkPath(path: unknown): void {
-  if (typeof path !== 'string' || !path.startsWith('/') || /[?#\s]/.test(path)) {
-    invalid('listen.path', `listen.path must begin with / and hold no query, got ${String(path)}`);
-  }
-}
-
-function invalid(argument: string, message: string): never {
-  throw new CoterieError('ERR_INVALID_ARGUMENT', { message, argument });
+  if (typeof path !== 'string' || !path.startsWith('/') || /[?#\s]/.test(path))
+    throw invalid('listen.path', `must begin with / and hold no query, got ${String(path)}`);
 }

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, invalid } from '@coterie/errors';
 import type {
   Message,
   NodeId,
@@ -9,7 +9,7 @@ import type {
   TransportHandler,
   TransportPeer,
 } from '@coterie/raft';
-import { wallNow } from '@coterie/system';
+import { clearTimeout, setTimeout, wallNow } from '@coterie/system';
 import { parsePeerAddress } from './address.js';
 import { ClientGate } from './clients/client-gate.js';
 import { ClientPorts } from './clients/client-ports.js';
@@ -28,16 +28,23 @@ import { completeOptions, type CompleteOptions, type TlsListenOptions, type WsTr
 import { ListenerMonitor } from './server/listener-monitor.js';
 import { LinkFaults } from './links/link-faults.js';
 import { PeerLinks, type LinkStatus } from './links/peer-links.js';
-import type { ConnectionStatistics } from './statistics.js';
 import { WarningLimiter } from './warning-limiter.js';
 import { PeerServer, type Admitted } from './server/server.js';
 import { SnapshotLane } from './snapshot/snapshot-lane.js';
 import { Sockets } from './connection/sockets.js';
-import { clearTimeout, setTimeout } from '@coterie/system';
+
+/** Figures of a `WsTransport` for monitoring. */
+export interface ConnectionStatistics {
+  /** Connected remote clients. */
+  readonly clients: number;
+  /** Incoming connections that a limit, TLS or authentication has refused since the start. */
+  readonly refused: number;
+  /** When the certificates for incoming and outgoing connections expire, in ms since the epoch. */
+  readonly certificateExpiryMs: { readonly listen: number | undefined; readonly dial: number | undefined };
+}
 
 /** The components that exist between `start` and `close`. */
 interface Running {
-  readonly rules: HandshakeRules;
   readonly keepalive: Keepalive;
   readonly links: PeerLinks;
   readonly lane: SnapshotLane;
@@ -59,6 +66,7 @@ export class WsTransport implements Transport {
   #peers: ReadonlyMap<NodeId, TransportPeer> = new Map();
   #handler: TransportHandler | undefined;
   #self: TransportPeer | undefined;
+  #rules: HandshakeRules | undefined;
   #running: Running | undefined;
   #starting: Promise<void> | undefined;
   #closing: Promise<void> | undefined;
@@ -163,15 +171,10 @@ export class WsTransport implements Transport {
     if (this.#running === undefined) throw new CoterieError('ERR_CLOSED', { message: 'the transport is not running' });
     this.checkAddress(address);
     const ownAuthority = this.#options.tls !== secretDialling && this.#dialling.options.ca !== undefined;
-    const socket = await this.#dial(
-      this.#handler!,
-      this.#running.rules,
-      { id: 0, name, address },
-      'request',
-      signal,
-      // A public authority vouches only for hosts. The secret authenticates the receiver whatever its name.
-      name === '' && ownAuthority && (anyName || this.#running.rules.secret.isSet),
-    ).catch((error: unknown) => Promise.reject(requestFailure(error)));
+    // A public authority vouches only for hosts. The secret authenticates the receiver whatever its name.
+    const byName = name === '' && ownAuthority && (anyName || this.#rules!.secret.isSet);
+    const dialled = this.#dial({ id: 0, name, address }, 'request', signal, byName);
+    const socket = await dialled.catch((error: unknown) => Promise.reject(requestFailure(error)));
     return exchange(socket, bytes, this.#options.limits.connectTimeoutMs, signal);
   }
 
@@ -214,22 +217,18 @@ export class WsTransport implements Transport {
   }
 
   async #start(handler: TransportHandler): Promise<void> {
-    const { limits, secrets, lenient, mutual } = this.#options;
+    const { limits, secrets, lenient, mutual, serviceName, clients: service } = this.#options;
     this.#handler = handler;
     this.#self = handler.self;
-    const serving = this.#serving;
-    const rules: HandshakeRules = {
-      ...{ lenient, mutual, serviceName: this.#options.serviceName },
-      secret: await ClusterSecret.of(secrets, handler.clusterId),
-    };
+    const secret = await ClusterSecret.of(secrets, handler.clusterId);
+    const rules = (this.#rules = { secret, lenient, mutual, serviceName });
     const keepalive: Keepalive = new Keepalive(limits.pingIntervalMs, limits.missedPings, () => {
       links.tick(!server.listening);
       this.#guard(() => self.tick());
     });
     const faults = this.#makeFaults(handler);
-    const links = this.#makeLinks(keepalive, faults, handler, rules);
-    const lane = this.#makeLane(keepalive, handler, rules);
-    const { clients: service } = this.#options;
+    const links = this.#makeLinks(keepalive, faults, handler);
+    const lane = this.#makeLane(keepalive, handler);
     const gate = service && new ClientGate(service, handler.clusterId, () => [handler.self, ...this.#peers.values()]);
     const clients = gate && new ClientPorts(gate, keepalive, limits.maxClients);
     const server: PeerServer = new PeerServer({
@@ -254,8 +253,10 @@ export class WsTransport implements Transport {
       refused: (peer, fault, proven) => faults.seen(peer.id, fault, proven) && handler.onLink !== undefined,
     });
     const self = new ListenerMonitor({
-      ...{ server, serving, dialling: this.#dialling },
-      ...{ tickMs: limits.pingIntervalMs, refreshMs: limits.certificateRefreshMs },
+      server,
+      serving: this.#serving,
+      dialling: this.#dialling,
+      limits,
       renewed: () => server.renew(this.#served()!),
       tell: (fault) => this.#guard(() => handler.onLink?.(this.#self!.id, fault)),
     });
@@ -265,7 +266,7 @@ export class WsTransport implements Transport {
       keepalive.stop();
       throw error;
     }
-    this.#running = { rules, keepalive, links, lane, server, clients };
+    this.#running = { keepalive, links, lane, server, clients };
     this.#usePeers();
   }
 
@@ -289,16 +290,13 @@ export class WsTransport implements Transport {
     return new LinkFaults(ticks, (id, fault) => this.#guard(() => handler.onLink?.(id, fault)));
   }
 
-  #makeLinks(keepalive: Keepalive, faults: LinkFaults, handler: TransportHandler, rules: HandshakeRules): PeerLinks {
-    const { limits, random, logger } = this.#options;
+  #makeLinks(keepalive: Keepalive, faults: LinkFaults, handler: TransportHandler): PeerLinks {
     const links: PeerLinks = new PeerLinks({
-      limits,
-      random,
-      logger,
+      ...this.#options,
       keepalive,
       faults,
       downLevel: handler.onLink === undefined ? 'warn' : 'debug',
-      dial: (peer, signal) => this.#dial(handler, rules, peer, 'raft', signal),
+      dial: (peer, signal) => this.#dial(peer, 'raft', signal),
       unreachable: (id, reason) => this.#guard(() => handler.onUnreachable(id, reason)),
       reached: () => links.redialNow(),
       onMessages: (from, messages) => this.#guard(() => handler.onMessages(from, messages)),
@@ -307,11 +305,11 @@ export class WsTransport implements Transport {
     return links;
   }
 
-  #makeLane(keepalive: Keepalive, handler: TransportHandler, rules: HandshakeRules): SnapshotLane {
+  #makeLane(keepalive: Keepalive, handler: TransportHandler): SnapshotLane {
     return new SnapshotLane({
       options: this.#options,
       keepalive,
-      dial: (peer, signal) => this.#dial(handler, rules, peer, 'snapshot', signal),
+      dial: (peer, signal) => this.#dial(peer, 'snapshot', signal),
       onSnapshot: async (peer, meta, signal) => handler.onSnapshot(peer.id, meta, { signal }),
     });
   }
@@ -336,18 +334,11 @@ export class WsTransport implements Transport {
     };
   }
 
-  async #dial(
-    handler: TransportHandler,
-    rules: HandshakeRules,
-    peer: TransportPeer,
-    lane: Lane,
-    signal: AbortSignal,
-    anyName = false,
-  ): Promise<OpenSocket> {
+  async #dial(peer: TransportPeer, lane: Lane, signal: AbortSignal, anyName = false): Promise<OpenSocket> {
     const { limits, incarnation, lenient, lookup } = this.#options;
     const tls = this.#dialling.dialOptions;
     const whyRejected = (): string | undefined => this.#dialling.whyRejected(wallNow());
-    const judge = this.#judge(handler);
+    const [judge, rules] = [this.#judge(this.#handler!), this.#rules!];
     const host: DialHost = { ...limits, judge, rules, tls, lookup, whyRejected, incarnation, sockets: this.#sockets };
     const dialAt = (address: string): Promise<OpenSocket> =>
       dial({ ...host, anyName }, { ...peer, address }, lane, signal);
@@ -421,8 +412,5 @@ function requestFailure(error: unknown): Error {
 
 function checkName(argument: string, name: string): void {
   if (typeof name === 'string' && name !== '' && Buffer.byteLength(name) <= maxNameBytes) return;
-  throw new CoterieError('ERR_INVALID_ARGUMENT', {
-    message: `${argument} must be a string of 1 to ${maxNameBytes} bytes`,
-    argument,
-  });
+  throw invalid(argument, `must be a string of 1 to ${maxNameBytes} bytes`);
 }

@@ -19,7 +19,10 @@ class Caller extends EventEmitter {
 }
 
 it('lets those who speak finish, and turns away who is silent', () => {
-  const pending = new PendingConnections(10, 3, 60_000, () => undefined);
+  const pending = new PendingConnections(
+    { maxPendingConnections: 10, maxPendingPerAddress: 3, helloTimeoutMs: 60_000 },
+    () => undefined,
+  );
   const callers = Array.from({ length: 6 }, (_, port) => new Caller('10.0.0.1', port));
   const enter = (at: number): boolean => pending.enter(callers[at] as unknown as Socket);
   expect([enter(0), enter(1), enter(2)]).toEqual([true, true, true]);
@@ -34,7 +37,10 @@ it('lets those who speak finish, and turns away who is silent', () => {
 
 it('says whom it has no room for', () => {
   const refused: string[] = [];
-  const pending = new PendingConnections(2, 2, 60_000, (address, why) => void refused.push(`${address} ${why}`));
+  const pending = new PendingConnections(
+    { maxPendingConnections: 2, maxPendingPerAddress: 2, helloTimeoutMs: 60_000 },
+    (address, why) => void refused.push(`${address} ${why}`),
+  );
   const enter = (remoteAddress: string, remotePort: number): boolean => {
     return pending.enter(new Caller(remoteAddress, remotePort) as unknown as Socket);
   };

@@ -1,5 +1,5 @@
 import { CoterieError, invalid, type ErrorCode } from '@coterie/errors';
-import { storedKeysSymbol } from './encoding/stored-keys.js';
+import { storedKeysSymbol } from './encoding/codecs.js';
 import type { Kv } from './kv.js';
 import { checkMethods, isPlainObject, kindOf } from './options/arguments.js';
 import type { CallOptions } from './options/call-options.js';

@@ -5,7 +5,7 @@ import type { CallControl, KvEngine, WatchRequest } from '../engine/engine.js';
 import { flag, integer, isPlainObject, kindOf, options } from './options/arguments.js';
 import { callControl, signalOf } from './options/call-control.js';
 import type { CallOptions, EndlessOptions } from './options/call-options.js';
-import { keyCodec, valueCodec } from './encoding/codecs.js';
+import { keyCodec, storedKeysSymbol, valueCodec, withStoredKeys } from './encoding/codecs.js';
 import type { KeyEncoding, ValueEncoding } from './encoding/encoding.js';
 import type { AddResult, DeleteDone, Entry, PutDone, RangeResult, Refused } from './entry.js';
 import type { KeyHistoryOptions } from './coterie-kv.js';
@@ -30,7 +30,6 @@ import { TxnCompiler, type TxnPlan } from './txn/txn-request.js';
 import { expireWith } from './update/expire-key.js';
 import { deadline, updateKey, type UpdateCall } from './update/update-key.js';
 import { updateChoice } from './update/update-loop.js';
-import { storedKeysSymbol, withStoredKeys } from './encoding/stored-keys.js';
 import { ViewCodec } from './encoding/view-codec.js';
 import { WatchHandle } from './watch/watch-handle.js';
 import type { Watch, WatchOptions } from './watch/watch.js';
@@ -289,17 +288,10 @@ export class KvView implements Placed {
     const { key, value, ...rest } = encoding;
     const stray = Object.keys(rest)[0];
     if (stray !== undefined) throw invalid(`encoding.${stray}`, 'is not a property of an encoding');
-    const { store, limits, namespace, keys, values } = this.#codec;
-    return new KvView(
-      this.#core,
-      new ViewCodec(
-        store,
-        limits,
-        namespace,
-        key === undefined ? keys : keyCodec(key),
-        value === undefined ? values : valueCodec(value),
-      ),
-    );
+    const { store, limits, namespace } = this.#codec;
+    const keys = key === undefined ? this.#codec.keys : keyCodec(key);
+    const values = value === undefined ? this.#codec.values : valueCodec(value);
+    return new KvView(this.#core, new ViewCodec(store, limits, namespace, keys, values));
   }
 
   onClose(fn: () => unknown): Disposable {

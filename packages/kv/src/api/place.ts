@@ -1,8 +1,8 @@
 import type { AnyKv } from './kv.js';
 import type { KvClock, KvScheduler } from './runtime/system-time.js';
 
-// Views of another copy of this package are views, too.
-const place = Symbol.for('coterie.place');
+/** The symbol under which a view keeps its place. Views of another copy of this package are views, too. */
+export const placeSymbol: unique symbol = Symbol.for('coterie.place');
 
 /** Where a view reads and writes. */
 export interface Place {
@@ -26,16 +26,26 @@ export interface Place {
 
 /** Something that knows its place: every view of this package does. */
 export interface Placed {
-  readonly [place]: Place;
+  readonly [placeSymbol]: Place;
 }
-
-/** The symbol under which a view keeps its place. */
-export const placeSymbol: typeof place = place;
 
 /**
  * Where a view reads and writes: what is shared within a process (a session, what somebody holds) is shared by views of
  * one place. A `Kv` that does not tell is a store of its own.
  */
 export function placeOf(kv: AnyKv): Place {
-  return (kv as Partial<Placed>)[place] ?? { store: kv, namespace: '' };
+  return (kv as Partial<Placed>)[placeSymbol] ?? { store: kv, namespace: '' };
+}
+
+// Registered, because hot reload may load another copy of this package.
+const reloadable = Symbol.for('coterie.reloadable');
+
+/** Marks a store that outlives the modules that use it, as a shared peer does under hot reload. */
+export function markReloadable(kv: AnyKv): void {
+  Object.defineProperty(placeOf(kv).store, reloadable, { value: true });
+}
+
+/** Whether a repeated registration in this place comes from a reloaded module, and replaces the earlier one. */
+export function isReloadable({ store }: Place): boolean {
+  return reloadable in store;
 }

@@ -1,13 +1,12 @@
 import { invariant } from '@coterie/errors';
 import type { OperationResult, RawEntry, RawRange, Sum, WriteResult } from '../command/operation.js';
-import type { AddResult, DeleteDone, Entry, PutDone, RangeResult, Refused } from './entry.js';
+import type { AddResult, DeleteDone, PutDone, RangeResult, Refused } from './entry.js';
 import type { Pacer } from './runtime/pacing.js';
 import { unreadable } from './outcome.js';
 import type { ResultPlan, TxnPlan } from './txn/txn-request.js';
 import type { ViewCodec } from './encoding/view-codec.js';
 
 type ResultOf<Kind> = Extract<WriteResult, { kind: Kind }>;
-type AnyEntry = Entry<unknown, unknown>;
 
 /** Past this many entries a result is decoded in steps that give way. */
 const atOnce = 64;
@@ -17,10 +16,6 @@ function assertKind<Kind extends WriteResult['kind']>(
   kind: Kind,
 ): asserts result is ResultOf<Kind> {
   invariant(result.kind === kind, 'the engine answers the operation that it was given', { kind, got: result.kind });
-}
-
-function prevOf(codec: ViewCodec, prev: RawEntry | undefined): { prev?: AnyEntry } {
-  return prev === undefined ? {} : { prev: codec.entry(prev) };
 }
 
 function refused(
@@ -39,7 +34,11 @@ export function putResult(
   // A refusal that cannot be read changed nothing.
   if (!result.ok) return refused(codec, result);
   if (result.prev === undefined) return { ok: true, revision: result.revision };
-  return afterwards(() => ({ ok: true, revision: result.revision, ...prevOf(codec, result.prev) }));
+  try {
+    return { ok: true, revision: result.revision, prev: codec.entry(result.prev) };
+  } catch (error) {
+    throw unreadable(error);
+  }
 }
 
 export async function deleteResult(
@@ -65,14 +64,6 @@ export function addResult(result: WriteResult): AddResult {
 
 function sumOf({ value, remainingMs }: Sum): { readonly value: number; readonly remainingMs?: number } {
   return remainingMs === undefined ? { value } : { value, remainingMs };
-}
-
-function afterwards<T>(decode: () => T): T {
-  try {
-    return decode();
-  } catch (error) {
-    throw unreadable(error);
-  }
 }
 
 async function entriesOf<E>(
@@ -127,7 +118,7 @@ async function operationResult(plan: ResultPlan, result: OperationResult, pacer:
   invariant(result.kind === operation.kind, 'an operation has a result of its kind', { got: result.kind });
   switch (result.kind) {
     case 'put':
-      return prevOf(view, result.prev);
+      return result.prev === undefined ? {} : { prev: view.entry(result.prev) };
     case 'get':
       return result.entry === undefined ? undefined : view.entry(result.entry);
     case 'range':

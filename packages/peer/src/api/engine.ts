@@ -11,7 +11,7 @@ import type { BackupChunk, BackupRequest } from '@coterie/mvcc';
 import type { LinkFaultReason } from '@coterie/raft';
 import type { StoreStatistics } from '@coterie/store';
 import type { PeerMetrics } from './metrics.js';
-import type { MemberChange, MemberInfo } from './members.js';
+import type { MemberChange, MemberInfo } from '@coterie/session';
 
 export type { MemberInfo };
 

@@ -3,7 +3,7 @@ import type { CallOptions, CoterieKv, EndlessOptions } from '@coterie/kv';
 import type { BackupOptions, BackupReport, ByteSink } from '@coterie/mvcc';
 import type { PeerDiagnostics, PeerStatus, QuotaInfo } from './engine.js';
 import type { PeerMetrics } from './metrics.js';
-import type { Members } from './members.js';
+import type { Members } from '@coterie/session';
 
 export type { Members };
 

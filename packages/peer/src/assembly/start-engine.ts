@@ -1,4 +1,3 @@
-import { CoterieError } from '@coterie/errors';
 import { guardedLogger, type Logger } from '@coterie/kv';
 import { heldLevel, newestFeatureLevel } from '@coterie/kv/commands';
 import type { Transport } from '@coterie/raft';
@@ -10,12 +9,12 @@ import type { PeerStorage } from '../data-dir/storage.js';
 import { configuredDiscovery, type ConfiguredDiscovery } from '../discovery/configured-source.js';
 import { completeOptions } from '../discovery/replica-defaults.js';
 import { EngineMeter } from '../metrics/engine-meter.js';
-import { keptHistory } from '../options/auto-compact.js';
+import { keptHistory, resolvePeerLimits, type PeerLimits } from '../options/peer-limits.js';
 import type { AutopilotSettings } from '../options/autopilot-options.js';
+import { asksForCertificates } from '../options/check-options.js';
 import { autopilotOf, warnOfIgnoredOptions } from '../options/ignored-options.js';
 import { advertisedUrl } from '../options/join-options.js';
-import { resolvePeerLimits, type PeerLimits } from '../options/peer-limits.js';
-import { asksForCertificates, type PeerOptions, type ReplicaOptions } from '../options/peer-options.js';
+import type { PeerOptions, ReplicaOptions } from '../options/peer-options.js';
 
 /** The default of the option `requestTimeoutMs`. */
 export const defaultRequestTimeoutMs = 10_000;
@@ -74,9 +73,15 @@ export async function startEngine(prepared: PreparedPeer, storage: PeerStorage):
   const engine = new PeerEngine({
     name,
     clusterId: cluster.id,
-    ...{ url, peers: { ...peers }, join: join && (() => join), discovery: discovery?.parts },
-    ...{ learner: options.learner ?? cluster.learner, zone: options.zone, autopilot },
-    ...{ joinTimeoutMs: options.limits?.['joinTimeoutMs'], clientNames: Object.keys(options.clients ?? {}) },
+    url,
+    peers: { ...peers },
+    join: join && (() => join),
+    discovery: discovery?.parts,
+    learner: options.learner ?? cluster.learner,
+    zone: options.zone,
+    autopilot,
+    joinTimeoutMs: options.limits?.['joinTimeoutMs'],
+    clientNames: Object.keys(options.clients ?? {}),
     ports: { clock, turns: systemTurns, wall: systemWall, random: systemRandom },
     storage,
     ...(transport === undefined ? {} : { transport }),
@@ -119,10 +124,7 @@ function wsTransport(
   logger: Logger,
   discovery?: ConfiguredDiscovery,
 ): Transport {
-  const { listen } = options;
-  if (listen === undefined) {
-    throw new CoterieError('ERR_INVALID_ARGUMENT', { message: 'listen is required', argument: 'listen' });
-  }
+  const listen = options.listen!;
   const { tls, origins } = listen;
   const { secret, lenient, insecure } = options.cluster;
   const served = typeof tls === 'object' ? { ...tls, requestCert: asksForCertificates(listen) } : tls;
@@ -131,7 +133,11 @@ function wsTransport(
       listen.server === undefined
         ? { port: listen.port, host: listen.host, tls: served }
         : { server: listen.server, path: listen.path },
-    ...{ tls, origins, checkNames: true, lenient: lenient === true, insecure: insecure === true },
+    tls,
+    origins,
+    checkNames: true,
+    lenient: lenient === true,
+    insecure: insecure === true,
     secrets: typeof secret === 'string' ? [secret] : secret,
     ...discovery?.dialling,
     clients,

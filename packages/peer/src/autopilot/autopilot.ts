@@ -101,12 +101,12 @@ export class Autopilot implements MembershipPolicy {
     if (healthy && nowMs - (this.#noticeMs.get(id) ?? nowMs) > closingTimeouts * this.#electionTimeoutMs)
       this.#noticeMs.delete(id);
     return {
-      ...{ ...state, listed: isListed(state), condition: this.#conditionOf(state, nowMs) },
-      ...{
-        closing: this.#noticeMs.has(id),
-        absent: this.#isAbsent(state),
-        standby: this.#isStandby(state, states, nowMs),
-      },
+      ...state,
+      listed: isListed(state),
+      condition: this.#conditionOf(state, nowMs),
+      closing: this.#noticeMs.has(id),
+      absent: this.#isAbsent(state),
+      standby: this.#isStandby(state, states, nowMs),
     };
   }
 

@@ -1,19 +1,11 @@
-import type { CoreStatus, NodeId } from '@coterie/raft';
-import type { Identity } from '../data-dir/identity.js';
+import type { NodeId } from '@coterie/raft';
+import { type MemberContext } from '../membership/member-context.js';
 import { senderOf, type ControlMessage } from '../network/control-message.js';
-import type { LinkDirectory } from '../network/link-directory.js';
 import type { Autopilot } from './autopilot.js';
 
 /** The dependencies of a {@link Retirement}. */
-export interface RetirementHost {
-  readonly directory: LinkDirectory;
-  readonly identity: Identity;
+export interface RetirementHost extends MemberContext {
   readonly autopilot: Autopilot;
-  readonly heartbeatMs: number;
-  readonly electionTimeoutMs: number;
-  now(): number;
-  status(): CoreStatus;
-  send(link: NodeId, message: ControlMessage): void;
 }
 
 /** The wait ends after this many election timeouts without an answer from a leader. */

@@ -1,8 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { CallControl } from '@coterie/kv';
 import { featureLevels } from '@coterie/kv/commands';
-import { remaining, type Deadlines } from '@coterie/session';
-import type { MemberChange, MemberInfo } from '../api/members.js';
+import { remaining, type Deadlines, type MemberChange, type MemberInfo } from '@coterie/session';
 import type { PeerLifecycle } from '../lifecycle/peer-lifecycle.js';
 import type { PeerParts } from '../lifecycle/peer-parts.js';
 import { prepareToStop } from '../lifecycle/prepare-to-stop.js';

@@ -17,9 +17,8 @@ import type {
 import { levelOf, type RawEntry, type RawRange, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
 import { awaitPhysicalCompaction, failIfCutShort, type BackupChunk, type BackupRequest } from '@coterie/mvcc';
 import type { Random } from '@coterie/raft';
-import { Deadlines, remaining, type HistoryInfo } from '@coterie/session';
+import { Deadlines, remaining, type HistoryInfo, type MemberChange } from '@coterie/session';
 import type { Engine, MemberInfo, PeerDiagnostics, PeerStatus, QuotaInfo, StopReason } from '../api/engine.js';
-import type { MemberChange } from '../api/members.js';
 import type { PeerMetrics } from '../api/metrics.js';
 import { PeerLifecycle } from '../lifecycle/peer-lifecycle.js';
 import type { PeerParts } from '../lifecycle/peer-parts.js';
@@ -308,14 +307,8 @@ export class PeerEngine implements Engine {
 
   async transferLeadership(request: { readonly to?: string }, control: CallControl): Promise<null> {
     const replica = await this.#awaitReplica('transferLeadership', control);
-    return transfer(
-      replica.node,
-      this.#parts,
-      this.#lifecycle.view.directory.members,
-      request.to,
-      this.#deadlines,
-      control,
-    );
+    const { members } = this.#lifecycle.view.directory;
+    return transfer(replica.node, this.#parts, members, request.to, this.#deadlines, control);
   }
 
   async diagnostics(_: null, control: CallControl): Promise<PeerDiagnostics> {

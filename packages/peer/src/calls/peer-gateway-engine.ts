@@ -49,11 +49,8 @@ export class PeerGatewayEngine implements GatewayEngine {
     request: Parameters<GatewayEngine['lease']>[0],
     control: CallControl,
   ): ReturnType<GatewayEngine['lease']> {
-    const replica = await this.#engine.fresh(
-      'a lease',
-      { consistency: request.consistency ?? 'linearizable' },
-      control,
-    );
+    const { consistency = 'linearizable' } = request;
+    const replica = await this.#engine.fresh('a lease', { consistency }, control);
     return { result: replica.machine.lease(request.id), position: positionOf(replica) };
   }
 
@@ -94,11 +91,14 @@ export class PeerGatewayEngine implements GatewayEngine {
     const { conf, leader, commit, id: self } = node.status();
     const reportOf = (id: number): SelfReport | undefined => (id === self ? clientUrls.self : answerOf?.(id));
     const members = view.directory.members.map((member) => ({
-      ...{ id: member.id, name: member.name, url: view.directory.urlOf(member) },
+      id: member.id,
+      name: member.name,
+      url: view.directory.urlOf(member),
       voter: conf.voters.includes(member.id) || conf.votersOutgoing.includes(member.id),
       started: member.incarnation !== '',
       clientUrls: reportOf(member.id)?.urls ?? clientUrls.lastOf(member),
-      ...{ version: reportOf(member.id)?.version, liveBytes: reportOf(member.id)?.liveBytes },
+      version: reportOf(member.id)?.version,
+      liveBytes: reportOf(member.id)?.liveBytes,
     }));
     const { liveBytes } = machine;
     const result = { members, leader, commitIndex: commit, appliedIndex: node.appliedIndex, liveBytes };

@@ -3,15 +3,14 @@ import { callControl, textToKey, type CallOptions } from '@coterie/kv';
 import { prefixRange } from '@coterie/kv/commands';
 import type { Engine, QuotaInfo } from '../api/engine.js';
 import type { Quotas } from '../api/peer.js';
+import { isWhole } from '../options/value-checks.js';
 
 /** The calls of {@link Quotas} over the engine's boundary. */
 export function quotaCalls(engine: Pick<Engine, 'write' | 'quotas'>): Quotas {
   return {
     set: async (quota, opts?: CallOptions): Promise<void> => {
       const { bytes } = plain(quota, ['prefix', 'bytes']);
-      if (typeof bytes !== 'number' || !Number.isSafeInteger(bytes) || bytes < 0) {
-        throw invalidWrite('bytes', 'must be a non-negative whole number of bytes');
-      }
+      if (!isWhole(bytes, 0)) throw invalidWrite('bytes', 'must be a non-negative whole number of bytes');
       const prefix = prefixOf(quota);
       await engine.write({ kind: 'setQuota', prefix, bytes, range: prefixRange(prefix) }, callControl(opts));
     },

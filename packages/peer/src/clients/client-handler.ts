@@ -43,10 +43,9 @@ import { withLeaseId } from '../calls/lease-ids.js';
 import { otherClusterPeers } from '../metrics/gauges.js';
 import type { Replica } from '../replica/replica.js';
 import type { PeerStatus } from '../api/engine.js';
-import { backupPieces } from './backup-pieces.js';
+import { AccountLoad, backupPieces, ClientReads, sizeOf } from './client-reads.js';
 import { checkRead } from './check-read.js';
 import { ClientManagement } from './client-management.js';
-import { AccountLoad, ClientReads, sizeOf } from './client-reads.js';
 import type { PassesAsPeer } from './self-admission.js';
 import type { SessionSubscriber } from '../replica/client-sessions.js';
 import { leasesOf, needsOf, type Rights } from './rights.js';
@@ -425,7 +424,10 @@ function reportOf(status: PeerStatus): { readonly report: MemberReport; readonly
   const { name, state, leader, members, featureLevel, doubt } = status;
   const outsiders = otherClusterPeers(status);
   const report: MemberReport = {
-    ...{ name, state, featureLevel, capabilities: Object.keys(memberCapabilities) },
+    name,
+    state,
+    featureLevel,
+    capabilities: Object.keys(memberCapabilities),
     ...(leader === undefined ? {} : { leader }),
     ...(doubt === undefined ? {} : { refusal: doubt }),
     ...(outsiders.length === 0 ? {} : { outsiders }),

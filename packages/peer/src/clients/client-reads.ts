@@ -1,9 +1,10 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, invalid } from '@coterie/errors';
 import type { EngineStream } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
 import type { ClientPort } from '@coterie/transport-ws';
 import { isUint8Array } from 'node:util/types';
 import type { ReadTurn } from '../calls/peer-engine.js';
+import type { BackupChunk } from '@coterie/mvcc';
 
 /**
  * The reads that are in the store at once. A get holds a value, a scan a page, and a list of keys 16 values. Each kind
@@ -237,4 +238,31 @@ export function sizeOf(data: unknown): number {
   if (Array.isArray(data)) for (const item of data) bytes += sizeOf(item);
   else for (const name in data) bytes += name.length + sizeOf((data as Record<string, unknown>)[name]);
   return bytes;
+}
+
+/** The bytes per response. With one 64 KiB page per round trip, a distant client would get about 1 MB/s. */
+const responseBytes = 2 ** 20;
+
+/** Groups a backup's pages into responses. Nothing is read before the client asks for it. */
+export function backupPieces(chunks: EngineStream<BackupChunk>): EngineStream<Uint8Array> {
+  let reading = false;
+  return {
+    next: async () => {
+      // Concurrent requests would interleave pages, and multiply the memory that one client can hold.
+      if (reading) throw invalid('request', 'for the next part of a backup came before the previous response');
+      reading = true;
+      const pieces: Uint8Array[] = [];
+      for (let size = 0; size < responseBytes;) {
+        const next = await chunks.next();
+        if (next === undefined) break;
+        for (const { bytes } of next) {
+          pieces.push(bytes);
+          size += bytes.length;
+        }
+      }
+      reading = false;
+      return pieces.length === 0 ? undefined : pieces;
+    },
+    close: () => chunks.close(),
+  };
 }

@@ -1,3 +1,5 @@
+import { flag, listOf, shape, text } from '../options/shapes.js';
+
 /** A member's entry in an {@link AddressBook}. */
 export interface BookEntry {
   readonly id: number;
@@ -21,18 +23,8 @@ export interface AddressBook {
   readonly retired: readonly string[];
 }
 
+const id = Number.isSafeInteger;
+const entry = shape({ id, name: text, url: text, incarnation: text, link: id, voter: flag });
+
 /** Checks a book that was received from another peer. */
-export function isAddressBook(value: unknown): value is AddressBook {
-  const { version, members, retired } = (value ?? {}) as Partial<Record<keyof AddressBook, unknown>>;
-  const isEntry = (entry: Partial<BookEntry> | null): boolean =>
-    [entry?.id, entry?.link].every(Number.isSafeInteger) &&
-    [entry?.name, entry?.url, entry?.incarnation].every((text) => typeof text === 'string') &&
-    typeof entry?.voter === 'boolean';
-  return (
-    Number.isSafeInteger(version) &&
-    Array.isArray(members) &&
-    members.every(isEntry) &&
-    Array.isArray(retired) &&
-    retired.every((name) => typeof name === 'string')
-  );
-}
+export const isAddressBook = shape({ version: Number.isSafeInteger, members: listOf(entry), retired: listOf(text) });

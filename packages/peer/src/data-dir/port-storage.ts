@@ -2,6 +2,8 @@ import { DataDir, diskPorts, memoryPorts, type Condemned, type DataDirPorts, typ
 import type { Store } from '@coterie/store';
 import { logMetadata, logName, parseIdentity, type Identity } from './identity.js';
 import type { MemberLog, PeerStorage } from './storage.js';
+import { sameLock } from '@coterie/transport-ws/local';
+import { TimeAnchor } from './time-anchor.js';
 
 /** The data directory of a peer over the file ports: a real disk, memory, or a simulated disk. */
 export class PortStorage implements PeerStorage {
@@ -108,4 +110,19 @@ export function diskStorage(dataDir: string, checkpointBytes?: number): PeerStor
 /** A data directory in memory. A restart is then equivalent to a wiped disk. */
 export function memoryStorage(): PeerStorage {
   return new PortStorage(memoryPorts(), true);
+}
+
+/**
+ * The disk of a shared peer, whose lock is already held. Once the directory is replaced, a checkpoint would damage the
+ * new host's store. It writes the history first, so these two calls stop it.
+ */
+export function sharedPorts(dir: string, checkpointBytes: number | undefined): DataDirPorts & { anchor: TimeAnchor } {
+  const [ports, locked] = [diskPorts(dir, checkpointBytes), sameLock(dir)];
+  const gone = (): Error => new Error(`${dir} was deleted or replaced`);
+  const background: DataDirPorts['background'] = {
+    ...ports.background,
+    open: (path, mode, done) => (locked() ? ports.background.open(path, mode, done) : done(gone())),
+    write: (file, bytes, at, done) => (locked() ? ports.background.write(file, bytes, at, done) : done(gone())),
+  };
+  return { ...ports, background, anchor: new TimeAnchor(dir) };
 }

@@ -1,5 +1,5 @@
 import type { BootstrapRecord } from '../data-dir/bootstrap-record.js';
-import { isObject } from '../options/value-checks.js';
+import { flag, listOf, optional, parseJson, shape, whole, type Check } from '../options/shapes.js';
 
 /**
  * The only message of discovery: a peer's current state. A probe carries the sender's, and its answer the receiver's.
@@ -39,57 +39,23 @@ export function encodeAnnouncement(announcement: Announcement): Uint8Array {
   return Buffer.from(JSON.stringify(announcement), 'utf8');
 }
 
+const shortText: Check = (value) => typeof value === 'string' && value !== '' && value.length <= textLengthMax;
+const address: Check = (value) => shortText(value) && URL.canParse(value as string);
+const peerFields = { name: shortText, incarnation: shortText, url: address, epoch: whole };
+const isAnnouncement = shape({
+  ...peerFields,
+  memberOf: optional(whole),
+  expect: optional(whole),
+  rank: optional(whole),
+  existing: optional(whole),
+  choice: optional(listOf(shortText)),
+  peers: optional(listOf(address)),
+  promise: optional(shape({ uid: whole, founders: listOf(shape(peerFields), Infinity, 1) })),
+  vote: optional(shape({ round: whole, accepted: optional(shape({ round: whole, commit: flag })) })),
+});
+
 /** Returns undefined for any bytes that are not a well-formed announcement. Unknown fields are ignored. */
 export function decodeAnnouncement(bytes: Uint8Array): Announcement | undefined {
-  if (bytes.length > announcementBytesMax) return undefined;
-  let value: unknown;
-  try {
-    value = JSON.parse(Buffer.from(bytes).toString('utf8'));
-  } catch {
-    return undefined;
-  }
-  const wellFormed =
-    isPeer(value) &&
-    ['memberOf', 'expect', 'rank', 'existing'].every((field) => optional(value[field], isNumber)) &&
-    optional(value['choice'], (choice) => isList(choice, isText)) &&
-    optional(value['peers'], (peers) => isList(peers, isUrl)) &&
-    optional(value['promise'], isProposal) &&
-    optional(value['vote'], isVote);
-  return wellFormed ? (value as Announcement) : undefined;
-}
-
-type Check = (value: unknown) => boolean;
-
-function optional(value: unknown, check: Check): boolean {
-  return value === undefined || check(value);
-}
-
-function isList(value: unknown, check: Check): value is readonly unknown[] {
-  return Array.isArray(value) && value.every(check);
-}
-
-function isNumber(value: unknown): boolean {
-  return Number.isSafeInteger(value) && (value as number) >= 0;
-}
-
-function isText(value: unknown): value is string {
-  return typeof value === 'string' && value !== '' && value.length <= textLengthMax;
-}
-
-function isUrl(value: unknown): boolean {
-  return isText(value) && URL.canParse(value);
-}
-
-function isPeer(value: unknown): value is Readonly<Record<string, unknown>> {
-  if (!isObject(value)) return false;
-  return isText(value['name']) && isText(value['incarnation']) && isUrl(value['url']) && isNumber(value['epoch']);
-}
-
-function isProposal(value: unknown): boolean {
-  return isObject(value) && isNumber(value['uid']) && isList(value['founders'], isPeer) && value['founders'].length > 0;
-}
-
-function isVote(value: unknown): boolean {
-  const isAccepted: Check = (each) => isObject(each) && isNumber(each['round']) && typeof each['commit'] === 'boolean';
-  return isObject(value) && isNumber(value['round']) && optional(value['accepted'], isAccepted);
+  const value = bytes.length > announcementBytesMax ? undefined : parseJson(bytes);
+  return isAnnouncement(value) ? (value as Announcement) : undefined;
 }

@@ -1,9 +1,9 @@
 import type { Logger } from '@coterie/kv';
 import type { Clock, Random } from '@coterie/raft';
 import type { PeerProblem } from '../api/engine.js';
-import type { Proposal } from '../data-dir/bootstrap-record.js';
+import type { BootstrapRecord, Proposal } from '../data-dir/bootstrap-record.js';
 import type { Identity } from '../data-dir/identity.js';
-import { linkIdOf } from '../network/link-id.js';
+import { linkIdOf } from '../network/link-table.js';
 import { decodeAnnouncement, encodeAnnouncement, type Announcement } from './announcement.js';
 import { Contacts } from './contacts.js';
 import { AddressMonitor } from './address-monitor.js';
@@ -56,12 +56,13 @@ const logAfterMs = 5000;
 
 /**
  * Finds the other peers through DNS or a discovery service, for as long as the peer runs. It polls the source and
- * probes the addresses. A {@link Search} acts on the results while the peer is empty, and an {@link AddressMonitor} afterwards.
+ * probes the addresses. A {@link Search} acts on the results while the peer is empty, and an {@link AddressMonitor}
+ * afterwards.
  */
 export class Discovery {
   readonly #host: DiscoveryHost;
   readonly #calls: TimedCalls;
-  readonly #context: DiscoveryContext;
+  readonly #context: DiscoveryHost & DiscoveryContext;
   readonly #prober: Prober;
   /** When each current problem began, by its text. Infinity once it has been logged. */
   #problemsSinceMs = new Map<string, number>();
@@ -72,7 +73,7 @@ export class Discovery {
   #sourceWasDown = false;
 
   constructor(host: DiscoveryHost) {
-    const { source, clock, random, ask } = host;
+    const { source, clock } = host;
     const contacts = new Contacts();
     const calls = new TimedCalls(clock);
     const poller = new SourcePoller(source, clock, calls, (listing) => {
@@ -81,9 +82,10 @@ export class Discovery {
     });
     this.#host = host;
     this.#calls = calls;
-    this.#context = { source, poller, contacts, url: () => host.url(), now: () => clock.now() };
+    this.#context = { ...host, poller, contacts, now: () => clock.now() };
     this.#prober = new Prober({
-      ...{ clock, random, calls, contacts, ask },
+      ...this.#context,
+      calls,
       announcement: () => this.#role!.announcement(),
       probed: ({ answer }) => this.#guard((role) => this.#heard(role, answer)),
     });
@@ -96,12 +98,8 @@ export class Discovery {
     const former = this.#identity;
     this.#identity = identity;
     if (memberId !== undefined) {
-      this.#role = new AddressMonitor({
-        ...{ ...this.#context, name, incarnation, uid: uid! },
-        isNew: former !== undefined && former.memberId === undefined,
-        hasLeader: () => this.#host.hasLeader(),
-        memberUrls: () => this.#host.memberUrls(),
-      });
+      const isNew = former !== undefined && former.memberId === undefined;
+      this.#role = new AddressMonitor({ ...this.#context, name, incarnation, uid: uid!, isNew });
     } else {
       const search = (this.#role = this.#search(identity));
       // A peer takes a new incarnation, or keeps an address book, only after contact with a cluster.
@@ -141,7 +139,6 @@ export class Discovery {
   }
 
   #search(identity: Identity): Search {
-    const { random, expect, mayFound } = this.#host;
     const { name, incarnation, bootstrap, ...rest } = identity;
     const found = ({ uid, founders: proposed }: Proposal): void => {
       const founders = proposed.map(({ epoch: _, ...each }) => ({ ...each, link: linkIdOf(each.name, each.url) }));
@@ -149,13 +146,8 @@ export class Discovery {
       this.#host.logger.info({ uid, founders: founders.map((each) => each.name) }, 'bootstrapping a new cluster');
       this.#host.founded({ ...rest, name, incarnation, uid, memberId, founders });
     };
-    return new Search(
-      {
-        ...{ ...this.#context, name, incarnation, random, expect, mayFound, found },
-        persist: (record) => this.#host.persist({ ...identity, bootstrap: record }),
-      },
-      bootstrap,
-    );
+    const persist = (record: BootstrapRecord): void => this.#host.persist({ ...identity, bootstrap: record });
+    return new Search({ ...this.#context, name, incarnation, found, persist }, bootstrap);
   }
 
   #heard(role: Search | AddressMonitor, announcement: Announcement | undefined): void {

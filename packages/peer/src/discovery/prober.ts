@@ -83,9 +83,8 @@ export class Prober {
         this.#inFlight--;
         contact.probedAtMs = clock.now();
         const tookMs = contact.probedAtMs - begunMs;
-        const backoffMs = Math.ceil(
-          Math.min(backoffMsMax, Math.max(tookMs, 'error' in result ? 2 * contact.delayMs : 0)),
-        );
+        const wantedMs = Math.max(tookMs, 'error' in result ? 2 * contact.delayMs : 0);
+        const backoffMs = Math.ceil(Math.min(backoffMsMax, wantedMs));
         contact.delayMs = tookMs > slowMs ? backoffMs - random.nextInt(backoffMs >> 2) : random.nextInt(jitterMs);
         contact.answer = 'value' in result ? decodeAnnouncement(result.value) : undefined;
         if ('error' in result) contact.fault = faultOf(result.error);

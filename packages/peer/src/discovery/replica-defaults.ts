@@ -2,13 +2,9 @@ import os from 'node:os';
 import { invalid } from '@coterie/errors';
 import { DataDir, diskPorts } from '@coterie/mvcc';
 import { systemRandom } from '@coterie/system';
+import { checkPeerOptions } from '../options/check-options.js';
 import { defaultName, defaultUrl, isWildcard, type Endpoint, type HostFacts } from '../options/host-defaults.js';
-import {
-  checkPeerOptions,
-  type ListenOptions,
-  type PeerOptions,
-  type ReplicaOptions,
-} from '../options/peer-options.js';
+import type { ListenOptions, PeerOptions, ReplicaOptions } from '../options/peer-options.js';
 import { isObject } from '../options/value-checks.js';
 
 const thisHost: HostFacts = {

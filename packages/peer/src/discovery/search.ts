@@ -9,7 +9,7 @@ import { sourceProblem, viewProblems, type DiscoveryContext } from './context.js
 /** The dependencies of a {@link Search}. */
 export interface SearchHost extends BootstrapHost, DiscoveryContext {
   readonly name: string;
-  readonly expect: number | undefined;
+  readonly expect?: number | undefined;
   /** False for a peer that must stay a learner. */
   readonly mayFound: boolean;
   /** The proposal is committed: this peer must become a member, as one of its founders. */
@@ -147,7 +147,10 @@ export class Search {
     const { name, incarnation, expect, mayFound, poller } = this.#host;
     const rank = this.#wasListed && mayFound && expect !== undefined ? poller.listing?.rank : undefined;
     return {
-      ...{ name, incarnation, url: this.#host.url(), ...this.#bootstrap.record },
+      name,
+      incarnation,
+      url: this.#host.url(),
+      ...this.#bootstrap.record,
       ...(expect === undefined ? {} : { expect }),
       ...(rank === undefined ? {} : { rank }),
     };

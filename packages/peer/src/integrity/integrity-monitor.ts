@@ -1,7 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import type { Clock } from '@coterie/raft';
-import type { Identity } from '../data-dir/identity.js';
 import { hashFormat, senderOf, type ControlMessage, type ControlMessageOf } from '../network/control-message.js';
 import type { LinkDirectory } from '../network/link-directory.js';
 import type { MemberTransport } from '../network/member-transport.js';
@@ -21,7 +20,6 @@ export interface IntegrityOptions {
 /** The dependencies of an {@link IntegrityMonitor}. */
 export interface IntegrityHost {
   readonly replica: Replica;
-  readonly identity: Identity;
   readonly directory: LinkDirectory;
   readonly transport: MemberTransport;
   readonly clock: Clock;
@@ -54,15 +52,13 @@ export class IntegrityMonitor {
   #divergence: CoterieError | undefined;
 
   constructor(host: IntegrityHost, options: IntegrityOptions) {
-    const { replica, clock, transport, transferMs } = host;
+    const { replica, clock } = host;
     const { node, machine, log } = replica;
     this.#host = host;
-    this.#hashes = new HashComparison(host.identity.memberId!);
+    this.#hashes = new HashComparison(replica.identity.memberId!);
     this.#sender = new SnapshotSender({
+      ...host,
       machine,
-      transport,
-      clock,
-      transferMs,
       maySend: () => (node.isLeader || node.leader === 0) && this.#divergence === undefined,
       members: () => host.directory.members,
     });
@@ -80,7 +76,7 @@ export class IntegrityMonitor {
   }
 
   onControl(message: ControlMessage): void {
-    if (message.uid !== this.#host.identity.uid) return;
+    if (message.uid !== this.#host.replica.identity.uid) return;
     if (message.type === 'rebuild') this.#sender.onRebuild(message);
     else if (message.type === 'hashes') this.#onHashes(message);
   }
@@ -106,18 +102,16 @@ export class IntegrityMonitor {
   }
 
   #broadcastHashes(): void {
-    const { replica, identity, directory } = this.#host;
+    const { replica, directory } = this.#host;
+    const { identity } = replica;
     const own = replica.machine.stateHashes();
     const newest = own.at(-1)?.index ?? 0;
     if (newest === this.#sentIndex && this.#ticks++ % resendTicks !== 0) return;
     this.#sentIndex = newest;
 
-    const message: ControlMessage = {
-      ...senderOf(identity, directory.names),
-      ...{ type: 'hashes', memberId: identity.memberId!, format: hashFormat },
-      hashes: own.map(({ index, chain, content }) => [index, chain, content]),
-    };
-
+    const hashes = own.map(({ index, chain, content }) => [index, chain, content] as const);
+    const sender = senderOf(identity, directory.names);
+    const message = { ...sender, type: 'hashes', memberId: identity.memberId!, format: hashFormat, hashes } as const;
     for (const link of directory.others) this.#host.transport.sendControl(link.id, message);
   }
 

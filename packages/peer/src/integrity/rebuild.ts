@@ -21,7 +21,6 @@ import type { LinkDirectory } from '../network/link-directory.js';
 export interface RebuildHost {
   readonly storage: PeerStorage;
   readonly identity: Identity;
-  readonly url: string;
   readonly directory: LinkDirectory;
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
@@ -32,7 +31,7 @@ export interface RebuildHost {
   /** The others have a configuration without this member. */
   removed(permanently: boolean): void;
   /** Asks for the members at addresses without a link. The answers arrive through `onControl`. */
-  search?(): void;
+  search(): void;
 }
 
 /** The snapshot that was received, or the reason why this member's id was replaced meanwhile. */
@@ -199,9 +198,9 @@ export class Rebuild {
     for (const link of directory.others) {
       this.#host.send(link.id, { ...this.#me(), type: 'rebuild', memberId: memberId!, minIndex: this.#minIndex });
       // A member that was removed meanwhile would otherwise wait in vain.
-      this.#host.send(link.id, { ...this.#me(), type: 'who', memberId: memberId!, url: this.#host.url });
+      this.#host.send(link.id, { ...this.#me(), type: 'who', memberId: memberId!, url: directory.url });
     }
-    this.#host.search?.();
+    this.#host.search();
   }
 
   #me(): Sender {
@@ -210,9 +209,9 @@ export class Rebuild {
 
   /** Reports that the disk is intact, so that it is not counted as lost. The configuration is unknown at this stage. */
   #describeSelf(): ControlMessage {
-    const { identity, url } = this.#host;
+    const { identity, directory } = this.#host;
     const known = { memberId: identity.memberId!, founders: identity.founders ?? [], appliedIndex: 0 };
-    return { ...this.#me(), type: 'iam', url, ...known };
+    return { ...this.#me(), type: 'iam', url: directory.url, ...known };
   }
 
   /** Detects removal. As in `MembershipManager`, the sender must have applied all that is committed here. */

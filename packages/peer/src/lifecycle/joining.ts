@@ -100,8 +100,13 @@ export class Joining {
     const { view, transport } = host;
     const { featureLevel, ports, join, learner, zone } = host.parts;
     return {
-      ...{ directory: view.directory, random: ports.random, now: () => ports.clock.now(), learner, zone },
-      ...{ supportedLevel: featureLevel, joinOnly: !mayBootstrap(identity, join !== undefined) },
+      directory: view.directory,
+      random: ports.random,
+      now: () => ports.clock.now(),
+      learner,
+      zone,
+      supportedLevel: featureLevel,
+      joinOnly: !mayBootstrap(identity, join !== undefined),
       joined: (next) => {
         this.leave();
         view.problems.joined();

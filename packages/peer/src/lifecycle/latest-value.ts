@@ -33,12 +33,9 @@ export class LatestValue<T> {
     let ended = false;
     let waker: (() => void) | undefined;
     const settle = (): readonly T[] | undefined => {
-      if (ended) return undefined;
-      if (seen !== this.#version) {
-        seen = this.#version;
-        return [this.#value];
-      }
-      return undefined;
+      if (ended || seen === this.#version) return undefined;
+      seen = this.#version;
+      return [this.#value];
     };
     return {
       next: () =>

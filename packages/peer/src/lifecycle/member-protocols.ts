@@ -1,17 +1,15 @@
 import type { CoterieError } from '@coterie/errors';
 import type { Maintenance } from '@coterie/mvcc';
-import type { NodeId } from '@coterie/raft';
 import { isRestoredUid } from '@coterie/session';
 import { Autopilot } from '../autopilot/autopilot.js';
 import { Retirement } from '../autopilot/retirement.js';
 import { mayBootstrap } from '../membership/identity-check.js';
 import { LogSamples } from '../membership/log-samples.js';
 import { MemberChanges } from '../membership/member-changes.js';
+import { type MemberContext } from '../membership/member-context.js';
 import { MemberTracker } from '../membership/member-states.js';
 import { MembershipManager } from '../membership/membership-manager.js';
 import { RollbackDetector } from '../membership/rollback-detector.js';
-import type { ControlMessage } from '../network/control-message.js';
-import type { ProblemReport } from '../network/peer-problems.js';
 import type { Replica } from '../replica/replica.js';
 import { supportedLevel } from './peer-parts.js';
 import type { StageHost } from './stage-host.js';
@@ -44,18 +42,27 @@ export function memberProtocols(
   const { join, zone, joinTimeoutMs, clientNames } = parts;
   const autopilot = parts.autopilot && new Autopilot(parts.autopilot, electionTimeoutMs, parts.logger);
   const policy = parts.policy ?? autopilot;
-  const common = {
-    ...{ directory, identity, random, electionTimeoutMs, supportedLevel: supportedLevel(parts) },
+  const common: MemberContext = {
+    directory,
+    identity,
+    random,
+    electionTimeoutMs,
+    heartbeatMs,
+    supportedLevel: supportedLevel(parts),
     now: () => clock.now(),
     status: () => node.status(),
     featureLevel: () => machine.featureLevel,
-    send: (link: NodeId, message: ControlMessage) => transport.sendControl(link, message),
-    problem: (error: CoterieError, report: ProblemReport) => problems.report(report, error),
-    diverged: (error: CoterieError) => host.failed(stage, error),
+    send: (link, message) => transport.sendControl(link, message),
+    problem: (error, report) => problems.report(report, error),
+    diverged: (error) => host.failed(stage, error),
   };
   const alone = Object.keys(parts.peers).length === 1;
   const changes: MemberChanges = new MemberChanges({
-    ...{ ...common, heartbeatMs, zone, policy, joinTimeoutMs, clientNames },
+    ...common,
+    zone,
+    policy,
+    joinTimeoutMs,
+    clientNames,
     bootstrapsAlone: mayBootstrap({}, join !== undefined) && alone,
     // A restored member lists only itself in order to start, and `coterie serve` does that by default.
     hasList: directory.hasList && !(alone && isRestoredUid(identity.uid!)),
@@ -71,7 +78,9 @@ export function memberProtocols(
   });
   const samples = new LogSamples(node, log, (work) => host.runIfCurrent(stage, work));
   const membership: MembershipManager = new MembershipManager({
-    ...{ ...common, changes, replaced: rejoin },
+    ...common,
+    changes,
+    replaced: rejoin,
     noteIdentity: (fields) => host.noteIdentity(fields),
     removed: (permanently) => host.removed(stage, permanently),
     rollback: new RollbackDetector({ ...common, transport, problems, node, samples, rolledBack: rejoin }),
@@ -79,5 +88,5 @@ export function memberProtocols(
     absent: (status) => changes.leader.absent(status),
     raiseLevel: (level, members) => maintenance.raiseLevel(level, members),
   });
-  return { membership, changes, retirement: autopilot && new Retirement({ ...common, autopilot, heartbeatMs }) };
+  return { membership, changes, retirement: autopilot && new Retirement({ ...common, autopilot }) };
 }

@@ -22,7 +22,12 @@ export class PeerDiscovery extends Discovery {
     const { view, transport } = host;
     const { ports, logger, learner } = host.parts;
     super({
-      ...{ ...parts, ...outcomes, clock: ports.clock, random: ports.random, logger, mayFound: learner !== true },
+      ...parts,
+      ...outcomes,
+      clock: ports.clock,
+      random: ports.random,
+      logger,
+      mayFound: learner !== true,
       ask: (address, request, signal) =>
         transport.request({ address }, Buffer.concat([Uint8Array.of(discoveryKind), request]), { signal }),
       url: () => view.directory.url,

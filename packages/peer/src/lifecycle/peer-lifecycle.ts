@@ -12,8 +12,7 @@ import { Reconnector } from '../membership/reconnector.js';
 import { ClusterView } from '../network/cluster-view.js';
 import type { ControlMessage } from '../network/control-message.js';
 import { LinkDirectory } from '../network/link-directory.js';
-import { MemberTransport } from '../network/member-transport.js';
-import { noTransport } from '../network/no-transport.js';
+import { MemberTransport, noTransport } from '../network/member-transport.js';
 import { withBoundPort } from '../options/host-defaults.js';
 import { asCoterieError, closedError, DamagedStore, removedError } from '../replica/peer-errors.js';
 import type { Replica } from '../replica/replica.js';
@@ -88,14 +87,21 @@ export class PeerLifecycle {
       if (stage === this.#stage) end();
     };
     const reconnector = new Reconnector({
-      ...{ directory, transport, problems: view.problems, clock: parts.ports.clock, join: parts.join },
+      directory,
+      transport,
+      problems: view.problems,
+      clock: parts.ports.clock,
+      join: parts.join,
       supportedLevel: supportedLevel(parts),
       identity: () => this.#identity.value,
       discovered: () => this.#discovery?.strangerUrls() ?? [],
       answered: (message) => this.#onControl(0, message),
     });
     this.#host = {
-      ...{ parts, view, transport, reconnector },
+      parts,
+      view,
+      transport,
+      reconnector,
       identity: () => this.#identity.value!,
       saveIdentity: (identity) => this.#identity.save(identity),
       noteIdentity: (fields) => this.#identity.note(fields),
@@ -143,10 +149,7 @@ export class PeerLifecycle {
    */
   async untilReset(control: CallControl): Promise<void> {
     if (this.#stage.name !== 'resetting') return;
-    await this.#deadlines.run<undefined>('giving up the old id', control, 0, (resolve) => {
-      void this.#transition.then(() => resolve(undefined));
-      return undefined;
-    });
+    await this.#deadlines.race('giving up the old id', control, 0, () => this.#transition);
   }
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT if the transport would not dial the address */

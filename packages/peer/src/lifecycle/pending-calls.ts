@@ -25,14 +25,12 @@ export class PendingCalls<T> {
   }
 
   admit(value: T): void {
-    const waiters = [...this.#waiters];
+    for (const waiter of this.#waiters) waiter.resolve(value);
     this.#waiters.clear();
-    for (const waiter of waiters) waiter.resolve(value);
   }
 
   fail(error: Error): void {
-    const waiters = [...this.#waiters];
+    for (const waiter of this.#waiters) waiter.reject(error);
     this.#waiters.clear();
-    for (const waiter of waiters) waiter.reject(error);
   }
 }

@@ -82,7 +82,10 @@ export class Rebuilding {
     await replica?.close(this.refusal);
     if (!this.#host.isCurrent(this)) return undefined;
     this.#rebuild = new Rebuild({
-      ...{ storage, identity: this.identity, url: directory.url, directory, clock: parts.ports.clock },
+      storage,
+      identity: this.identity,
+      directory,
+      clock: parts.ports.clock,
       electionTimeoutMs: parts.options.electionTimeoutMs,
       supportedLevel: supportedLevel(parts),
       send: (link, message) => transport.sendControl(link, message),

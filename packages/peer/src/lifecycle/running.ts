@@ -81,7 +81,9 @@ export class Running {
     const { parts, transport } = host;
     const replica = await Replica.open({
       ...parts,
-      ...{ transport, identity: this.identity, hashEvery: parts.integrity?.hashEvery },
+      transport,
+      identity: this.identity,
+      hashEvery: parts.integrity?.hashEvery,
       traces: transport.traces,
       whyPaused: () => this.divergence,
       holdsWrites: () => this.#member?.membership.holdsWrites() === true,
@@ -119,7 +121,8 @@ export class Running {
     const every = (ms: number, work: () => void): unknown =>
       parts.ports.clock.setInterval(() => host.runIfCurrent(this, work), ms);
     this.#member = {
-      ...{ replica, integrity },
+      replica,
+      integrity,
       ...memberProtocols(host, this, replica, maintenance, (error) => host.rolledBack(this, error)),
       timers: [
         every(parts.options.heartbeatMs, () => this.#onHeartbeat()),
@@ -207,8 +210,12 @@ export class Running {
     const { parts, transport } = host;
     return new IntegrityMonitor(
       {
-        ...{ replica, identity: this.identity, directory: host.view.directory, transport, clock: parts.ports.clock },
-        ...{ transferMs: parts.options.snapshotTransferMs, logger: parts.logger },
+        replica,
+        directory: host.view.directory,
+        transport,
+        clock: parts.ports.clock,
+        transferMs: parts.options.snapshotTransferMs,
+        logger: parts.logger,
         differs: (error) => host.damaged(this, error),
         changed: () => host.changed(),
       },

@@ -1,33 +1,26 @@
 import { CoterieError } from '@coterie/errors';
 import { featureLevels } from '@coterie/kv/commands';
 import type { ChangeResult, ConfChange, CoreStatus, NodeId } from '@coterie/raft';
-import type { Identity } from '../data-dir/identity.js';
 import type { ControlMessageOf, HealthReport } from '../network/control-message.js';
-import type { LinkDirectory } from '../network/link-directory.js';
 import { isObject } from '../options/value-checks.js';
 import { admit, type Admission, type JoinRoute } from './admission.js';
 import { planChange } from './change-plan.js';
 import { encodeEdit, type ConfEdit } from './conf-edit.js';
 import { checkedRequest, isApplied } from './member-change.js';
+import { type MemberContext } from './member-context.js';
 import { isJoining, type MemberTracker, type TrackedMember } from './member-states.js';
 import { promoteAll, type MembershipPolicy } from './membership-policy.js';
 import { nextEdit } from './next-edit.js';
 
 /** The dependencies of a {@link ChangeLeader}. */
-export interface ChangeLeaderHost {
-  readonly directory: LinkDirectory;
-  readonly identity: Identity;
+export interface ChangeLeaderHost extends MemberContext {
   readonly tracker: MemberTracker;
   /** Whether this member runs with a static list, which exempts it from autopilot. */
   readonly hasList: boolean;
-  readonly electionTimeoutMs: number;
   readonly joinTimeoutMs?: number | undefined;
   readonly policy?: MembershipPolicy | undefined;
   readonly clientNames?: readonly string[] | undefined;
-  now(): number;
-  status(): CoreStatus;
   termAt(index: number): number | undefined;
-  featureLevel(): number;
   /** The highest feature level that a member supports, if it has reported that lately. */
   levelOf?(member: NodeId): number | undefined;
   change(change: ConfChange, records: readonly (Uint8Array | undefined)[]): ChangeResult;
@@ -85,17 +78,19 @@ export class ChangeLeader {
   /** Handles a join. An edit is proposed if no other is pending: the senders retry, so concurrent joins take turns. */
   onJoin(join: ControlMessageOf<'join'>, route: JoinRoute): Admission {
     const host = this.#host;
-    const { directory, electionTimeoutMs, clientNames = [] } = host;
+    const { directory, clientNames = [] } = host;
     const status = host.status();
     if (status.role !== 'leader') return undefined;
     const members = this.#states(status);
     const admission = admit(join, route, {
-      ...{ members, electionTimeoutMs, clientNames, featureLevel: host.featureLevel() },
-      ...{ founders: host.identity.founders ?? [], retired: directory.book?.retired ?? [] },
+      ...host,
+      members,
+      clientNames,
+      featureLevel: host.featureLevel(),
+      founders: host.identity.founders ?? [],
+      retired: directory.book?.retired ?? [],
       hasRequests: directory.sparse,
       sameList: directory.isSameList(join.names),
-      checkAddress: (address) => host.checkAddress(address),
-      levelOf: (member) => host.levelOf?.(member),
     });
     if (admission !== undefined && 'edit' in admission && this.isSettled(status))
       this.#propose(admission.edit, status, members);
@@ -196,11 +191,7 @@ export class ChangeLeader {
   #propose(edit: ConfEdit, status: CoreStatus, members: readonly TrackedMember[]): void {
     const host = this.#host;
     const context = { status, members, founders: host.identity.founders ?? [], version: host.directory.version };
-    const { change, records } = encodeEdit(edit, {
-      ...context,
-      movedTo: host.movedTo(),
-      hasList: host.hasList,
-    });
+    const { change, records } = encodeEdit(edit, { ...context, movedTo: host.movedTo(), hasList: host.hasList });
     const result = host.change(change, records);
     if (result.ok) this.#proposed = result;
   }

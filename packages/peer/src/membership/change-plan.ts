@@ -1,6 +1,7 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
-import { linkIdOf } from '../network/link-id.js';
-import { membersMax, votersMax, type Member } from '../network/member-record.js';
+import { linkIdOf } from '../network/link-table.js';
+import { membersMax, type Member } from '../network/member-record.js';
+import { votersMax } from '../options/value-checks.js';
 import type { ConfEdit } from './conf-edit.js';
 import type { ChangeRequest } from './member-change.js';
 import { arrived, isJoining, type TrackedMember } from './member-states.js';

@@ -1,16 +1,10 @@
 import { fromPlainError, type CoterieError } from '@coterie/errors';
-import type { CoreStatus, Random } from '@coterie/raft';
 import type { ControlMessageOf } from '../network/control-message.js';
-import type { LinkDirectory } from '../network/link-directory.js';
 import { isApplied, type ChangeRequest } from './member-change.js';
+import { type MemberContext } from './member-context.js';
 
 /** The dependencies of {@link ChangeRequests}. */
-export interface ChangeRequestsHost {
-  readonly directory: LinkDirectory;
-  readonly random: Random;
-  readonly heartbeatMs: number;
-  now(): number;
-  status(): CoreStatus;
+export interface ChangeRequestsHost extends MemberContext {
   /** Sends a request to the leader, which may be this member. */
   submit(fields: Pick<ControlMessageOf<'change'>, 'nonce' | 'term' | 'change'>): void;
 }

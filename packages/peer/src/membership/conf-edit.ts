@@ -95,7 +95,10 @@ function withCarrier(
     // A forced recovery makes a learner the voter without rewriting its record.
     const wanted = member.wanted === 'demoted' ? undefined : member.wanted;
     return {
-      ...{ ...member, rev, link, listed: founder ? stillListed : undefined },
+      ...member,
+      rev,
+      link,
+      listed: founder ? stillListed : undefined,
       ...(member.voter && { wanted, leaving: undefined, returning: undefined }),
       url: member.id === status.id && !write.includes(member) ? (movedTo ?? member.url) : member.url,
       removals: member === carrier ? removals : undefined,

@@ -1,17 +1,10 @@
 import type { CoreStatus, NodeId } from '@coterie/raft';
-import type { LinkDirectory } from '../network/link-directory.js';
+import { type MemberContext } from './member-context.js';
 
-export interface FeatureLevelHost {
-  readonly directory: LinkDirectory;
-  /**
-   * The highest level that this member accepts: its build's, or `featureLevelMax`. No leader raises the cluster above
-   * it, but the cluster may be higher already.
-   */
-  readonly supportedLevel: number;
-  status(): CoreStatus;
-  now(): number;
-  /** The active level, as applied on this member. */
-  featureLevel(): number;
+export interface FeatureLevelHost extends Pick<
+  MemberContext,
+  'directory' | 'supportedLevel' | 'status' | 'now' | 'featureLevel'
+> {
   /** The members whose join has stalled. They count only if they report a level. */
   absent?(status: CoreStatus): readonly NodeId[];
   /** Proposes a level. Apply raises it only if the cluster has no members other than `members` by then. */

@@ -1,7 +1,7 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import { checkName, shown } from '@coterie/kv';
 import type { ConfState } from '@coterie/raft';
-import type { MemberChange } from '../api/members.js';
+import type { MemberChange } from '@coterie/session';
 import { isListed, type Member } from '../network/member-record.js';
 import { removalsOf } from '../network/removals.js';
 import { isObject } from '../options/value-checks.js';

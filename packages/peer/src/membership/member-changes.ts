@@ -5,13 +5,12 @@ import type { Identity } from '../data-dir/identity.js';
 import { senderOf, type ControlMessage, type HealthReport, type Sender } from '../network/control-message.js';
 import { revOf } from '../network/link-table.js';
 import type { Member } from '../network/member-record.js';
-import type { ProblemReport } from '../network/peer-problems.js';
 import { ChangeLeader, type ChangeLeaderHost } from './change-leader.js';
-import { ChangeRequests, type ChangeRequestsHost, type PendingChange } from './change-requests.js';
+import { ChangeRequests, type PendingChange } from './change-requests.js';
 import { isDescribed, type ChangeRequest, type Description } from './member-change.js';
 
 /** The dependencies of {@link MemberChanges}. */
-export interface MemberChangesHost extends Omit<ChangeLeaderHost, 'movedTo'>, Omit<ChangeRequestsHost, 'submit'> {
+export interface MemberChangesHost extends Omit<ChangeLeaderHost, 'movedTo'> {
   readonly zone?: string | undefined;
   /** Whether an empty directory with this peer's options would bootstrap a cluster without asking any other peer. */
   readonly bootstrapsAlone: boolean;
@@ -19,11 +18,7 @@ export interface MemberChangesHost extends Omit<ChangeLeaderHost, 'movedTo'>, Om
   stored(): Identity;
   /** Stores that this member's record is up to date with the advertised address. */
   saveUrl(url: string): void;
-  send(link: NodeId, message: ControlMessage): void;
   onReport(report: HealthReport): void;
-  problem(error: CoterieError, report: ProblemReport): void;
-  /** This member's disk is from before the cluster grew. */
-  diverged(error: CoterieError): void;
 }
 
 /** The leader repeats an unchanged health report at this interval, in heartbeats. */

@@ -1,5 +1,5 @@
 import type { CoreStatus, NodeId } from '@coterie/raft';
-import { linkIdOf } from '../network/link-id.js';
+import { linkIdOf } from '../network/link-table.js';
 import type { MemberHealth } from '../network/member-health.js';
 import type { Member } from '../network/member-record.js';
 import { isSameUrl } from './member-url.js';
@@ -53,7 +53,11 @@ export class MemberTracker {
       const recent = match >= Math.max(id, this.#commits.older, commit - caughtUpEntries);
       const receiving = progress.some((each) => each.id === id && each.state === 'snapshot');
       return {
-        ...{ ...member, leader, healthy, match, voter: conf.voters.includes(id) || conf.votersOutgoing.includes(id) },
+        ...member,
+        leader,
+        healthy,
+        match,
+        voter: conf.voters.includes(id) || conf.votersOutgoing.includes(id),
         caughtUp: leader || (healthy && recent && !receiving),
         silentMs: leader ? 0 : Math.min(this.#health.silentMs(id, nowMs), nowMs - snapshotAtMs),
         lag: leader ? 0 : Math.max(0, commit - match),

@@ -1,27 +1,27 @@
 import { CoterieError } from '@coterie/errors';
 import { featureLevels } from '@coterie/kv/commands';
 import type { CoreStatus, NodeId, TransportCaller } from '@coterie/raft';
-import type { Identity } from '../data-dir/identity.js';
 import { senderOf, type ControlMessage, type ControlMessageOf, type Sender } from '../network/control-message.js';
-import type { PeerProblems, ProblemReport } from '../network/peer-problems.js';
+import type { PeerProblems } from '../network/peer-problems.js';
 import { removalsOf, wasRemoved } from '../network/removals.js';
 import type { JoinRoute } from './admission.js';
 import { FeatureLevelTracker, type FeatureLevelHost } from './feature-level-tracker.js';
 import type { MemberChanges } from './member-changes.js';
+import { type MemberContext } from './member-context.js';
 import { OtherClusters, type OtherClustersHost } from './other-clusters.js';
 import type { Reconnector } from './reconnector.js';
 import { departure } from './replacement.js';
 import type { RollbackDetector } from './rollback-detector.js';
 
-export interface MembershipHost extends FeatureLevelHost, Pick<OtherClustersHost, 'noteIdentity'> {
-  readonly identity: Identity;
-  send(link: NodeId, message: ControlMessage): void;
+export interface MembershipHost
+  extends
+    FeatureLevelHost,
+    Pick<MemberContext, 'identity' | 'send' | 'problem'>,
+    Pick<OtherClustersHost, 'noteIdentity'> {
   /** This member's id is no longer in the cluster's configuration. */
   removed(permanently: boolean): void;
   /** This member was dropped or its name has a newer id, so the peer must rejoin. */
   replaced(error: CoterieError): void;
-  /** Reports a problem that needs an operator. Called repeatedly while the problem lasts. */
-  problem(error: CoterieError, report: ProblemReport): void;
   /** Without it, rolled-back disks are not detected. */
   readonly rollback?: RollbackDetector;
   /** Without it, joins are ignored and the configuration never changes. */

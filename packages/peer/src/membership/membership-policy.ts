@@ -1,5 +1,6 @@
 import type { NodeId } from '@coterie/raft';
-import { votersMax, type Member } from '../network/member-record.js';
+import { type Member } from '../network/member-record.js';
+import { votersMax } from '../options/value-checks.js';
 
 /** A member as the leader sees it. */
 export interface MemberState extends Member {

@@ -1,4 +1,4 @@
-import { votersMax } from '../network/member-record.js';
+import { votersMax } from '../options/value-checks.js';
 import { holdsName } from './admission.js';
 import type { ConfEdit } from './conf-edit.js';
 import { arrived, isJoinExpired, isJoining, tookAddressOf, type TrackedMember } from './member-states.js';

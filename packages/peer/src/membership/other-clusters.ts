@@ -1,18 +1,15 @@
 import { CoterieError, invariant } from '@coterie/errors';
-import type { CoreStatus, NodeId } from '@coterie/raft';
+import type { NodeId } from '@coterie/raft';
 import { isRestoredUid } from '@coterie/session';
 import type { Identity } from '../data-dir/identity.js';
 import type { ControlMessage, ControlMessageOf } from '../network/control-message.js';
-import type { LinkDirectory } from '../network/link-directory.js';
-import type { ProblemReport } from '../network/peer-problems.js';
+import { type MemberContext } from './member-context.js';
 
 /** The dependencies of {@link OtherClusters}. */
-export interface OtherClustersHost {
-  readonly identity: Identity;
-  readonly directory: LinkDirectory;
-  now(): number;
-  status(): CoreStatus;
-  problem(error: CoterieError, report: ProblemReport): void;
+export interface OtherClustersHost extends Pick<
+  MemberContext,
+  'identity' | 'directory' | 'now' | 'status' | 'problem'
+> {
   /** Without it, what is known of other clusters lasts until the next start. */
   noteIdentity?(fields: Pick<Identity, 'replaces' | 'rivals'>): void;
   /** Whether the link is up. */

@@ -137,10 +137,9 @@ export class Reconnector {
     if (this.#requests.pending >= pendingMax || begunMs < (this.#slowUntilMs ?? -Infinity)) return;
     const size = this.#slowUntilMs === undefined ? probesPerRound : 1;
     const { book, url } = directory;
-    const who: ControlMessage = {
-      ...{ ...senderOf(identity, directory.names), type: 'who', url, memberId: identity.memberId },
-      ...{ supports: supportedLevel, ...(book === undefined ? {} : { book, version: book.version }) },
-    };
+    const known = book === undefined ? {} : { book, version: book.version };
+    const sender = { ...senderOf(identity, directory.names), supports: supportedLevel, ...known };
+    const who: ControlMessage = { ...sender, type: 'who', url, memberId: identity.memberId };
     const others = targets.filter(({ address }) => address !== url);
     for (let count = 0; count < Math.min(size, others.length); count++) {
       const target = others[this.#next++ % others.length]!;

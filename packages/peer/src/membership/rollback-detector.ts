@@ -1,31 +1,21 @@
 import { CoterieError } from '@coterie/errors';
 import { featureLevels } from '@coterie/kv/commands';
-import type { CoreStatus, NodeId, RaftNode, Random } from '@coterie/raft';
-import type { Identity } from '../data-dir/identity.js';
+import type { CoreStatus, NodeId, RaftNode } from '@coterie/raft';
 import { isRolledBack } from '../network/ack-tracker.js';
 import { senderOf, type ControlMessage, type ControlMessageOf, type LogSample } from '../network/control-message.js';
-import type { LinkDirectory } from '../network/link-directory.js';
 import type { MemberTransport } from '../network/member-transport.js';
 import type { PeerProblems } from '../network/peer-problems.js';
 import { isSame, type LogSamples } from './log-samples.js';
+import { type MemberContext } from './member-context.js';
 
 /** The dependencies of a {@link RollbackDetector}. */
-export interface RollbackHost {
-  readonly directory: LinkDirectory;
-  readonly identity: Identity;
+export interface RollbackHost extends MemberContext {
   readonly transport: Pick<MemberTransport, 'acks' | 'floor' | 'held' | 'sendControl'>;
   readonly problems: Pick<PeerProblems, 'list' | 'report' | 'faultOf'>;
   readonly node: Pick<RaftNode, 'status' | 'durable' | 'termAt'>;
   readonly samples: LogSamples;
-  readonly random: Random;
-  /** The highest level that this member accepts. Below `detectionLevel`, detection is off. */
-  readonly supportedLevel: number;
-  readonly electionTimeoutMs: number;
-  now(): number;
   /** This member's disk has lost acknowledged data, so it must give up its id. */
   rolledBack(error: CoterieError): void;
-  /** The cluster has continued without entries that are committed here. */
-  diverged(error: CoterieError): void;
 }
 
 type LogReport = ControlMessageOf<'standing'>;
@@ -145,8 +135,14 @@ export class RollbackDetector {
     const { term = 0, index = 0, vote = 0 } = about === undefined ? {} : (transport.acks.of(about) ?? {});
     const { durable } = node;
     const message: LogReport = {
-      ...{ ...senderOf(identity, directory.names), type: 'standing', asks, answers },
-      ...{ memberId: status.id, term: status.term, lastIndex: status.lastIndex, leads: status.role === 'leader' },
+      ...senderOf(identity, directory.names),
+      type: 'standing',
+      asks,
+      answers,
+      memberId: status.id,
+      term: status.term,
+      lastIndex: status.lastIndex,
+      leads: status.role === 'leader',
       durable: [durable.term, durable.index],
       commit: [node.termAt(status.commit) ?? 0, status.commit],
       ...(committed === undefined ? {} : { committed }),

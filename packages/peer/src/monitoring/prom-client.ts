@@ -31,9 +31,11 @@ class Collector {
     return (this.#collecting ??= this.peers.collect().finally(() => (this.#collecting = undefined)));
   }
 
-  #metric(name: string, { type, help }: Pick<Metric, 'type' | 'help'>): object {
+  #metric(name: string, about: Pick<Metric, 'type' | 'help'>): object {
     const metric = {
-      ...{ name, type, help, aggregator: 'first' },
+      name,
+      ...about,
+      aggregator: 'first',
       reset: (): void => undefined,
       get: async (): Promise<object> => {
         const collected = (await this.#collect()).get(name);
@@ -41,7 +43,7 @@ class Collector {
           suffix === '' ? { labels, value } : { metricName: name + suffix, labels, value },
         );
         // An OpenMetrics registry removes `_total` from `metric.name`, and appends it to each series.
-        return { name: metric.name, type, help, aggregator: metric.aggregator, values };
+        return { name: metric.name, ...about, aggregator: metric.aggregator, values };
       },
     };
     return metric;

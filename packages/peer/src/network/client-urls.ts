@@ -1,5 +1,6 @@
 import type { NodeId } from '@coterie/raft';
 import type { UrlsByName } from '../data-dir/identity.js';
+import { listOf, parseJson, text } from '../options/shapes.js';
 import type { LinkDirectory } from './link-directory.js';
 import type { Member } from './member-record.js';
 import { coterieVersion } from './version.js';
@@ -100,27 +101,20 @@ export class ClientUrls {
   }
 }
 
-function isUrls(value: unknown): value is readonly string[] {
-  return Array.isArray(value) && value.every((url) => typeof url === 'string');
-}
+const isUrls = listOf(text);
 
 function isEntry(value: unknown): value is UrlsByName[number] {
   return Array.isArray(value) && typeof value[0] === 'string' && isUrls(value[1]);
 }
 
 function decode(bytes: Uint8Array): Report | undefined {
-  try {
-    const { urls, ask, known, version, liveBytes } = JSON.parse(Buffer.from(bytes).toString('utf8', 1)) as Record<
-      string,
-      unknown
-    >;
-    if (!isUrls(urls)) return undefined;
-    return {
-      ...{ urls, ask: ask === true, known: Array.isArray(known) ? known.filter(isEntry) : [] },
-      version: typeof version === 'string' ? version : undefined,
-      liveBytes: typeof liveBytes === 'number' ? liveBytes : undefined,
-    };
-  } catch {
-    return undefined;
-  }
+  const { urls, ask, known, version, liveBytes } = (parseJson(bytes.subarray(1)) ?? {}) as Record<string, unknown>;
+  if (!isUrls(urls)) return undefined;
+  return {
+    urls: urls as readonly string[],
+    ask: ask === true,
+    known: Array.isArray(known) ? known.filter(isEntry) : [],
+    version: typeof version === 'string' ? version : undefined,
+    liveBytes: typeof liveBytes === 'number' ? liveBytes : undefined,
+  };
 }

@@ -1,6 +1,18 @@
 import type { PlainError } from '@coterie/errors';
 import { isAddressBook, type AddressBook } from '../data-dir/address-book.js';
 import type { Founder, Identity } from '../data-dir/identity.js';
+import {
+  flag,
+  listOf,
+  oneOf,
+  optional,
+  parseJson,
+  shape,
+  text,
+  tupleOf,
+  whole,
+  type Check,
+} from '../options/shapes.js';
 
 /** A peer's progress toward membership. `promised` means that it has agreed to a bootstrap. */
 export type JoinState = 'empty' | 'promised' | 'member';
@@ -155,120 +167,62 @@ export function encodeControl(message: ControlMessage): Uint8Array {
   return Buffer.from(JSON.stringify(message), 'utf8');
 }
 
-const types = new Set([
-  ...['who', 'iam', 'promise', 'join', 'joined', 'refused', 'rebuild', 'hashes', 'standing'],
-  ...['change', 'declined', 'health', 'closing'],
-]);
-const addressed = new Set(['promise', 'joined', 'refused']);
-const states = new Set(['empty', 'promised', 'member']);
+const founders = listOf(shape({ name: text, url: text, incarnation: text }));
+
+/** The fields that each type requires. */
+const fieldsByType: Readonly<Record<ControlMessage['type'], Check>> = {
+  who: shape({}),
+  iam: shape({}),
+  promise: shape({ to: text, promiseUid: whole }),
+  join: shape({ url: text }),
+  joined: shape({ to: text, memberId: whole, founders }),
+  refused: shape({ to: text, reason: text }),
+  change: shape({ nonce: whole, term: whole }),
+  declined: shape({ nonce: whole, error: shape({ code: text, message: text }) }),
+  health: shape({}),
+  closing: shape({}),
+  rebuild: shape({ memberId: whole, minIndex: whole }),
+  hashes: shape({ memberId: whole, format: whole, hashes: listOf(tupleOf(whole, 3), hashesMax) }),
+  standing: shape({
+    memberId: whole,
+    term: whole,
+    lastIndex: whole,
+    leads: flag,
+    asks: whole,
+    answers: whole,
+    durable: tupleOf(whole, 2),
+    commit: tupleOf(whole, 2),
+    committed: optional(tupleOf(whole, 3)),
+    recalls: optional(tupleOf(whole, 4)),
+  }),
+};
+
+/** The fields that are checked in a message of any type. */
+const commonFields = shape({
+  type: oneOf(...Object.keys(fieldsByType)),
+  state: oneOf('empty', 'promised', 'member'),
+  name: text,
+  incarnation: text,
+  names: listOf(text, Infinity, 1),
+  uid: optional(whole),
+  memberId: optional(whole),
+  supports: optional(whole),
+  featureLevel: optional(whole),
+  version: optional(whole),
+  link: optional(whole),
+  url: optional(text),
+  leaderUrl: optional(text),
+  zone: optional(text),
+  founders: optional(founders),
+  members: optional(listOf(shape({ id: whole, name: text, incarnation: text, voter: flag }))),
+  book: optional(isAddressBook),
+  moved: optional(listOf(tupleOf(text, 3))),
+  fate: optional(Array.isArray),
+  report: optional(shape({ commit: whole, states: listOf(tupleOf(whole, 3)) })),
+});
 
 /** Returns undefined for any bytes that are not a well-formed message. */
 export function decodeControl(bytes: Uint8Array): ControlMessage | undefined {
-  if (bytes.length > controlBytesMax) return undefined;
-  let value: unknown;
-  try {
-    value = JSON.parse(Buffer.from(bytes).toString('utf8'));
-  } catch {
-    return undefined;
-  }
-  if (typeof value !== 'object' || value === null) return undefined;
-  const m = value as Record<string, unknown>;
-  const shaped =
-    types.has(m['type'] as string) &&
-    states.has(m['state'] as string) &&
-    typeof m['name'] === 'string' &&
-    typeof m['incarnation'] === 'string' &&
-    isNames(m['names']) &&
-    isOptionalNumber(m['uid']) &&
-    isOptionalNumber(m['memberId']) &&
-    isOptionalNumber(m['supports']) &&
-    isOptionalNumber(m['featureLevel']) &&
-    (!addressed.has(m['type'] as string) || typeof m['to'] === 'string') &&
-    (m['type'] !== 'promise' || isNumber(m['promiseUid'])) &&
-    (m['type'] !== 'join' || typeof m['url'] === 'string') &&
-    (m['type'] !== 'joined' || (isNumber(m['memberId']) && isFounders(m['founders']))) &&
-    (m['type'] !== 'rebuild' || (isNumber(m['memberId']) && isNumber(m['minIndex']))) &&
-    (m['type'] !== 'hashes' || (isNumber(m['memberId']) && isNumber(m['format']) && isHashes(m['hashes']))) &&
-    (m['type'] !== 'standing' || isLogReport(m)) &&
-    isMembership(m) &&
-    (m['founders'] === undefined || isFounders(m['founders'])) &&
-    (m['members'] === undefined || isMembers(m['members']));
-  return shaped ? (value as ControlMessage) : undefined;
-}
-
-function isNumber(value: unknown): boolean {
-  return Number.isSafeInteger(value) && (value as number) >= 0;
-}
-
-function isOptionalNumber(value: unknown): boolean {
-  return value === undefined || isNumber(value);
-}
-
-function isNames(value: unknown): boolean {
-  return Array.isArray(value) && value.length > 0 && value.every((name) => typeof name === 'string');
-}
-
-function isHashes(value: unknown): boolean {
-  const isTriple = (hash: unknown): boolean => Array.isArray(hash) && hash.length === 3 && hash.every(isNumber);
-  return Array.isArray(value) && value.length <= hashesMax && value.every(isTriple);
-}
-
-function isLogReport(m: Readonly<Record<string, unknown>>): boolean {
-  const areNumbers = (value: unknown, count: number): boolean =>
-    Array.isArray(value) && value.length === count && value.every(isNumber);
-  return (
-    [m['memberId'], m['term'], m['lastIndex'], m['asks'], m['answers']].every(isNumber) &&
-    typeof m['leads'] === 'boolean' &&
-    areNumbers(m['durable'], 2) &&
-    areNumbers(m['commit'], 2) &&
-    (m['committed'] === undefined || areNumbers(m['committed'], 3)) &&
-    (m['recalls'] === undefined || areNumbers(m['recalls'], 4))
-  );
-}
-
-/** Checks the fields that feature level 5 has added. */
-function isMembership(m: Readonly<Record<string, unknown>>): boolean {
-  const { commit, states } = (m['report'] ?? { commit: 0, states: [] }) as Record<string, unknown>;
-  const { code, message } = (m['error'] ?? {}) as Record<string, unknown>;
-  return (
-    [m['version'], m['link']].every(isOptionalNumber) &&
-    [m['url'], m['leaderUrl'], m['zone']].every((text) => text === undefined || typeof text === 'string') &&
-    (m['book'] === undefined || isAddressBook(m['book'])) &&
-    (m['moved'] === undefined || (Array.isArray(m['moved']) && m['moved'].every(isMove))) &&
-    (m['fate'] === undefined || Array.isArray(m['fate'])) &&
-    (m['type'] !== 'refused' || typeof m['reason'] === 'string') &&
-    (m['type'] !== 'change' || (isNumber(m['nonce']) && isNumber(m['term']))) &&
-    (m['type'] !== 'declined' || (isNumber(m['nonce']) && typeof code === 'string' && typeof message === 'string')) &&
-    m['report'] !== null &&
-    isNumber(commit) &&
-    Array.isArray(states) &&
-    states.every((state) => Array.isArray(state) && state.length === 3 && state.every(isNumber))
-  );
-}
-
-function isFounders(value: unknown): boolean {
-  return (
-    Array.isArray(value) &&
-    value.every(
-      (f: Partial<Founder> | null) =>
-        typeof f?.name === 'string' && typeof f.url === 'string' && typeof f.incarnation === 'string',
-    )
-  );
-}
-
-function isMembers(value: unknown): boolean {
-  return (
-    Array.isArray(value) &&
-    value.every(
-      (m: Partial<ReportedMember> | null) =>
-        isNumber(m?.id) &&
-        typeof m?.name === 'string' &&
-        typeof m.incarnation === 'string' &&
-        typeof m.voter === 'boolean',
-    )
-  );
-}
-
-function isMove(value: unknown): boolean {
-  return Array.isArray(value) && value.length === 3 && value.every((text) => typeof text === 'string');
+  const message = (bytes.length > controlBytesMax ? undefined : parseJson(bytes)) as ControlMessage;
+  return commonFields(message) && fieldsByType[message.type](message) ? message : undefined;
 }

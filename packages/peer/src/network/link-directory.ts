@@ -1,8 +1,7 @@
 import type { ConfState, MemberRecord, NodeId, TransportPeer } from '@coterie/raft';
 import type { AddressBook, BookEntry } from '../data-dir/address-book.js';
 import type { Founder, Identity } from '../data-dir/identity.js';
-import { linkIdOf } from './link-id.js';
-import { bookOf, configuredAddress, founderLink, wantedLinks, type Link } from './link-table.js';
+import { bookOf, configuredAddress, founderLink, linkIdOf, wantedLinks, type Link } from './link-table.js';
 import { decodeMember, type Member } from './member-record.js';
 
 /** The link of a member that has left is kept for this many heartbeats, so that it can learn of its removal. */

@@ -3,6 +3,7 @@ import type { AddressBook, BookEntry } from '../data-dir/address-book.js';
 import type { Founder } from '../data-dir/identity.js';
 import type { Member } from './member-record.js';
 import { removalsOf } from './removals.js';
+import { crc32c } from '@coterie/wal';
 
 /** A link that the transport should keep. */
 export interface Link extends TransportPeer {
@@ -100,4 +101,17 @@ function founderLinks({ listed, founders, applied, book, sparse }: LinkSources):
     // Without requests, only the link can tell a returning founder that it was removed.
     return sparse ? [] : [{ ...link, quiet: true }];
   });
+}
+
+/** Lower ids are positions in a static list. */
+const hashedMin = 1024;
+/** Ids stay below 2^31, so that a custom transport can encode them in 32 bits. */
+const hashedCount = 2 ** 31 - hashedMin;
+
+/**
+ * The link id of a member that is not in the founders' static list. A member keeps it when its address changes. The
+ * leader refuses a join whose id collides with another member's.
+ */
+export function linkIdOf(name: string, url: string): NodeId {
+  return hashedMin + (crc32c(Buffer.from(`${name} ${url}`, 'utf8')) % hashedCount);
 }

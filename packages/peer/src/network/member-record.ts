@@ -4,7 +4,6 @@ import type { Removals } from './removals.js';
 
 /** The most members of a cluster, not counting previous ids of a name that are about to be removed. */
 export const membersMax = 64;
-export { votersMax } from '../options/value-checks.js';
 
 /** A member's record in the cluster state. The id identifies the member; the name is only a label. */
 export interface Member {

@@ -294,3 +294,13 @@ function frameControl(message: ControlMessage): Uint8Array {
   framed.set(bytes, 1);
   return framed;
 }
+
+/** The transport of a solo peer. */
+export const noTransport: Transport = {
+  start: () => Promise.resolve(),
+  send: () => undefined,
+  sendBytes: () => undefined,
+  sendSnapshot: () => Promise.resolve('failed'),
+  setPeers: () => undefined,
+  close: () => Promise.resolve(),
+};

@@ -1,6 +1,6 @@
 import type { LinkFault, LinkFaultReason, TransportPeer } from '@coterie/raft';
 import { isLoopback } from '@coterie/transport-ws';
-import { peersMax } from '../options/peer-options.js';
+import { peersMax } from '../options/check-options.js';
 import type { LinkDirectory } from './link-directory.js';
 
 /** The facts that a remedy may mention. */
@@ -82,8 +82,13 @@ function otherList(peer: TransportPeer, { detail, ids }: LinkFault, { directory 
 }
 
 /** Faults that a wrong address can cause. */
-const addressFaults: ReadonlySet<LinkFaultReason> = new Set<LinkFaultReason>([
-  ...(['refused', 'unresolved', 'no-answer', 'http', 'foreign', 'misdirected'] as const),
+const addressFaults = new Set<LinkFaultReason>([
+  'refused',
+  'unresolved',
+  'no-answer',
+  'http',
+  'foreign',
+  'misdirected',
 ]);
 
 /** Hints at the peer's actual address. */

@@ -1,5 +1,5 @@
-import { traceContextOf, type TraceContext } from '@coterie/kv';
-import { CommitFeed } from './commit-feed.js';
+import { traceContextOf, type EngineStream, type TraceContext, type TracedCommit, type TracedWrite } from '@coterie/kv';
+import { parseJson } from '../options/shapes.js';
 
 /** Asks the leader to trace the command with this session and sequence. */
 export type WriteNote = readonly [session: number, sequence: number, context: TraceContext];
@@ -56,12 +56,8 @@ export class TraceChannel {
   /** Ignores anything that is malformed. */
   receive(item: Uint8Array): void {
     if (item.length > itemBytesMax) return;
-    let parsed: Partial<Record<keyof TraceNotes, unknown>> | null;
-    try {
-      parsed = JSON.parse(Buffer.from(item.subarray(1)).toString()) as typeof parsed;
-    } catch {
-      return;
-    }
+    const parsed = parseJson(item.subarray(1)) as Partial<Record<keyof TraceNotes, unknown>> | null | undefined;
+    if (parsed === undefined) return;
     const writes = tuplesOf(parsed?.writes).flatMap(([session, sequence, given]): WriteNote[] => {
       const context = traceContextOf(given);
       return context && typeof session === 'number' && typeof sequence === 'number'
@@ -78,4 +74,35 @@ export class TraceChannel {
 
 function tuplesOf(list: unknown): (readonly unknown[])[] {
   return Array.isArray(list) ? list.filter((each): each is unknown[] => Array.isArray(each)) : [];
+}
+
+/** Log entries that wait for the reader. Later ones are dropped. */
+const unreadMax = 4_096;
+
+/** Carries the leader's traced writes across the engine boundary, grouped by log entry. It has one reader. */
+class CommitFeed implements EngineStream<TracedCommit> {
+  #unread: (TracedCommit & { readonly writes: TracedWrite[] })[] = [];
+  #wake: (() => void) | undefined;
+  #closed = false;
+
+  add(member: string, index: number, write: TracedWrite): void {
+    if (this.#closed) return;
+    const last = this.#unread.at(-1);
+    if (last?.index === index) last.writes.push(write);
+    else if (this.#unread.length < unreadMax) this.#unread.push({ member, index, writes: [write] });
+    this.#wake?.();
+  }
+
+  async next(): Promise<readonly TracedCommit[] | undefined> {
+    // An entry is applied synchronously, so all its writes have been added when this resumes.
+    if (this.#unread.length === 0 && !this.#closed) await new Promise<void>((resolve) => (this.#wake = resolve));
+    const commits = this.#unread;
+    this.#unread = [];
+    return commits.length === 0 ? undefined : commits;
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#wake?.();
+  }
 }

@@ -5,7 +5,7 @@ import { completeNodeOptions, type AppendBatch } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
 import { append, withLog } from '../data-dir/member-log.js';
 import type { PeerStorage } from '../data-dir/storage.js';
-import { noTransport } from '../network/no-transport.js';
+import { noTransport } from '../network/member-transport.js';
 import { Replica, type SystemPorts } from '../replica/replica.js';
 import { whileLocked } from './read-data-dir.js';
 
@@ -53,7 +53,11 @@ async function runAlone(
   let failed: Error | undefined;
   const replica = await Replica.open({
     ports,
-    ...{ storage, identity, transport: noTransport, limits: {}, featureLevel: newestFeatureLevel },
+    storage,
+    identity,
+    transport: noTransport,
+    limits: {},
+    featureLevel: newestFeatureLevel,
     options: completeNodeOptions({ trailingEntries: 0, trailingBytes: 0 }),
     requestTimeoutMs: 5000,
     whyPaused: () => new CoterieError('ERR_CLOSED', { message: 'the member is being recovered' }),

@@ -1,13 +1,20 @@
 import { CoterieError } from '@coterie/errors';
-import { encodeRaiseRevision } from '@coterie/kv/commands';
+import { decodeCommand, encodeRaiseRevision } from '@coterie/kv/commands';
 import { revisionJump } from '@coterie/mvcc';
-import { everybodyIn, forcedBatch, type AppendBatch, type Entry, type LoadedLog, type Random } from '@coterie/raft';
+import {
+  decodeEntryBatch,
+  everybodyIn,
+  forcedBatch,
+  type AppendBatch,
+  type Entry,
+  type LoadedLog,
+  type Random,
+} from '@coterie/raft';
 import { drawRestoredUid } from '@coterie/session';
 import { logName, type Identity } from '../data-dir/identity.js';
 import { append, withLog } from '../data-dir/member-log.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import type { SystemPorts } from '../replica/replica.js';
-import { lastWriteWallMs, revisionBound } from './log-outlook.js';
 import { readDataDir, systemPorts, whileLocked, type DataDirContents, type DataDirReport } from './read-data-dir.js';
 
 /** The operator's choices for a forced recovery. */
@@ -134,5 +141,39 @@ function* portions({ entries }: LoadedLog): Iterable<readonly Entry[]> {
     yield entries.slice(from, i + 1);
     from = i + 1;
     bytes = 0;
+  }
+}
+
+/** An upper bound of the revision after the whole log is applied. Finding the exact one would change the store. */
+function revisionBound({ loaded, revision, report }: DataDirContents): number {
+  let bound = revision;
+  for (const { index, kind, data } of loaded.entries) {
+    if (kind !== 'normal' || index <= report.checkpointIndex) continue;
+    for (const command of decodeEntryBatch(data).commands) bound += revisionsOf(command);
+  }
+  return bound;
+}
+
+/** When the log's last write was made, in ms since the Unix epoch. Undefined if the log has none. */
+function lastWriteWallMs({ loaded: { entries } }: DataDirContents): number | undefined {
+  for (let at = entries.length - 1; at >= 0; at--) {
+    const { kind, data } = entries[at]!;
+    // The entry of an earlier recovery has no time.
+    const wallMs = kind === 'normal' ? decodeEntryBatch(data).wallMs : 0;
+    if (wallMs > 0) return wallMs;
+  }
+  return undefined;
+}
+
+function revisionsOf(bytes: Uint8Array): number {
+  try {
+    const command = decodeCommand(bytes);
+    if (command.kind === 'raiseRevision') return command.by;
+    if (command.kind === 'expireLeases') return command.leases.length;
+    return command.kind === 'write' ? 1 : 0;
+  } catch (error) {
+    // Apply skips a command that it cannot decode.
+    if (error instanceof CoterieError) return 0;
+    throw error;
   }
 }

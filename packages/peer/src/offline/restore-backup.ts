@@ -15,7 +15,7 @@ import { drawRestoredUid } from '@coterie/session';
 import { systemRandom, systemWall } from '@coterie/system';
 import { freshIdentity, logMetadata, logName, type Identity } from '../data-dir/identity.js';
 import { encodeMember } from '../network/member-record.js';
-import { checkPeerOptions } from '../options/peer-options.js';
+import { checkPeerOptions } from '../options/check-options.js';
 import type { SystemPorts } from '../replica/replica.js';
 
 /** Options of {@link restoreBackup}. */

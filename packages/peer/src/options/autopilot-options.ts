@@ -1,6 +1,6 @@
 import { invalid } from '@coterie/errors';
 import { checkOptionNames, shown } from '@coterie/kv';
-import { isObject, votersMax } from './value-checks.js';
+import { isObject, isWhole, votersMax } from './value-checks.js';
 
 /** Settings of autopilot, which maintains the set of voters. Give all members the same. See `docs/autopilot.md`. */
 export interface AutopilotOptions {
@@ -35,8 +35,7 @@ export function autopilotSettings(given: unknown, byDefault: boolean): Autopilot
   checkOptionNames('autopilot.', options, known);
   const whole = (name: keyof AutopilotOptions, max: number): number | undefined => {
     const value = options[name];
-    if (value === undefined || (typeof value === 'number' && Number.isInteger(value) && value >= 1 && value <= max))
-      return value;
+    if (value === undefined || isWhole(value, 1, max)) return value;
     throw invalid(`autopilot.${name}`, `must be a whole number from 1 to ${max}, not ${shown(value)}`);
   };
   const voters = whole('voters', votersMax);

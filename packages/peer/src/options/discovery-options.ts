@@ -2,7 +2,7 @@ import { isIP } from 'node:net';
 import { invalid } from '@coterie/errors';
 import { checkName, checkOptionNames, shown, type AnyKv } from '@coterie/kv';
 import { parseDnsName } from './dns-name.js';
-import { isObject } from './value-checks.js';
+import { isObject, isWhole, numberHint, votersMax } from './value-checks.js';
 
 /** A store in which the members of a cluster register, so that they find each other. */
 export interface DiscoveryService {
@@ -16,9 +16,6 @@ export interface DiscoveryService {
   /** Names the cluster in that store. A token bootstraps only one cluster, ever. */
   token: string;
 }
-
-/** The most founders. Each is a voter, and a cluster has at most 9 voters. */
-const expectMax = 9;
 
 /**
  * Checks `dns`, `dnsServers`, `discovery` and `expect`.
@@ -36,9 +33,10 @@ export function checkDiscoveryOptions(cluster: Readonly<Record<string, unknown>>
   if (expect === undefined) return;
   if (dns === undefined && discovery === undefined)
     throw invalid('cluster.expect', 'has no effect without cluster.dns or cluster.discovery');
-  if (typeof expect !== 'number' || !Number.isInteger(expect) || expect < 1 || expect > expectMax) {
-    const hint = typeof expect === 'string' && /^\d+$/.test(expect) ? ': make it a number with Number()' : '';
-    throw invalid('cluster.expect', `must be the number of founders, 1 to ${expectMax}, not ${shown(expect)}${hint}`);
+  // Every founder is a voter.
+  if (!isWhole(expect, 1, votersMax)) {
+    const found = shown(expect) + numberHint(expect);
+    throw invalid('cluster.expect', `must be the number of founders, 1 to ${votersMax}, not ${found}`);
   }
 }
 

@@ -5,16 +5,6 @@ import type { PeerOptions } from './peer-options.js';
 /** The process warnings that were already emitted. */
 const warned = new Set<string>();
 
-/** The options that are set but have no effect, each with the reason. */
-function ignoredOptions({ autopilot, cluster, listen, transport }: PeerOptions): Readonly<Record<string, string>> {
-  const alone = 'has no effect with cluster.solo: a solo peer does not use the network';
-  return {
-    ...(cluster.solo === true && autopilot !== undefined && autopilot !== false ? { autopilot: alone } : {}),
-    ...(cluster.solo === true && listen !== undefined ? { listen: alone } : {}),
-    ...(cluster.solo === true && transport !== undefined ? { transport: alone } : {}),
-  };
-}
-
 /**
  * The settings of autopilot, or undefined if it is off. Released builds ignored the option, so invalid values only warn
  * in the configurations that they supported.
@@ -37,8 +27,12 @@ export function autopilotOf(options: PeerOptions, logger: Logger): AutopilotSett
 export function warnOfIgnoredOptions(options: PeerOptions, logger: Logger): void {
   if (options.cluster.lenient === true)
     logger.warn({ option: 'cluster.lenient' }, 'unauthenticated peers are accepted until cluster.lenient is removed');
-  for (const [option, why] of Object.entries(ignoredOptions(options)))
-    warnOfIgnored(option, `openPeer: the option ${option} ${why}`, options.logger && logger);
+  if (options.cluster.solo !== true) return;
+  for (const option of ['autopilot', 'listen', 'transport'] as const) {
+    const text = `openPeer: the option ${option} has no effect with cluster.solo: a solo peer does not use the network`;
+    if (options[option] !== undefined && options[option] !== false)
+      warnOfIgnored(option, text, options.logger && logger);
+  }
 }
 
 /**

@@ -1,36 +1,18 @@
 import { invalid } from '@coterie/errors';
 import { shown } from '@coterie/kv';
-import type { Transport } from '@coterie/raft';
 import { isLoopback } from '@coterie/transport-ws';
-
-/** The options that decide how a peer joins. They are not validated yet. */
-interface JoinOptions {
-  readonly name: string;
-  readonly advertise?: string | undefined;
-  readonly learner?: unknown;
-  readonly zone?: unknown;
-  readonly transport?: Transport | undefined;
-  readonly listen?:
-    { readonly port?: number | undefined; readonly host?: string | undefined; readonly tls?: unknown } | undefined;
-  readonly cluster: {
-    readonly peers?: Readonly<Record<string, string>> | undefined;
-    readonly join?: readonly string[] | undefined;
-    readonly solo?: true | undefined;
-    readonly learner?: unknown;
-  };
-}
+import { type PeerOptions } from './peer-options.js';
+import { checkBoolean } from './value-checks.js';
 
 /** The longest zone, in characters. */
 export const zoneLengthMax = 128;
-/** The most addresses in `cluster.join`. */
-const joinMax = 256;
 
 /**
  * The address that a peer advertises. It is empty for a solo peer, and with port 0 until the peer listens.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT if it cannot be derived
  */
-export function advertisedUrl({ name, advertise, listen, cluster }: JoinOptions): string {
+export function advertisedUrl({ name, advertise, listen, cluster }: PeerOptions): string {
   const given = advertise ?? cluster.peers?.[name];
   if (given !== undefined || cluster.solo === true) return given ?? '';
   const { port, host = '127.0.0.1', tls } = listen ?? {};
@@ -42,32 +24,10 @@ export function advertisedUrl({ name, advertise, listen, cluster }: JoinOptions)
   return port === 0 ? '' : `${tls === undefined ? 'ws' : 'wss'}://${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
-/**
- * @param checkUrl checks one address
- * @throws CoterieError ERR_INVALID_ARGUMENT
- */
-export function checkJoin(
-  join: unknown,
-  transport: Partial<Transport> | undefined,
-  checkUrl: (argument: string, url: unknown) => void,
-): void {
-  if (!Array.isArray(join) || join.length === 0 || join.length > joinMax) {
-    const example = "['ws://10.0.0.1:7001']";
-    throw invalid(
-      'cluster.join',
-      `must list 1 to ${joinMax} addresses of members, such as ${example}, not ${shown(join)}`,
-    );
-  }
-  for (const [at, url] of join.entries()) checkUrl(`cluster.join[${at}]`, url);
-  if (typeof transport?.start === 'function' && (transport.request === undefined || transport.setSelf === undefined))
-    throw invalid('cluster.join', 'needs a transport with the methods request and setSelf');
-}
-
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
-export function checkRole({ learner, zone, cluster }: JoinOptions): void {
+export function checkRole({ learner, zone, cluster }: PeerOptions): void {
   for (const [argument, value] of Object.entries({ learner, 'cluster.learner': cluster.learner })) {
-    if (value !== undefined && typeof value !== 'boolean')
-      throw invalid(argument, `must be a boolean, not ${shown(value)}`);
+    checkBoolean(argument, value);
     if (value === true && (cluster.solo === true || (cluster.peers !== undefined && cluster.join === undefined)))
       throw invalid(
         argument,

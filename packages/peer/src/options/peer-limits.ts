@@ -1,7 +1,9 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, invalid } from '@coterie/errors';
 import { defaultKvLimits, resolveKvLimits, type KvLimits } from '@coterie/kv';
 import { historyLimitsOf, type HistoryLimits } from '@coterie/mvcc';
 import { completeNodeOptions, type CoreConfig, type NodeOptions } from '@coterie/raft';
+import type { PeerOptions } from './peer-options.js';
+import { checkBoolean } from './value-checks.js';
 
 /** The pace of the background scrub. */
 export interface ScrubOptions {
@@ -30,7 +32,6 @@ export interface PeerLimits {
 
 /** The peer options that are passed to the Raft node. */
 const choiceNames = ['electionTimeoutMs', 'heartbeatMs', 'leaseReads', 'leaseDriftPercent', 'leaderPriority'] as const;
-type NodeChoices = { readonly [K in (typeof choiceNames)[number]]?: NodeOptions[K] | undefined };
 
 const nodeNames = [
   ...['entryBytes', 'entryCommands', 'queueBytes', 'reads', 'snapshotTransferMs'],
@@ -48,7 +49,7 @@ const ownNames = [
  */
 export function resolvePeerLimits(
   given: Readonly<Record<string, number | undefined>> | undefined,
-  choices: NodeChoices,
+  choices: Pick<PeerOptions, (typeof choiceNames)[number]>,
 ): PeerLimits {
   const limits = given ?? {};
   const kvNames = Object.keys(defaultKvLimits);
@@ -80,4 +81,19 @@ export function resolvePeerLimits(
 /** Unapplied entries get the same allowance as changes that wait for a checkpoint before apply is throttled. */
 function derivedFrom(checkpointBytes: number): Pick<PeerLimits, 'checkpointBytes' | 'core'> {
   return { checkpointBytes, core: { maxUnappliedBytes: Math.min(3 * checkpointBytes, Number.MAX_SAFE_INTEGER) } };
+}
+
+const unlimited: HistoryLimits = { revisions: Infinity, ms: Infinity, bytes: Infinity };
+
+/**
+ * Applies the `autoCompact` option to the history limits.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT, also for a history limit that would be ignored
+ */
+export function keptHistory({ autoCompact = true, limits }: PeerOptions, history: HistoryLimits): HistoryLimits {
+  checkBoolean('autoCompact', autoCompact);
+  if (autoCompact) return history;
+  const ignored = ['historyRevisions', 'historyMs', 'historyBytes'].find((name) => limits?.[name] !== undefined);
+  if (ignored !== undefined) throw invalid(`limits.${ignored}`, 'cannot be combined with autoCompact: false');
+  return unlimited;
 }

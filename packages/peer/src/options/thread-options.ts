@@ -1,25 +1,8 @@
 import { isKeyObject } from 'node:util/types';
 import { invalid } from '@coterie/errors';
 import { checkOptionNames, shown } from '@coterie/kv';
+import { type PeerOptions } from './peer-options.js';
 import { isObject } from './value-checks.js';
-
-/** Options of a peer whose engine runs in a worker thread. See `docs/engine-thread.md`. */
-export interface ThreadOptions {
-  /**
-   * The path or `file:` URL of `coterie/engine-worker`, from the same version of Coterie. It is needed only if a
-   * bundler has hidden that file.
-   */
-  workerFile?: string | URL | undefined;
-}
-
-/** The options of `openPeer`, as far as this file looks into them. */
-interface Options {
-  readonly thread?: unknown;
-  readonly transport?: unknown;
-  readonly clock?: unknown;
-  readonly cluster: object;
-  readonly listen?: { readonly server?: unknown; readonly tls?: unknown } | undefined;
-}
 
 const cannotCross = "cannot be combined with thread, because it cannot be passed to the engine's thread";
 
@@ -28,7 +11,7 @@ const cannotCross = "cannot be combined with thread, because it cannot be passed
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT that names the option
  */
-export function checkThread(options: Options): void {
+export function checkThread(options: PeerOptions): void {
   const { thread, listen } = options;
   if (thread === undefined || thread === false) return;
   if (thread !== true) checkThreadObject(thread);
@@ -55,16 +38,16 @@ function checkThreadObject(thread: unknown): void {
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT that names an option with a function
  */
-export function portableOptions<O extends Options>(options: O): O {
+export function portableOptions(options: PeerOptions): PeerOptions {
   const local = { logger: undefined, thread: undefined, autopilot: undefined };
   const shared = { ...options, ...local, cluster: { ...options.cluster, discovery: undefined } };
   // A pooled Buffer would take unrelated memory along.
-  return copied(shared, '', (bytes) => new Uint8Array(bytes)) as O;
+  return copied(shared, '', (bytes) => new Uint8Array(bytes)) as PeerOptions;
 }
 
 /** Buffers arrive in a worker as `Uint8Array`, whose `toString` does not return the PEM text. */
-export function withBuffers<O extends Options>(options: O): O {
-  return copied(options, '', (bytes) => Buffer.from(bytes)) as O;
+export function withBuffers(options: PeerOptions): PeerOptions {
+  return copied(options, '', (bytes) => Buffer.from(bytes)) as PeerOptions;
 }
 
 /** The deepest option is `listen.tls.key[0].pem`. */

@@ -1,19 +1,7 @@
 import { invalid } from '@coterie/errors';
 import { checkSecretTls } from '@coterie/transport-ws';
-import type { ClientAccount } from './client-accounts.js';
+import { type PeerOptions } from './peer-options.js';
 import { isObject } from './value-checks.js';
-
-/** The options of `openPeer`, as far as this file looks into them. */
-interface Options {
-  readonly listen?: { readonly server?: unknown; readonly tls?: unknown } | undefined;
-  readonly advertise?: string | undefined;
-  readonly clients?: Readonly<Record<string, ClientAccount>> | undefined;
-  readonly cluster: Pick<ClientAccount, 'secret'> & {
-    readonly lenient?: boolean | undefined;
-    readonly peers?: Readonly<Record<string, string>> | undefined;
-    readonly join?: readonly string[] | undefined;
-  };
-}
 
 /** @param serves whether the peer has its own port */
 export function checkTls(tls: unknown, serves: boolean): void {
@@ -31,7 +19,7 @@ export function checkTls(tls: unknown, serves: boolean): void {
 }
 
 /** Checks what `listen.tls: 'secret'` requires of the other options, which are valid otherwise. */
-export function checkSecretMode({ listen, advertise, cluster, clients }: Options): void {
+export function checkSecretMode({ listen, advertise, cluster, clients }: PeerOptions): void {
   if (listen?.tls !== 'secret') return;
   checkSecretTls('listen.tls', 'cluster.secret', cluster.secret);
   for (const [name, { secret }] of Object.entries(clients ?? {}))

@@ -1,4 +1,5 @@
 import { invalid } from '@coterie/errors';
+import { shown } from '@coterie/kv';
 
 /** Checks one secret or a pair for rotation. The error never contains a secret. */
 export function checkedSecrets(argument: string, given: unknown): readonly string[] {
@@ -12,6 +13,20 @@ export function checkedSecrets(argument: string, given: unknown): readonly strin
   if (secrets.some((secret) => typeof secret !== 'string' || secret.length < 16))
     throw invalid(argument, "must be a string of 16 characters or more (32 with tls: 'secret'): run `coterie secret`");
   return secrets as readonly string[];
+}
+
+export function checkBoolean(argument: string, value: unknown): void {
+  if (value !== undefined && typeof value !== 'boolean')
+    throw invalid(argument, `must be a boolean, not ${shown(value)}`);
+}
+
+export function isWhole(value: unknown, min: number, max = Number.MAX_SAFE_INTEGER): value is number {
+  return typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max;
+}
+
+/** Numbers often come from environment variables, which are strings. */
+export function numberHint(value: unknown): string {
+  return typeof value === 'string' && /^\d+$/.test(value) ? ': make it a number with Number()' : '';
 }
 
 export function isObject(value: unknown): value is Record<string, unknown> {

@@ -45,7 +45,8 @@ function startTransfer(
   }
   const asked = node.isLeader;
   if (!node.transferLeadership(to)) {
-    reject(new CoterieError('ERR_NO_LEADER', { message: whyNot(from) }));
+    const missing = from === 0 ? 'leader to transfer leadership from' : 'such voter to transfer leadership to';
+    reject(new CoterieError('ERR_NO_LEADER', { message: `there is no ${missing}` }));
     return undefined;
   }
   let askedMs = clock.now();
@@ -88,11 +89,6 @@ export async function transfer(
     startTransfer(node, timing, to, resolve, reject),
   );
   return null;
-}
-
-function whyNot(leader: NodeId): string {
-  if (leader === 0) return 'there is no leader to transfer leadership from';
-  return 'there is no such voter to transfer leadership to';
 }
 
 /** Makes one attempt and ignores the result. Its deadline clears the polling timer if no member takes over. */

@@ -53,7 +53,7 @@ const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder
  *   Unknown options only cause a warning.
  */
 export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsOptions = {}): Disposable {
-  if (opts === null) refuse('opts', 'must be an object such as { timeoutMs: 5000 }, or omitted, not null');
+  if (opts === null) throw invalid('opts', 'must be an object such as { timeoutMs: 5000 }, or omitted, not null');
   const signals = opts.signals ?? stopSignals;
   const timeoutMs = opts.timeoutMs ?? defaultTimeoutMs;
   check(things, signals, timeoutMs);
@@ -124,24 +124,24 @@ function warnOfUnknown(opts: unknown, logger: Logger | undefined): void {
   }
 }
 
-const refuse = (argument: string, reason: string): never => {
-  throw invalid(argument, reason);
-};
-
 function check(things: readonly Closing[], signals: readonly NodeJS.Signals[], timeoutMs: number): void {
-  if (!Array.isArray(things)) refuse('things', 'must be a list of the things to close, in order');
+  if (!Array.isArray(things)) throw invalid('things', 'must be a list of the things to close, in order');
   for (const [i, thing] of things.entries()) {
     const { close, [Symbol.asyncDispose]: dispose } = (thing ?? {}) as { close?: unknown } & Partial<AsyncDisposable>;
-    if (typeof close !== 'function' && typeof dispose !== 'function') refuse(`things[${i}]`, 'has no close()');
+    if (typeof close !== 'function' && typeof dispose !== 'function') throw invalid(`things[${i}]`, 'has no close()');
   }
   if (typeof timeoutMs !== 'number' || Number.isNaN(timeoutMs) || timeoutMs < 0) {
-    refuse('timeoutMs', `must be a non-negative number of ms, or Infinity for no timeout, not ${String(timeoutMs)}`);
+    throw invalid(
+      'timeoutMs',
+      `must be a non-negative number of ms, or Infinity for no timeout, not ${String(timeoutMs)}`,
+    );
   }
-  if (!Array.isArray(signals)) refuse('signals', 'must be a list of signal names');
-  for (const signal of signals) {
+  if (!Array.isArray(signals)) throw invalid('signals', 'must be a list of signal names');
+  for (const signal of signals as readonly NodeJS.Signals[]) {
     // Windows has fewer signals than a cross-platform program may list.
     const known = process.platform === 'win32' || Object.hasOwn(os.constants.signals, signal);
-    if (!known) refuse('signals', `has '${signal}', which is not a signal`);
-    if (signal === 'SIGKILL' || signal === 'SIGSTOP') refuse('signals', `has ${signal}, which no process can handle`);
+    if (!known) throw invalid('signals', `has '${signal}', which is not a signal`);
+    if (signal === 'SIGKILL' || signal === 'SIGSTOP')
+      throw invalid('signals', `has ${signal}, which no process can handle`);
   }
 }

@@ -10,15 +10,25 @@ import { startEngine } from '../assembly/start-engine.js';
 import type { PeerEngine } from '../calls/peer-engine.js';
 import { PeerGatewayEngine } from '../calls/peer-gateway-engine.js';
 import { serveLocally } from '../clients/serve-locally.js';
-import { memoryStorage, PortStorage } from '../data-dir/port-storage.js';
-import { sharedPorts } from '../data-dir/shared-ports.js';
+import { memoryStorage, PortStorage, sharedPorts } from '../data-dir/port-storage.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import { configuredDiscovery, type ConfiguredDiscovery } from '../discovery/configured-source.js';
 import { withBuffers } from '../options/thread-options.js';
 import { BatchLink } from './batch-link.js';
 import { ForwardedLogger } from './forwarded-logger.js';
-import { channels, controlSurface, hostSurface, probeSurface, threadPortLimits, writerSurface } from './protocol.js';
-import type { EngineSetup, WorkerControl, WorkerHost, WorkerProbe, Writer } from './protocol.js';
+import {
+  channels,
+  controlSurface,
+  hostSurface,
+  probeSurface,
+  threadPortLimits,
+  writerSurface,
+  type EngineSetup,
+  type WorkerControl,
+  type WorkerHost,
+  type WorkerProbe,
+  type Writer,
+} from './protocol.js';
 
 /** How long a closed engine may take to reject its queued writes, which it does in slices. */
 const lastAnswersMs = 500;

@@ -6,7 +6,7 @@ import { MemberTracker, type TrackedMember } from '../../src/membership/member-s
 import { promoteAll } from '../../src/membership/membership-policy.js';
 import { nextEdit } from '../../src/membership/next-edit.js';
 import type { ControlMessageOf } from '../../src/network/control-message.js';
-import { linkIdOf } from '../../src/network/link-id.js';
+import { linkIdOf } from '../../src/network/link-table.js';
 import { MemberHealth } from '../../src/network/member-health.js';
 import { decodeMember } from '../../src/network/member-record.js';
 import { removalsOf, wasRemoved, withDrop, withRemoval } from '../../src/network/removals.js';

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { Reconnector, type ReconnectorHost } from '../../src/membership/reconnector.js';
 import { decodeControl, encodeControl, type ControlMessage } from '../../src/network/control-message.js';
 import { LinkDirectory } from '../../src/network/link-directory.js';
-import { linkIdOf } from '../../src/network/link-id.js';
+import { linkIdOf } from '../../src/network/link-table.js';
 
 const members = ['a', 'b', 'c'].map((name, at) => {
   const url = `ws://${name}`;

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { AddressBook, BookEntry } from '../../src/data-dir/address-book.js';
 import { decodeControl, encodeControl, type ControlMessage } from '../../src/network/control-message.js';
 import { LinkDirectory } from '../../src/network/link-directory.js';
-import { linkIdOf } from '../../src/network/link-id.js';
+import { linkIdOf } from '../../src/network/link-table.js';
 
 const peers = { a: 'ws://a', b: 'ws://b', c: 'ws://c' };
 const founders = Object.entries(peers).map(([name, url]) => ({ name, url, incarnation: name }));

@@ -1,6 +1,13 @@
 import { createPrivateKey, X509Certificate, type KeyObject } from 'node:crypto';
 import { PassThrough } from 'node:stream';
-import { createSecureContext, TLSSocket, type SecureContext, type SecureContextOptions } from 'node:tls';
+import {
+  createSecureContext,
+  TLSSocket,
+  type PeerCertificate,
+  type SecureContext,
+  type SecureContextOptions,
+} from 'node:tls';
+import type { Socket } from 'node:net';
 
 /** TLS options that passed the checks. */
 export interface CheckedCertificates {
@@ -68,4 +75,12 @@ function authoritiesIn(pem: string | Buffer): X509Certificate[] {
   if (whole.length === 0 || whole.length !== text.match(/-----BEGIN [A-Z ]*CERTIFICATE-----/g)?.length)
     throw new Error('the CA certificates are incomplete');
   return whole.map((certificate) => new X509Certificate(certificate));
+}
+
+/** The other end's certificate, if it has presented one that is trusted here. */
+export function trustedCertificateOf(socket: Socket): PeerCertificate | undefined {
+  if (!(socket instanceof TLSSocket) || !socket.authorized) return undefined;
+  // Node reports a resumed TLS 1.3 session as authorized even if it never had a certificate.
+  const certificate = socket.getPeerCertificate();
+  return certificate?.raw === undefined ? undefined : certificate;
 }

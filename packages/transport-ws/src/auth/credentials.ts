@@ -1,6 +1,6 @@
 import { readFileSync, statSync } from 'node:fs';
 import type { SecureContext, SecureContextOptions } from 'node:tls';
-import { CoterieError } from '@coterie/errors';
+import { invalid } from '@coterie/errors';
 import { encodingOf } from '@coterie/system';
 import { checkCertificates, type CheckedCertificates } from './certificate-check.js';
 import type { Logger } from '../logger.js';
@@ -42,8 +42,7 @@ export class Credentials<Given extends SecureContextOptions = SecureContextOptio
       this.#files = this.#read();
       this.#checked = checkCertificates(this.options);
     } catch (cause) {
-      const message = `${argument} cannot be used: ${(cause as Error).message}`;
-      throw new CoterieError('ERR_INVALID_ARGUMENT', { message, argument, cause });
+      throw invalid(argument, `cannot be used: ${(cause as Error).message}`, cause);
     }
   }
 

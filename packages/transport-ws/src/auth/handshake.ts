@@ -3,7 +3,7 @@ import { checkServerIdentity, TLSSocket } from 'node:tls';
 import type { TransportCaller, TransportPeer } from '@coterie/raft';
 import { hostOf } from '../address.js';
 import { channelOf, type ClusterSecret, type Prover, type Transcript } from './cluster-secret.js';
-import { trustedCertificateOf } from './trusted-certificate.js';
+import { trustedCertificateOf } from './certificate-check.js';
 import {
   encodeHello,
   encodeWelcome,

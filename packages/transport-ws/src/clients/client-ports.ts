@@ -1,5 +1,5 @@
 import { checkServerIdentity } from 'node:tls';
-import { trustedCertificateOf } from '../auth/trusted-certificate.js';
+import { trustedCertificateOf } from '../auth/certificate-check.js';
 import type { OpenSocket } from '../connection/connection.js';
 import type { Handshake } from '../auth/handshake.js';
 import type { Keepalive } from '../connection/keepalive.js';
@@ -7,9 +7,6 @@ import { closeCodes, type Hello } from '../wire/hello.js';
 import type { ClientGate, ClientRefusal } from './client-gate.js';
 import { ClientShare } from './client-share.js';
 import { SocketPort } from './socket-port.js';
-
-/** A client is disconnected when its send backlog exceeds this. It holds several of the largest responses. */
-const backlogBytesMax = 256 << 20;
 
 /** The accepted client connections. Their number is limited, so that peers can always connect. */
 export class ClientPorts {
@@ -50,7 +47,7 @@ export class ClientPorts {
       for (const each of [most, this.#open]) each.delete(newest);
       newest.terminate('another account needs a connection (limit maxClients)');
     }
-    const port = new SocketPort(socket, { backlogBytesMax, keepalive: this.#keepalive, share });
+    const port = new SocketPort(socket, { keepalive: this.#keepalive, share });
     for (const each of [ports, this.#open]) each.add(port.on('close', () => each.delete(port)));
     const tcp = socket.socket;
     // Read now: a closed socket no longer has it, and the client's last requests may still be running.

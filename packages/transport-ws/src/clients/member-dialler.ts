@@ -1,18 +1,17 @@
 import { CoterieError } from '@coterie/errors';
 import { clearTimeout, setTimeout, wallNow } from '@coterie/system';
 import type { Socket } from 'node:net';
-import type { ConnectionOptions, SecureContextOptions } from 'node:tls';
+import { checkServerIdentity, type ConnectionOptions, type SecureContextOptions } from 'node:tls';
 import { msgpackr, ws } from '#libraries';
-import { isLoopback, parsePeerAddress } from '../address.js';
+import { hostOf, isLoopback, parsePeerAddress } from '../address.js';
 import { ClusterSecret } from '../auth/cluster-secret.js';
 import { Credentials, type CertificateFiles } from '../auth/credentials.js';
 import { checkSecretTls, secretDialling } from '../auth/secret-tls.js';
-import { dial, DialError } from '../connection/dial.js';
+import { dial, DialError, type DialHost } from '../connection/dial.js';
 import { Keepalive } from '../connection/keepalive.js';
 import type { Logger } from '../logger.js';
 import { Sockets } from '../connection/sockets.js';
 import type { ClientPort } from './client-port.js';
-import { memberIdentityCheck } from './member-identity.js';
 import { SocketPort } from './socket-port.js';
 
 /** Options for a remote client's connections to members. */
@@ -51,7 +50,6 @@ interface Dialled {
 
 /** The largest frame accepted from a member. A range response may have 64 MiB. */
 const maxFrameBytes = 128 << 20;
-const backlogBytesMax = 256 << 20;
 /** The number of pings per `keepAliveMs`. */
 const ticksPerKeepAlive = 2;
 const closeGraceMs = 500;
@@ -70,11 +68,7 @@ export class MemberDialler {
     this.#options = options;
     if (options.tls === 'secret') checkSecretTls('tls', 'cluster.secret', options.secrets);
     if (options.tls !== undefined) this.#credentials = this.#read();
-    this.#keepalive = new Keepalive(
-      Math.ceil(options.keepAliveMs / ticksPerKeepAlive),
-      ticksPerKeepAlive - 1,
-      () => undefined,
-    );
+    this.#keepalive = new Keepalive(Math.ceil(options.keepAliveMs / ticksPerKeepAlive), ticksPerKeepAlive - 1);
     this.#secret = ClusterSecret.of(options.secrets, options.clusterId);
   }
 
@@ -97,26 +91,23 @@ export class MemberDialler {
     const secret = await this.#secret;
     // Reloaded per dial instead of on a timer, because only new connections use the certificate.
     this.#credentials?.refresh();
-    const nobody = (): undefined => undefined;
-    const open = await dial(
-      {
-        judge: { self: { id: 0, name }, clusterId, peer: nobody, peerNamed: nobody, admit: () => true },
-        rules: { secret, lenient: false, mutual: false },
-        // Loaded only for TLS: parsing the system's CAs would slow down short-lived programs.
-        tls: /^wss:/i.test(url) ? this.#tlsFor(url) : {},
-        whyRejected: () => this.#credentials?.whyRejected(wallNow()),
-        incarnation: new Uint8Array(),
-        sockets: this.#sockets,
-        ...{ maxFrameBytes, connectTimeoutMs: dialTimeoutMs, closeGraceMs },
-      },
-      { id: 0, name: '', address: url },
-      'client',
-      signal,
-    );
+    const host: DialHost = {
+      judge: { self: { id: 0, name }, clusterId, admit: () => true },
+      rules: { secret, lenient: false, mutual: false },
+      // Loaded only for TLS: parsing the system's CAs would slow down short-lived programs.
+      tls: /^wss:/i.test(url) ? this.#tlsFor(url) : {},
+      whyRejected: () => this.#credentials?.whyRejected(wallNow()),
+      incarnation: new Uint8Array(),
+      sockets: this.#sockets,
+      maxFrameBytes,
+      connectTimeoutMs: dialTimeoutMs,
+      closeGraceMs,
+    };
+    const open = await dial(host, { id: 0, name: '', address: url }, 'client', signal);
     const { socket, from = '' } = open;
     this.#connected.add(socket);
     socket.once('close', () => this.#connected.delete(socket));
-    const port = new SocketPort(open, { backlogBytesMax, keepalive: this.#keepalive });
+    const port = new SocketPort(open, { keepalive: this.#keepalive });
     return { port, member: from, local: isLoopback(socket.remoteAddress ?? '') };
   }
 
@@ -169,4 +160,21 @@ export function lastingFault(error: unknown, url: string, clusterId: string): Co
     return new CoterieError('ERR_UNAUTHENTICATED', { message, cause: error });
   if (reason === 'other-version') return new CoterieError('ERR_PROTOCOL', { message, cause: error });
   return undefined;
+}
+
+/**
+ * The certificate check for a client's connection to `url`.
+ *
+ * An address that the application gave gets the standard check. At an advertised address, a certificate for any given
+ * `wss:` host also passes: members may share one certificate for their service's name, and advertise IP addresses.
+ */
+function memberIdentityCheck(url: string, given: readonly string[]): Pick<ConnectionOptions, 'checkServerIdentity'> {
+  if (given.includes(url)) return {};
+  const hosts = [url, ...given.filter((each) => /^wss:/i.test(each))].map((each) => hostOf(new URL(each)));
+  return {
+    checkServerIdentity: (expected, certificate) =>
+      hosts.some((host) => checkServerIdentity(host, certificate) === undefined)
+        ? undefined
+        : checkServerIdentity(expected, certificate),
+  };
 }

@@ -13,6 +13,7 @@ type Listener = (message: unknown) => void;
 const array32 = 0xdd;
 /** Messages share a frame up to this size. A larger one is sent alone, without another copy. */
 const frameBytes = 1 << 20;
+const backlogBytesMax = 256 << 20;
 /** Paced messages wait while this many bytes of them are unsent. */
 const pacedBytesMax = 1 << 20;
 /** A connection has room for further responses while fewer bytes are unsent. Paced messages alone do not fill it. */
@@ -29,8 +30,8 @@ const confirmMs = 50;
 
 /** The conditions under which a port closes itself. */
 export interface PortOptions {
-  /** The send backlog at which the remote end is disconnected for not reading. */
-  readonly backlogBytesMax: number;
+  /** The send backlog at which the remote end is disconnected for not reading. Default: several large responses. */
+  readonly backlogBytesMax?: number;
   /** Detects a dead connection. */
   readonly keepalive: Keepalive;
   /** At a member, the limits of the client's account. */
@@ -218,7 +219,7 @@ export class SocketPort implements ClientPort {
       while (to < packed.length && (bytes += packed[to]!.length) <= frameBytes) to++;
       this.#connection.send(joinFrames(packed.slice(from, to)), to === packed.length ? sent : undefined);
     }
-    if (this.#connection.backlogBytes > this.#options.backlogBytesMax)
+    if (this.#connection.backlogBytes > (this.#options.backlogBytesMax ?? backlogBytesMax))
       this.#connection.terminate('the far end does not take what it has asked for');
     this.#reportUnsent();
     if (this.#options.share?.overdrawn === true && this.#unsent - total - this.#pacedBytes.backlog > roomBytes)

@@ -2,7 +2,6 @@ import cluster from 'node:cluster';
 import type { Socket } from 'node:net';
 import type { LinkFault, TransportPeer } from '@coterie/raft';
 import { closeCodes } from '../wire/hello.js';
-import { quoted } from '../wire/quoted.js';
 
 /** `node:cluster` distributes the connections to a shared port round-robin among its workers. */
 export const sharedPortHint = cluster.isWorker
@@ -99,4 +98,11 @@ export function faultOfClose(code: number, said: string, peer: TransportPeer, cl
 /** Makes remote text safe to log: short, and on one line. */
 function clipped(text: string): string {
   return text.replace(/\p{Cc}+/gu, ' ').slice(0, 200);
+}
+
+/** Quotes a remote name for a log or an error. Anything but a plain name is escaped and truncated. */
+export function quoted(name: string): string {
+  if (/^[\w.:-]{1,128}$/.test(name)) return `'${name}'`;
+  const shown = JSON.stringify(name.slice(0, 100));
+  return name.length > 100 ? `${shown}…` : shown;
 }

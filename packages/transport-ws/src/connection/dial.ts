@@ -15,7 +15,7 @@ import type { Sockets } from './sockets.js';
 import { clearTimeout, setTimeout } from '@coterie/system';
 
 export interface DialHost {
-  readonly judge: HelloContext;
+  readonly judge: Pick<HelloContext, 'self' | 'clusterId' | 'admit'>;
   readonly rules: HandshakeRules;
   readonly tls: TlsClientOptions;
   /** The listener's certificate may be for the name in its welcome, instead of the dialed host. */
@@ -24,7 +24,7 @@ export interface DialHost {
   readonly socket?: Socket | undefined;
   readonly lookup?: LookupFunction | undefined;
   /** Why a listener is likely to reject the certificate in `tls`, if a reason is known. */
-  whyRejected(): string | undefined;
+  whyRejected?(): string | undefined;
   readonly incarnation: Uint8Array;
   readonly sockets: Sockets;
   readonly maxFrameBytes: number;
@@ -167,8 +167,9 @@ function checkAnswer(
     const welcome = decodeWelcome(data);
     if (anyName === true && !handshake.isCertifiedAs({ ...peer, name: welcome.from.name }))
       return { reason: 'tls', detail: 'its certificate is neither for that host nor for its name' };
-    const admit: HelloContext['admit'] = (...known) => judge.admit(...known);
-    return checkWelcome(welcome, peer, admit, handshake.ofWelcome(welcome, hello)) ?? welcome;
+    return (
+      checkWelcome(welcome, peer, (...known) => judge.admit(...known), handshake.ofWelcome(welcome, hello)) ?? welcome
+    );
   } catch (error) {
     return { reason: 'foreign', detail: error instanceof Error ? error.message : String(error) };
   }
@@ -186,7 +187,7 @@ function socketFailure(given: Error, peer: TransportPeer, host: DialHost, before
   // A Node server hangs up without an alert on a client certificate that it does not trust.
   const { cert, pfx } = host.tls;
   if (beforeUpgrade && (code === 'ECONNRESET' || code === 'EPIPE') && (cert ?? pfx) !== undefined) {
-    const why = host.whyRejected();
+    const why = host.whyRejected?.();
     const detail =
       why === undefined
         ? 'it closed the connection after the TLS handshake: it is stopping, or does not trust the certificate presented to it'
@@ -213,21 +214,18 @@ function openSocket(dialHost: DialHost, peer: TransportPeer): Socket {
   const secure = url.protocol === 'wss:';
   const port = url.port === '' ? (secure ? 443 : 80) : Number(url.port);
   const servername = isIP(host) === 0 ? host : '';
-  const resolver = { lookup: lookupForDial(dialHost.lookup, connectTimeoutMs / 2) };
+  const target = { host, port, lookup: lookupForDial(dialHost.lookup, connectTimeoutMs / 2) };
+  // The certificate may name the host or the peer: under the cluster's own CA, both identify the peer.
+  const checkIdentity: typeof checkServerIdentity = (expected, certificate) => {
+    const fault = anyName === true ? undefined : checkServerIdentity(expected, certificate);
+    const { serviceName } = rules;
+    if (serviceName !== undefined && checkServerIdentity(serviceName, certificate) === undefined) return undefined;
+    // Clients know the addresses of members, and not their names.
+    return fault === undefined || peer.name === '' ? fault : checkServerIdentity(peer.name, certificate);
+  };
   const socket = secure
-    ? connectTls({
-        // The certificate may name the host or the peer: under the cluster's own CA, both identify the peer.
-        checkServerIdentity: (expected, certificate) => {
-          const fault = anyName === true ? undefined : checkServerIdentity(expected, certificate);
-          const { serviceName } = rules;
-          if (serviceName !== undefined && checkServerIdentity(serviceName, certificate) === undefined)
-            return undefined;
-          // Clients know the addresses of members, and not their names.
-          return fault === undefined || peer.name === '' ? fault : checkServerIdentity(peer.name, certificate);
-        },
-        ...{ servername, ...tls, ...resolver, host, port, ALPNProtocols: ['http/1.1'] },
-      })
-    : connectTcp({ ...resolver, host, port });
+    ? connectTls({ checkServerIdentity: checkIdentity, servername, ...tls, ...target, ALPNProtocols: ['http/1.1'] })
+    : connectTcp(target);
   sockets.track(socket);
   return socket;
 }

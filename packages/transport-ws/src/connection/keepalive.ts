@@ -9,10 +9,10 @@ export class Keepalive {
   readonly #connections = new Set<Pingable>();
   readonly #timer: NodeJS.Timeout;
 
-  constructor(intervalMs: number, missesMax: number, onTick: () => void) {
+  constructor(intervalMs: number, missesMax: number, onTick?: () => void) {
     this.#timer = setInterval(() => {
       for (const connection of this.#connections) connection.tick(missesMax);
-      onTick();
+      onTick?.();
     }, intervalMs);
     // Only sockets keep the process alive: without one, there is nothing to ping.
     this.#timer.unref();

@@ -13,11 +13,9 @@ interface LinkHealth {
   seen: { readonly fault: LinkFault; readonly proven: boolean; ticksLeft: number } | undefined;
   oneWay: number;
   callsFrom: string | undefined;
+  /** Empty for a healthy link. Undefined before the first report. */
   reported: string | undefined;
 }
-
-const nothingReported = undefined;
-const healthy = '';
 
 /**
  * Combines all observations about each link into its most informative fault. There is one entry per listed peer, so
@@ -51,7 +49,7 @@ export class LinkFaults {
       seen: undefined,
       oneWay: 0,
       callsFrom: undefined,
-      reported: nothingReported,
+      reported: undefined,
     });
   }
 
@@ -120,7 +118,7 @@ export class LinkFaults {
     change(health);
     const fault = worst(health);
     if (fault === undefined && health.connected !== true) return;
-    const text = fault === undefined ? healthy : `${fault.reason} ${fault.detail} ${fault.callsFrom ?? ''}`;
+    const text = fault === undefined ? '' : `${fault.reason} ${fault.detail} ${fault.callsFrom ?? ''}`;
     if (text === health.reported) return;
     health.reported = text;
     this.#report(id, fault);

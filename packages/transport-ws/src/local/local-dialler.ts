@@ -24,7 +24,6 @@ interface LocalDiallerOptions {
 }
 
 const limits = { maxFrameBytes: 128 << 20, connectTimeoutMs: 2_000, closeGraceMs: 500 };
-const backlogBytesMax = 256 << 20;
 
 /** Opens connections to the process that hosts a data directory. They never keep this process alive. */
 export class LocalDialler {
@@ -34,7 +33,7 @@ export class LocalDialler {
 
   constructor(options: LocalDiallerOptions) {
     this.#options = options;
-    this.#keepalive = new Keepalive(Math.ceil(options.keepAliveMs / 2), 1, () => undefined);
+    this.#keepalive = new Keepalive(Math.ceil(options.keepAliveMs / 2), 1);
     this.#sockets.unref();
   }
 
@@ -49,19 +48,16 @@ export class LocalDialler {
     try {
       // First, because it is the cheapest way to find out that the host is gone.
       await once(socket, 'connect', { signal });
-      const nobody = (): undefined => undefined;
-      const host = {
-        judge: { self: { id: 0, name }, clusterId, peer: nobody, peerNamed: nobody, admit: () => true },
-        rules: { secret: ClusterSecret.ofKey(Buffer.from(token, 'hex')), lenient: false, mutual: false },
-        ...{ ...limits, socket, sockets: this.#sockets, tls: {}, whyRejected: nobody, incarnation: new Uint8Array() },
-      };
+      const judge = { self: { id: 0, name }, clusterId, admit: () => true };
+      const rules = { secret: ClusterSecret.ofKey(Buffer.from(token, 'hex')), lenient: false, mutual: false };
+      const host = { ...limits, judge, rules, socket, sockets: this.#sockets, tls: {}, incarnation: new Uint8Array() };
       const open = await dial(host, { id: 0, name: '', address: 'ws://127.0.0.1' }, 'client', signal);
       const member = open.from ?? '';
       if (expected !== undefined && (expected.clusterId !== clusterId || (expected.name ?? member) !== member)) {
         const message = `the data directory ${dataDir} belongs to the member '${member}' of the cluster '${clusterId}': correct name and cluster.id, or choose another directory`;
         throw new CoterieError('ERR_DATA_DIR_MISMATCH', { message });
       }
-      return { port: new SocketPort(open, { backlogBytesMax, keepalive: this.#keepalive }), member };
+      return { port: new SocketPort(open, { keepalive: this.#keepalive }), member };
     } catch (error) {
       socket.destroy();
       throw error;

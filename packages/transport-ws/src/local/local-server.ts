@@ -23,7 +23,6 @@ import { fileName, newAddresses, sameFile, sameLock, socketPath, standbyName, wr
 const connectionsMax = 4_096;
 /** What a connection may send, and how long it may stay open, before it has proved the token. */
 const unproven = { bytes: 16 << 10, ms: 5_000 };
-const backlogBytesMax = 256 << 20;
 const wsOptions = { noServer: true, maxPayload: 16 << 20, maxPendingAutoPongs: pendingPongsMax };
 
 /** Serves the processes that attach to a shared peer. It never keeps the process alive. */
@@ -140,10 +139,7 @@ export class LocalServer {
         }
         socket.off('data', count);
         clearTimeout(this.#proofTimers.get(socket));
-        const port = new SocketPort(
-          { ws, socket },
-          { backlogBytesMax, keepalive: this.#keepalive, share: this.#share },
-        );
+        const port = new SocketPort({ ws, socket }, { keepalive: this.#keepalive, share: this.#share });
         if (name === standbyName) this.#addStandby(port);
         else this.#accept(port);
       });

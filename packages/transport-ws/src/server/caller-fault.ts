@@ -1,7 +1,6 @@
 import type { LinkFault, TransportPeer } from '@coterie/raft';
-import { sharedPortHint } from '../connection/dial-fault.js';
+import { quoted, sharedPortHint } from '../connection/dial-fault.js';
 import { closeCodes, newestProtocolVersion, type CloseCode, type Hello, type HelloContext } from '../wire/hello.js';
-import { quoted } from '../wire/quoted.js';
 
 /** The fault that a refused hello reveals about a listed peer. */
 export interface CallerFault {

@@ -1,6 +1,7 @@
 import type { LinkFault } from '@coterie/raft';
 import { wallNow } from '@coterie/system';
 import type { Credentials } from '../auth/credentials.js';
+import { type WsTransportLimits } from '../options.js';
 import type { PeerServer } from './server.js';
 
 export interface ListenerMonitorHost {
@@ -8,8 +9,7 @@ export interface ListenerMonitorHost {
   /** The listener's credentials, if it has a dedicated TLS port. */
   readonly serving: Credentials | undefined;
   readonly dialling: Credentials;
-  readonly tickMs: number;
-  readonly refreshMs: number;
+  readonly limits: WsTransportLimits;
   /** Called when the listener's certificate has changed. */
   renewed(): void;
   tell(fault: LinkFault | undefined): void;
@@ -23,15 +23,15 @@ export class ListenerMonitor {
 
   constructor(host: ListenerMonitorHost) {
     this.#host = host;
-    this.#refreshInMs = host.refreshMs;
+    this.#refreshInMs = host.limits.certificateRefreshMs;
   }
 
   /** Called on every keepalive tick. */
   tick(): void {
-    const { serving, dialling, tickMs, refreshMs } = this.#host;
-    this.#refreshInMs -= tickMs;
+    const { serving, dialling, limits } = this.#host;
+    this.#refreshInMs -= limits.pingIntervalMs;
     if (this.#refreshInMs <= 0) {
-      this.#refreshInMs = refreshMs;
+      this.#refreshInMs = limits.certificateRefreshMs;
       if (serving?.refresh() === true) this.#host.renewed();
       if (dialling !== serving) dialling.refresh();
     }

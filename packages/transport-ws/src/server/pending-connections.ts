@@ -1,6 +1,9 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { clearTimeout, monotonicNow, setTimeout } from '@coterie/system';
+import { type WsTransportLimits } from '../options.js';
+
+type Limits = Pick<WsTransportLimits, 'maxPendingConnections' | 'maxPendingPerAddress' | 'helloTimeoutMs'>;
 
 interface Pending {
   readonly socket: Socket;
@@ -21,20 +24,16 @@ const helloGraceMs = 1_000;
  * after an outage.
  */
 export class PendingConnections {
-  readonly #max: number;
-  readonly #maxOfAddress: number;
-  readonly #timeoutMs: number;
+  readonly #limits: Limits;
   readonly #waiting = new Map<string, Pending>();
   /** The keys of the pending sockets, by remote address. */
   readonly #ofAddress = new Map<string, Set<string>>();
   readonly #refused: (address: string, why: string) => void;
 
   /** @param refused called for each socket that is refused, is evicted or times out */
-  constructor(max: number, maxOfAddress: number, timeoutMs: number, refused: (address: string, why: string) => void) {
+  constructor(limits: Limits, refused: (address: string, why: string) => void) {
     this.#refused = refused;
-    this.#max = max;
-    this.#maxOfAddress = Math.min(max, maxOfAddress);
-    this.#timeoutMs = timeoutMs;
+    this.#limits = limits;
   }
 
   get size(): number {
@@ -58,10 +57,10 @@ export class PendingConnections {
       return false;
     }
     const late = (): void => {
-      this.#refused(address, `no hello within ${this.#timeoutMs} ms`);
+      this.#refused(address, `no hello within ${this.#limits.helloTimeoutMs} ms`);
       socket.destroy();
     };
-    const timer = setTimeout(late, this.#timeoutMs).unref();
+    const timer = setTimeout(late, this.#limits.helloTimeoutMs).unref();
     this.#waiting.set(key, { socket, address, sinceMs: monotonicNow(), timer });
     this.#ofAddress.set(address, sameAddress.add(key));
     socket.once('close', () => this.#forget(key, socket));
@@ -76,26 +75,23 @@ export class PendingConnections {
 
   /** Evicts a socket if necessary and possible. `sameAddress` has the pending sockets of the new socket's address. */
   #hasCapacity(sameAddress: ReadonlySet<string>): boolean {
-    if (sameAddress.size >= this.#maxOfAddress) return this.#evictOne(sameAddress);
-    if (this.#waiting.size < this.#max) return true;
+    const { maxPendingConnections: max, maxPendingPerAddress } = this.#limits;
+    if (sameAddress.size >= Math.min(max, maxPendingPerAddress)) return this.#evictOne(sameAddress);
+    if (this.#waiting.size < max) return true;
     const largest = [...this.#ofAddress.values()].reduce((a, b) => (b.size > a.size ? b : a));
     return largest.size > sameAddress.size && this.#evictOne(largest);
   }
 
   /** Evicts one of these sockets, if one is silent or has used up its grace period. */
   #evictOne(sameAddress: ReadonlySet<string>): boolean {
-    const key = this.#firstSilent(sameAddress) ?? [...sameAddress][0]!;
+    const keys = [...sameAddress];
+    const key = keys.find((each) => this.#waiting.get(each)!.socket.bytesRead === 0) ?? keys[0]!;
     const { socket, sinceMs } = this.#waiting.get(key)!;
     if (socket.bytesRead > 0 && monotonicNow() - sinceMs < helloGraceMs) return false;
     this.#refused(socket.remoteAddress ?? '', 'it made room for others that have not said who they are either');
     this.#forget(key, socket);
     socket.destroy();
     return true;
-  }
-
-  #firstSilent(sameAddress: ReadonlySet<string>): string | undefined {
-    for (const key of sameAddress) if (this.#waiting.get(key)!.socket.bytesRead === 0) return key;
-    return undefined;
   }
 
   #forget(key: string, socket: Socket | undefined): void {

@@ -1,4 +1,4 @@
-import { createServer as createHttpServer, type Server as HttpServer, type ServerOptions } from 'node:http';
+import { createServer as createHttpServer, type Server as HttpServer } from 'node:http';
 import { createServer as createHttpsServer, type Server as HttpsServer } from 'node:https';
 import { createServer as createTcpServer, type Server as TcpServer, type Socket } from 'node:net';
 import type { SecureContextOptions } from 'node:tls';
@@ -6,15 +6,6 @@ import type { TlsListenOptions } from '../options.js';
 
 /** The first byte of a TLS handshake record (RFC 8446 §5.1). No HTTP request starts with it. */
 const tlsHandshake = 22;
-
-/** Options of a dedicated port. */
-export interface PortServerOptions {
-  readonly tls: TlsListenOptions | undefined;
-  /** With `tls`: also accepts plaintext connections. */
-  readonly plainToo: boolean;
-  readonly handshakeTimeout: number;
-  readonly http: ServerOptions;
-}
 
 /** HTTP, HTTPS, or both on one port. */
 export class PortServer {
@@ -24,8 +15,10 @@ export class PortServer {
   readonly servers: readonly (HttpServer | HttpsServer)[];
   readonly #tls: HttpsServer | undefined;
 
-  constructor({ tls, plainToo, handshakeTimeout, http }: PortServerOptions) {
-    const secure = tls === undefined ? undefined : createHttpsServer({ handshakeTimeout, ...tls, ...http });
+  /** @param plainToo with `tls`: also accepts plaintext connections */
+  constructor(tls: TlsListenOptions | undefined, plainToo: boolean, timeoutMs: number) {
+    const http = { headersTimeout: timeoutMs, requestTimeout: timeoutMs, maxHeaderSize: 8 << 10 };
+    const secure = tls === undefined ? undefined : createHttpsServer({ handshakeTimeout: timeoutMs, ...tls, ...http });
     const plain = tls === undefined || plainToo ? createHttpServer(http) : undefined;
     this.#tls = secure;
     this.servers = [secure, plain].filter((server) => server !== undefined);

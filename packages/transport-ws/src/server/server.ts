@@ -12,18 +12,25 @@ import { callerFault } from './caller-fault.js';
 import type { ClientPorts } from '../clients/client-ports.js';
 import { pendingPongsMax, type OpenSocket } from '../connection/connection.js';
 import { Handshake, type HandshakeRules } from '../auth/handshake.js';
-import { closeCodes, decodeHello, checkHello, maxHelloBytes, maxRequestBytes } from '../wire/hello.js';
-import type { Authentication, Hello, Verdict } from '../wire/hello.js';
+import {
+  checkHello,
+  closeCodes,
+  decodeHello,
+  maxHelloBytes,
+  maxRequestBytes,
+  type Authentication,
+  type Hello,
+  type Verdict,
+} from '../wire/hello.js';
 import { limitFrames } from './frame-limit.js';
 import { PendingConnections } from './pending-connections.js';
 import type { CompleteOptions, ListenOnPort, TlsListenOptions } from '../options.js';
 import { PortServer } from './port-server.js';
 import { agree, formatOffer, parseOffer, protocolHeader, type Offer } from '../wire/protocol-header.js';
-import { refuseUpgrade } from './refuse-upgrade.js';
+import { attachUpgradeGate, refuseUpgrade, upgradePath } from './upgrade-gate.js';
 import { serveRequest, type RequestHost } from './request-lane.js';
 import { WarningLimiter } from '../warning-limiter.js';
 import type { Sockets } from '../connection/sockets.js';
-import { attachUpgradeGate, upgradePath } from './upgrade-gate.js';
 
 export type Admitted = Extract<Verdict, { ok: true }>;
 type Refusal = Extract<Verdict, { ok: false }>;
@@ -75,15 +82,7 @@ export class PeerServer {
     this.#host = host;
     const { limits, logger } = host.options;
     this.#warnings = new WarningLimiter(logger);
-    const { maxPendingConnections, maxPendingPerAddress, helloTimeoutMs } = limits;
-    this.#pending = new PendingConnections(
-      maxPendingConnections,
-      maxPendingPerAddress,
-      helloTimeoutMs,
-      (remote, reason) => {
-        this.#warnings.warn(reason, remote, { remote, reason }, 'connection refused');
-      },
-    );
+    this.#pending = new PendingConnections(limits, (remote, reason) => this.#warnRefused(remote, reason));
     const options: ServerOptions & { closeTimeout: number; maxPendingAutoPongs: number } = {
       noServer: true,
       clientTracking: false,
@@ -146,20 +145,17 @@ export class PeerServer {
   }
 
   ref(): void {
-    if (this.#detach === undefined) this.#server?.ref();
+    this.#port?.tcp.ref();
   }
 
   unref(): void {
-    if (this.#detach === undefined) this.#server?.unref();
+    this.#port?.tcp.unref();
   }
 
   /** Stops accepting connections. An application's server stays open. */
   async close(): Promise<void> {
     this.#upgrades.close();
-    if (this.#detach !== undefined) {
-      this.#detach();
-      return;
-    }
+    this.#detach?.();
     await this.#port?.close();
   }
 
@@ -171,10 +167,7 @@ export class PeerServer {
   #openPort({ path = '/' }: ListenOnPort<'secret'>): PortServer {
     const { options, sockets, tls } = this.#host;
     const { helloTimeoutMs, maxConnections } = options.limits;
-    const port = new PortServer({
-      ...{ tls, plainToo: options.lenient, handshakeTimeout: helloTimeoutMs },
-      http: { headersTimeout: helloTimeoutMs, requestTimeout: helloTimeoutMs, maxHeaderSize: 8 << 10 },
-    });
+    const port = new PortServer(tls, options.lenient, helloTimeoutMs);
     for (const server of port.servers) {
       server.on('setSecureContext' in server ? 'secureConnection' : 'connection', paceRequests);
       server.on('request', (request: IncomingMessage, response: ServerResponse) => {
@@ -207,8 +200,7 @@ export class PeerServer {
       if (!this.#pending.enter(socket)) socket.destroy();
     });
     port.tcp.on('drop', ({ remoteAddress: remote = '' }: DropArgument = {}) => {
-      const reason = `there are ${maxConnections} connections already`;
-      this.#warnings.warn(reason, remote, { remote, reason }, 'connection refused');
+      this.#warnRefused(remote, `there are ${maxConnections} connections already`);
     });
     // This listener is never removed: an unhandled 'error' would end the process.
     port.tcp.on('error', (error: Error) => options.logger.error({ error: error.message }, 'server error'));
@@ -259,8 +251,7 @@ export class PeerServer {
     };
     socket.on('data', count);
     const authenticated = limitFrames(socket, () => {
-      const [remote, reason] = [socket.remoteAddress, 'too many fragments, pings or pongs'];
-      this.#warnings.warn(reason, String(remote), { remote, reason }, 'connection refused');
+      this.#warnRefused(socket.remoteAddress, 'too many fragments, pings or pongs');
       ws.terminate();
     });
     ws.on('error', (error) => this.#host.options.logger.debug({ error: error.message }, 'connection fault'));
@@ -348,7 +339,7 @@ export class PeerServer {
       options.logger.debug({ error: String(error) }, 'malformed hello');
     }
     const reason = 'not a hello of this protocol';
-    this.#warnings.warn(reason, String(remote), { remote, reason }, 'connection refused');
+    this.#warnRefused(remote, reason);
     return { ok: false, code: closeCodes.malformed, reason };
   }
 
@@ -361,6 +352,10 @@ export class PeerServer {
     const early = peer === undefined && refusal.code === closeCodes.stranger && this.#isEarly(from);
     if (told || early) this.#host.options.logger.debug(fields, 'connection refused');
     else this.#warnings.warn(fault.reason, `${from} ${fault.detail}`, fields, 'connection refused');
+  }
+
+  #warnRefused(remote: string | undefined, reason: string): void {
+    this.#warnings.warn(reason, String(remote), { remote, reason }, 'connection refused');
   }
 
   /** Members learn of a new member at different times, so an unlisted caller is reported only if it stays unlisted. */

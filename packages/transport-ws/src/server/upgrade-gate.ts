@@ -1,7 +1,6 @@
-import type { IncomingMessage, Server as HttpServer } from 'node:http';
+import { STATUS_CODES, type IncomingMessage, type Server as HttpServer } from 'node:http';
 import type { Server as HttpsServer } from 'node:https';
 import type { Duplex } from 'node:stream';
-import { refuseUpgrade } from './refuse-upgrade.js';
 
 export type OnUpgrade = (request: IncomingMessage, socket: Duplex, head: Buffer) => void;
 
@@ -61,3 +60,15 @@ export function attachUpgradeGate(server: HttpServer | HttpsServer, path: string
 
 /** The gates' own listeners, which do not count as the application's. */
 const gateListeners = new WeakSet<object>();
+
+/** Answers an upgrade request with an HTTP error and ends the socket, whatever state it is in. */
+export function refuseUpgrade(socket: Duplex, status: number, reason: string): void {
+  socket.on('error', () => socket.destroy());
+  const head = [
+    `HTTP/1.1 ${status} ${STATUS_CODES[status] ?? 'Error'}`,
+    'Connection: close',
+    'Content-Type: text/plain',
+  ];
+  socket.once('finish', () => socket.destroy());
+  socket.end(`${[...head, `Content-Length: ${Buffer.byteLength(reason)}`].join('\r\n')}\r\n\r\n${reason}`);
+}

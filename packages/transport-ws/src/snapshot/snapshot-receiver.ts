@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import type { SnapshotMeta, SnapshotSink, TransportPeer } from '@coterie/raft';
 import { Connection, type OpenSocket } from '../connection/connection.js';
 import type { Keepalive } from '../connection/keepalive.js';
@@ -5,8 +6,13 @@ import { closeCodes } from '../wire/hello.js';
 import { Mailbox } from './mailbox.js';
 import type { CompleteOptions } from '../options.js';
 import { malformed } from '../wire/strict-reader.js';
-import { decodeSenderMessage, encodeReceiverMessage, maxChunksInFlight } from './snapshot-wire.js';
-import type { ReceiverMessage, SenderMessage } from './snapshot-wire.js';
+import {
+  decodeSenderMessage,
+  encodeReceiverMessage,
+  maxChunksInFlight,
+  type ReceiverMessage,
+  type SenderMessage,
+} from './snapshot-wire.js';
 import { clearInterval, setInterval } from '@coterie/system';
 
 export interface SnapshotReceiverHost {
@@ -74,7 +80,7 @@ export class SnapshotReceiver {
       if (this.#inbox.length > maxChunksInFlight) malformed('too many chunks on the way');
       this.#inbox.put(note);
     } catch (error) {
-      this.#host.options.logger.warn({ peer: this.#peer.name, error: String(error) }, 'snapshot transfer broke');
+      this.#warn(String(error), 'snapshot transfer broke');
       this.stop(String(error));
     }
   }
@@ -82,15 +88,14 @@ export class SnapshotReceiver {
   async #run(): Promise<void> {
     try {
       // If the previous transfer is stuck on its disk, abandoned receivers must not pile up behind it.
-      await Promise.race([this.#before, whenAborted(this.#gone.signal)]);
+      await Promise.race([this.#before, once(this.#gone.signal, 'abort')]);
       if (this.#gone.signal.aborted) throw new Error('the sender is gone');
       this.#entered = true;
       await this.#receive();
       this.#tell({ type: 'done' });
       this.#connection.close(closeCodes.done, 'done');
     } catch (error) {
-      const reason = error instanceof Error ? error.message : String(error);
-      this.#host.options.logger.warn({ peer: this.#peer.name, error: reason }, 'snapshot not taken');
+      this.#warn(error instanceof Error ? error.message : String(error), 'snapshot not taken');
       // The cause is not sent, because it may contain local paths.
       this.#tell({ type: 'refused', reason: 'the receiver could not take it' });
       this.#connection.close(closeCodes.done, 'refused');
@@ -101,12 +106,11 @@ export class SnapshotReceiver {
     const begin = await this.#inbox.take();
     if (begin.type !== 'begin') return malformed(`a transfer that begins with '${begin.type}'`);
     const sink = await this.#busyWhile(() => this.#host.onSnapshot(this.#peer, begin.meta, this.#gone.signal));
-    let complete = false;
     try {
       await this.#fill(sink, begin.size);
-      complete = true;
-    } finally {
-      if (!complete) await sink.abort().catch((error: unknown) => this.#abortFailed(error));
+    } catch (error) {
+      await sink.abort().catch((cause: unknown) => this.#warn(String(cause), 'snapshot sink failed to abort'));
+      throw error;
     }
     // A commit runs to its end even if the sender disconnects.
     await this.#busyWhile(() => sink.commit());
@@ -143,18 +147,11 @@ export class SnapshotReceiver {
     }
   }
 
-  #abortFailed(error: unknown): void {
-    this.#host.options.logger.warn({ peer: this.#peer.name, error: String(error) }, 'snapshot sink failed to abort');
+  #warn(error: string, message: string): void {
+    this.#host.options.logger.warn({ peer: this.#peer.name, error }, message);
   }
 
   #tell(note: ReceiverMessage): void {
     this.#connection.send(encodeReceiverMessage(note));
   }
-}
-
-function whenAborted(signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    if (signal.aborted) resolve();
-    else signal.addEventListener('abort', () => resolve(), { once: true });
-  });
 }

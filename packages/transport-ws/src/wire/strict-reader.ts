@@ -2,10 +2,7 @@ import { CoterieError } from '@coterie/errors';
 
 /** @throws CoterieError ERR_PROTOCOL always */
 export function malformed(what: string, cause?: unknown): never {
-  throw new CoterieError('ERR_PROTOCOL', {
-    message: `malformed frame: ${what}`,
-    ...(cause === undefined ? {} : { cause }),
-  });
+  throw new CoterieError('ERR_PROTOCOL', { message: `malformed frame: ${what}`, cause });
 }
 
 /** Requires the shortest form, so that each value has one encoding. */

@@ -19,11 +19,6 @@ const beyondAscii = /[\u0080-\uffff]/;
 // A BOM is data: dropping it would change the value.
 const utf8Decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 
-/** `String.prototype.isWellFormed` of ES2024, which Node 20 has and lib es2023 lacks. */
-function isWellFormed(text: string): boolean {
-  return (text as unknown as { isWellFormed(): boolean }).isWellFormed();
-}
-
 function wellFormed(text: unknown, argument: string): string {
   if (typeof text !== 'string') {
     const other = ArrayBuffer.isView(text) ? 'bytes' : 'json';
@@ -32,7 +27,9 @@ function wellFormed(text: unknown, argument: string): string {
     throw invalid(argument, `must be a string, not ${kindOf(text)}${cure}`);
   }
   // A lone surrogate has no UTF-8 form. It would become U+FFFD, and two different keys would collide.
-  if (!isWellFormed(text)) throw invalid(argument, 'is ill-formed text: it has a lone surrogate');
+  // `isWellFormed` is part of ES2024, which Node 20 has and lib es2023 lacks.
+  if (!(text as unknown as { isWellFormed(): boolean }).isWellFormed())
+    throw invalid(argument, 'is ill-formed text: it has a lone surrogate');
   return text;
 }
 
@@ -153,4 +150,19 @@ export function valueCodec(encoding: ValueEncoding): ValueCodec {
   if (encoding === 'json') return jsonValues;
   if (isCodec(encoding)) return valuesWith(encoding);
   throw invalid('encoding.value', `must be 'utf8', 'bytes', 'json' or a codec { encode, decode }`);
+}
+
+/** Names the method of a view that returns the same view with `withStoredKeys`. */
+export const storedKeysSymbol: unique symbol = Symbol.for('coterie.storedKeys');
+
+class StoredKey {
+  constructor(readonly bytes: BinaryKey) {}
+}
+
+/** An encoding that returns keys undecoded, as opaque objects. It accepts those, and the keys of `keys`. */
+export function withStoredKeys(keys: KeyCodec): KeyCodec {
+  return {
+    encode: (key, argument) => (key instanceof StoredKey ? key.bytes : keys.encode(key, argument)),
+    decode: (key) => new StoredKey(key),
+  };
 }

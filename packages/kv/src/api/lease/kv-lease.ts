@@ -5,8 +5,8 @@ import { callControl } from '../options/call-control.js';
 import type { CallOptions } from '../options/call-options.js';
 import { keyCodec } from '../encoding/codecs.js';
 import type { Lease } from './lease.js';
-import { elapsedMs, type Moment } from './moment.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
+import type { KvClock } from '../runtime/system-time.js';
 
 /**
  * The holder shortens its TTL by this percentage, because the leader's clock may run faster. It corresponds to
@@ -188,4 +188,27 @@ function heldMs(remainingMs: number): number {
 
 function notFound(id: number, why: string): CoterieError<'ERR_LEASE_NOT_FOUND'> {
   return new CoterieError('ERR_LEASE_NOT_FOUND', { message: `lease ${id}: ${why}` });
+}
+
+/** A point in time on both clocks of a process. */
+export interface Moment {
+  /** Monotonic, in ms. */
+  readonly ms: number;
+  /** Wall-clock time, in ms. */
+  readonly wallMs: number;
+}
+
+/** The current time. */
+export function momentOf(clock: KvClock): Moment {
+  const ms = clock.now();
+  return { ms, wallMs: clock.wallNow?.() ?? ms };
+}
+
+/**
+ * An upper bound of the elapsed time. Linux's monotonic clock stops while a machine is suspended (nodejs/node#47724),
+ * so the wall clock counts if it has advanced further. A backward jump is ignored. A forward jump counts as suspension,
+ * which may lose a lease but never allows a second holder.
+ */
+function elapsedMs(since: Moment, now: Moment): number {
+  return Math.max(now.ms - since.ms, now.wallMs - since.wallMs);
 }

@@ -2,9 +2,8 @@ import { CoterieError, invariant } from '@coterie/errors';
 import type { WriteResult } from '../../command/operation.js';
 import type { CallControl, KvEngine } from '../../engine/engine.js';
 import { replicatedLimits } from '../../limits.js';
-import { KvLease, type LeaseOwner, type LeasePolicy } from './kv-lease.js';
+import { KvLease, momentOf, type LeaseOwner, type LeasePolicy, type Moment } from './kv-lease.js';
 import type { KvLifecycle } from '../runtime/lifecycle.js';
-import { momentOf, type Moment } from './moment.js';
 import type { KvClock } from '../runtime/system-time.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
 

@@ -1,3 +1,4 @@
+import { timerMsMax } from '@coterie/system';
 import type { CallControl, KvEngine } from '../../engine/engine.js';
 import { throwIfAborted } from '../options/call-control.js';
 import type { LeaseInfo } from './lease.js';
@@ -7,8 +8,6 @@ import { CoterieError } from '@coterie/errors';
 
 /** An engine that enforces the timeout itself gives a better error, but is slightly late. */
 const graceMs = 50;
-/** A longer timer fires at once. */
-const longestMs = 2 ** 31 - 1;
 
 /** Lists all leases of a store, whose number is limited. An open stream has no timeout, so this enforces the call's. */
 export async function listLeases(
@@ -20,7 +19,7 @@ export async function listLeases(
   const late = new AbortController();
   const end = (): void => stream.close();
   if (timeoutMs !== undefined && timeoutMs > 0) {
-    void pacer.sleep(Math.min(timeoutMs + graceMs, longestMs), late.signal).then(() => {
+    void pacer.sleep(Math.min(timeoutMs + graceMs, timerMsMax), late.signal).then(() => {
       if (late.signal.aborted) return;
       late.abort();
       end();

@@ -1,5 +1,5 @@
 import { CoterieError, invalid } from '@coterie/errors';
-import type { CompareSign, Comparison, Operation } from '../../command/operation.js';
+import type { CompareSign, Comparison, JobClaim, Operation } from '../../command/operation.js';
 import { replicatedLimits } from '../../limits.js';
 import { flag, integer, isBytes, isPlainObject, kindOf, optionalInteger, options } from '../options/arguments.js';
 import { isDetached } from '../encoding/codecs.js';
@@ -10,11 +10,13 @@ import {
   type AnyOp,
   type Compare,
   type Compares,
+  type DeleteOp,
   type FreeOps,
   type OpAddOptions,
   type OpPutOptions,
   type OpRangeOptions,
   type Ops,
+  type PutOp,
 } from './transaction.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
 
@@ -280,3 +282,14 @@ export function isCompare(value: unknown): value is Compare<unknown, unknown> & 
 function brandOf(value: unknown): string | undefined {
   return typeof value === 'object' && value !== null ? (value as { [brand]?: string })[brand] : undefined;
 }
+
+function extended<T>(operation: T, more: object): T {
+  const spec = operation as OpSpec;
+  return { ...spec, compile: (view) => ({ ...spec.compile(view), ...more }) } satisfies OpSpec as T;
+}
+
+/** Makes the put of a job's key number the job. Internal to the queue recipe. */
+export const enqueueOp = <K, V>(put: PutOp<K, V>): PutOp<K, V> => extended(put, { enqueue: true });
+
+/** Makes the delete of a queue's waiting jobs claim the first ones instead. Internal to the queue recipe. */
+export const claimOp = <K, V>(remove: DeleteOp<K, V>, claim: JobClaim): DeleteOp<K, V> => extended(remove, { claim });
