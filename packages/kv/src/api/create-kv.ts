@@ -58,6 +58,7 @@ class RootView extends KvView {
     let answered = 0;
     const [count, ignore] = [() => answered++, () => undefined];
     const write: KvEngine['write'] = (request, control) => {
+      core.leases.sendMerged();
       const written = uncounted.write(request, control);
       written.then(count, ignore);
       return written;

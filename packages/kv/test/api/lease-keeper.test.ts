@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import type { WriteRequest, WriteResult } from '../../src/command/operation.js';
 import type { CallControl } from '../../src/engine/engine.js';
 import { createKv } from '../../src/api/create-kv.js';
@@ -139,5 +139,13 @@ test('explicit renewals of one moment share a command, and each has its own resu
   const renewals = leases.map((lease, at) => lease.renew(at === 3 ? { timeoutMs: 500 } : undefined));
   const outcomes = await Promise.allSettled(renewals);
   expect(outcomes.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled', 'fulfilled']);
-  expect(engine.renewals.map((renewal) => renewal.leases)).toEqual([1, 3]);
+  expect(engine.renewals.map((renewal) => renewal.leases)).toEqual([3, 1]);
+});
+
+test('a later write does not overtake a renewal that waits for others', async () => {
+  const { kv, engine } = setUp();
+  const lease = await kv.lease({ ttlMs: 1_000, keepAlive: false });
+  const write = vi.spyOn(engine, 'write');
+  await Promise.all([lease.renew(), kv.put('a', '1'), lease.renew(), kv.attachLease(lease.id, { keepAlive: false })]);
+  expect(write.mock.calls.map(([{ kind }]) => kind)).toEqual(['renewLeases', 'put', 'renewLeases', 'attachLease']);
 });

@@ -17,6 +17,12 @@ const renewalTimeoutMsMin = 300;
 /** Concurrent revocations when a store closes. */
 const revocationsAtOnce = 256;
 
+interface MergedRenewals {
+  readonly leases: KvLease[];
+  readonly done: Promise<void>;
+  readonly settle: (result: Promise<void> | undefined) => void;
+}
+
 /**
  * Renews the leases that this process holds. All views of a store share one keeper.
  *
@@ -33,7 +39,7 @@ export class LeaseKeeper implements LeaseOwner {
   #sentMs = -Infinity;
   #epoch = 0;
   /** The explicit renewals that wait for the next microtask. */
-  #merged: { readonly leases: KvLease[]; readonly done: Promise<void> } | undefined;
+  #merged: MergedRenewals | undefined;
 
   constructor(engine: KvEngine, clock: KvClock, lifecycle: KvLifecycle) {
     this.engine = engine;
@@ -131,18 +137,25 @@ export class LeaseKeeper implements LeaseOwner {
 
   /** Calls that are made together share one command. */
   renewWithOthers(lease: KvLease): Promise<void> {
-    if (this.#merged === undefined || this.#merged.leases.length >= replicatedLimits.renewalsPerCommand) {
-      const leases: KvLease[] = [];
-      const send = (): Promise<void> | undefined => {
-        this.#merged = undefined;
-        // The id of a lease that was lost meanwhile may belong to another one.
-        const held = leases.filter(({ signal }) => !signal.aborted);
-        return held.length === 0 ? undefined : this.renew(held, {});
-      };
-      this.#merged = { leases, done: Promise.resolve().then(send) };
+    if (this.#merged?.leases.length === replicatedLimits.renewalsPerCommand) this.sendMerged();
+    if (this.#merged === undefined) {
+      let settle!: MergedRenewals['settle'];
+      const done = new Promise<void>((resolve) => (settle = resolve));
+      this.#merged = { leases: [], done, settle };
+      void Promise.resolve().then(() => this.sendMerged());
     }
     this.#merged.leases.push(lease);
     return this.#merged.done;
+  }
+
+  /** Must precede every write, which would otherwise overtake the renewals that wait. */
+  sendMerged(): void {
+    const merged = this.#merged;
+    if (merged === undefined) return;
+    this.#merged = undefined;
+    // The id of a lease that was lost meanwhile may belong to another one.
+    const held = merged.leases.filter(({ signal }) => !signal.aborted);
+    merged.settle(held.length === 0 ? undefined : this.renew(held, {}));
   }
 
   async renew(leases: readonly KvLease[], control: CallControl): Promise<void> {
