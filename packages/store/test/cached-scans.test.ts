@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest';
+import { RecordCache } from '../src/memory/record-cache.js';
 import { ScannedKeys } from '../src/memory/scanned-keys.js';
 import { DiskImage } from '../src/images/disk-image.js';
 import { ScanPacer } from '../src/read/scan-pacer.js';
@@ -38,10 +39,42 @@ test('a repeated scan reads the disk only until its records are cached, unless i
     expect(await world.schedule.until(read(view, options))).toHaveLength(30);
     return iterate.mock.calls.length;
   };
-  expect(await diskReads()).toBeGreaterThan(1);
-  expect(await diskReads()).toBeGreaterThan(1);
+  expect(await diskReads()).toBeGreaterThan(0);
+  expect(await diskReads()).toBeGreaterThan(0);
   expect(await diskReads()).toBe(0);
-  expect(await diskReads({ cached: false })).toBeGreaterThan(1);
+  expect(await diskReads({ cached: false })).toBeGreaterThan(0);
+  iterate.mockRestore();
+});
+
+/** A store of 400 keys that are only on disk. */
+async function coldStore(world: World, cacheBytes: number) {
+  const first = new Writer(await world.open(roomy));
+  for (let at = 100; at < 500; at++) first.apply([[`k${at}`, bytes('v'.repeat(1_000))]]);
+  await checkpoint(world, first);
+  await world.schedule.until(first.store.close());
+  return world.open({ ...roomy, cacheBytes });
+}
+
+test('a repeated scan that exceeds the cache does not evict the keys that are in use', async () => {
+  const world = new World(1);
+  const store = await coldStore(world, 200_000);
+  store.lookup('k100');
+  const getSync = vi.spyOn(DiskImage.prototype, 'getSync');
+  const options = { range: { start: 'k2' }, pageBytes: 1 << 20 };
+  const put = vi.spyOn(RecordCache.prototype, 'put');
+  for (let scans = 0; scans < 6; scans++) await world.schedule.until(read(store.view(), options));
+  expect(put.mock.calls.length).toBeLessThan(300);
+  store.lookup('k100');
+  expect(getSync).not.toHaveBeenCalled();
+  vi.restoreAllMocks();
+});
+
+test('the pages of a scan share a cursor, because a new one passes deleted keys again', async () => {
+  const world = new World(1);
+  const view = (await coldStore(world, 200_000)).view();
+  const iterate = vi.spyOn(DiskImage.prototype, 'iterate');
+  expect(await world.schedule.until(read(view, { cached: false }))).toHaveLength(400);
+  expect(iterate).toHaveBeenCalledOnce();
   iterate.mockRestore();
 });
 

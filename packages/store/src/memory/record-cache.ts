@@ -10,6 +10,8 @@ import { slabValueBytes } from './value-slabs.js';
 const used = 2;
 const deleted = 4;
 
+/** The share of the limit up to which {@link RecordCache.hasRoom} holds. */
+const roomShare = 3 / 4;
 /** Less waste than this is not worth reclaiming. */
 const wasteBytesMin = 512 * 1024;
 /** A put reclaims from entries of this multiple of its own size, so reclaiming outruns the writes. */
@@ -53,6 +55,11 @@ export class RecordCache {
   /** The memory of content and waste. */
   get bytes(): number {
     return this.#log.liveBytes + this.#log.discardedBytes + this.#index.bytes;
+  }
+
+  /** Whether a record of this size fits well below the limit, so that a put of it evicts nothing. */
+  hasRoom(recordBytes: number): boolean {
+    return this.bytes + recordBytes <= roomShare * this.#limitBytes;
   }
 
   /** Whether `get` knows the key. Counts as a read. */

@@ -8,7 +8,8 @@ const keyBytes = 64;
  * The keys that scans found at the beginning of a range of one disk image. With the records in memory, a repeated scan
  * then needs no LevelDB iterator, which costs three trips through the thread pool and an allocation per record.
  *
- * An image never changes, so writes invalidate nothing. When the limit is reached, all pages are dropped.
+ * Memtables hide every later change of an image, so writes invalidate nothing.
+ * When the limit is reached, all pages are dropped.
  */
 export class ScannedKeys {
   readonly #pages = new Map<string, readonly BinaryKey[]>();

@@ -1,11 +1,12 @@
 import { CoterieError } from '@coterie/errors';
 import { nextTurn, type Defer } from '../completion.js';
 import { behind } from '../images/deleted-runs.js';
-import type { DiskImage } from '../images/disk-image.js';
+import type { DiskImage, RecordCursor } from '../images/disk-image.js';
 import type { Layers } from '../memory/layers.js';
 import { mergeOrdered, type MemtableStack } from '../memory/memtable-stack.js';
 import { nextPageRecords } from '../ordered/checked-cursor.js';
 import type { PointReads } from './point-reads.js';
+import { largeValueBytes } from './prefetch.js';
 import type { ScanPacer } from './scan-pacer.js';
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyedRecord, KeyRecord, PageSize, StoreView, ViewRange } from '../types.js';
@@ -43,6 +44,8 @@ export const pageRecordBytes = 64;
 export class LiveView implements StoreView {
   readonly revision: number;
   readonly #source: ViewSource;
+  /** The cursors of unfinished scans. Each holds the image. */
+  readonly #cursors = new Set<RecordCursor>();
   /** Creates the error for reads after the end. Lazy, because most views are never read after that. */
   #ended: (() => Error) | undefined;
 
@@ -73,22 +76,26 @@ export class LiveView implements StoreView {
     let rest = what.range;
     let stored: readonly KeyedRecord[] = [];
     let more = true;
-    for (;;) {
-      if (stored.length === 0 && more) {
-        stored = (await storedPages.next()).value ?? [];
+    try {
+      for (;;) {
+        if (stored.length === 0 && more) {
+          stored = (await storedPages.next()).value ?? [];
+          this.#check();
+          more = stored.length > 0;
+        }
+        const remembered = memtables.created(rest, reverse, this.revision);
+        const page = fillPage(stored, more, remembered, { ...what, pageRecords });
+        const last = page.at(-1);
+        if (last === undefined) return;
+        stored = stored.slice(page.reduce((count, entry) => (entry === stored[count] ? count + 1 : count), 0));
+        rest = behind(rest, last.key, reverse);
+        pageRecords = nextPageRecords(pageRecords);
+        yield page;
+        await nextTurn(defer);
         this.#check();
-        more = stored.length > 0;
       }
-      const remembered = memtables.created(rest, reverse, this.revision);
-      const page = fillPage(stored, more, remembered, { ...what, pageRecords });
-      const last = page.at(-1);
-      if (last === undefined) return;
-      stored = stored.slice(page.reduce((count, entry) => (entry === stored[count] ? count + 1 : count), 0));
-      rest = behind(rest, last.key, reverse);
-      pageRecords = nextPageRecords(pageRecords);
-      yield page;
-      await nextTurn(defer);
-      this.#check();
+    } finally {
+      await storedPages.return();
     }
   }
 
@@ -101,6 +108,9 @@ export class LiveView implements StoreView {
   end(error: () => Error): void {
     if (this.#ended !== undefined) return;
     this.#ended = error;
+    // A caller that stopped between two pages may never resume.
+    for (const cursor of this.#cursors) cursor.close();
+    this.#cursors.clear();
     this.#source.memtables.active.closeView();
     this.#source.image.release();
     this.#source.closed(error);
@@ -109,24 +119,39 @@ export class LiveView implements StoreView {
   /** The records on disk with the memtables' changes, in pages that are not empty. Skips known runs of deleted keys. */
   async *#storedPages(what: ViewRange & PageSize): AsyncGenerator<readonly KeyedRecord[], void> {
     const { image, layers, revision } = this.#source;
-    const { range, reverse } = what;
+    const { range, reverse, pageBytes } = what;
     let { pageRecords } = what;
     // What follows the last live record.
     let gap = range;
-    for (let rest = image.deletedRuns.rest(gap, reverse, revision); ; pageRecords = nextPageRecords(pageRecords)) {
-      const known = what.cached === true && image === layers.image ? layers.scanned.get(rest, reverse) : undefined;
-      const { keys, live } =
-        (known && (await this.#pageInMemory(known.slice(0, pageRecords)))) ??
-        (await this.#pageOnDisk({ ...what, range: rest, pageRecords }, known !== undefined));
-      if (keys.length === 0) return;
-      const deleted = live.length === 0 ? keys.length : keys.indexOf(live[0]!.key);
-      if (deleted > 0) image.deletedRuns.remember(gap, reverse, keys[deleted - 1]!, revision);
-      rest = behind(range, keys.at(-1)!, reverse);
-      if (live.length === 0) continue;
-      gap = behind(range, live.at(-1)!.key, reverse);
-      yield live;
-      const skipped = image.deletedRuns.rest(gap, reverse, revision);
-      if (skipped !== gap) rest = skipped;
+    // Consecutive pages share it: in an old image, a new cursor would pass all later deletes again.
+    let cursor: RecordCursor | undefined;
+    const closeCursor = (): void => {
+      if (cursor !== undefined && this.#cursors.delete(cursor)) cursor.close();
+      cursor = undefined;
+    };
+    try {
+      for (let rest = image.deletedRuns.rest(gap, reverse, revision); ; pageRecords = nextPageRecords(pageRecords)) {
+        const known = what.cached === true && image === layers.image ? layers.scanned.get(rest, reverse) : undefined;
+        const inMemory = known && (await this.#pageInMemory(known.slice(0, pageRecords)));
+        this.#check();
+        if (inMemory !== undefined) closeCursor();
+        else this.#cursors.add((cursor ??= image.iterate(rest, reverse, pageBytes, pageRecords)));
+        const { keys, live } =
+          inMemory ?? (await this.#pageOnDisk(cursor!, { ...what, range: rest }, known !== undefined));
+        if (keys.length === 0) return;
+        const deleted = live.length === 0 ? keys.length : keys.indexOf(live[0]!.key);
+        if (deleted > 0) image.deletedRuns.remember(gap, reverse, keys[deleted - 1]!, revision);
+        rest = behind(range, keys.at(-1)!, reverse);
+        if (live.length === 0) continue;
+        gap = behind(range, live.at(-1)!.key, reverse);
+        yield live;
+        const skipped = image.deletedRuns.rest(gap, reverse, revision);
+        if (skipped === gap) continue;
+        rest = skipped;
+        closeCursor();
+      }
+    } finally {
+      closeCursor();
     }
   }
 
@@ -149,15 +174,16 @@ export class LiveView implements StoreView {
     return { keys, live };
   }
 
-  async #pageOnDisk(what: ViewRange & PageSize, repeated: boolean): Promise<StoredPage> {
+  async #pageOnDisk(cursor: RecordCursor, what: ViewRange, repeated: boolean): Promise<StoredPage> {
     const { layers, memtables, image, revision } = this.#source;
-    const { range, reverse, pageBytes, pageRecords, cached } = what;
+    const { range, reverse, cached } = what;
+    const page = await this.#read(cursor.next());
     this.#check();
-    const cursor = image.iterate(range, reverse, pageBytes, pageRecords);
-    const page = await this.#read(cursor.next()).finally(() => cursor.close());
-    this.#check();
-    // A scan that runs only once must not evict the cache.
-    if (repeated) for (const { key, record } of page) layers.admit(image, key, record);
+    // A scan must not evict the keys that are in use, so it only fills free room, and only if it is repeated.
+    for (const { key, record } of repeated ? page : []) {
+      const bytes = key.length + record.value.length;
+      if (bytes < largeValueBytes && layers.cache.hasRoom(bytes)) layers.admit(image, key, record);
+    }
     const keys = page.map(({ key }) => key);
     if (cached === true && image === layers.image) layers.scanned.set(range, reverse, keys);
     return { keys, live: [...memtables.visible(page, revision)] };
