@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { CoterieError, invalidWrite } from '@coterie/errors';
+import { invalidWrite, type CoterieError } from '@coterie/errors';
 import { isPlainObject, kindOf } from '@coterie/kv';
 import { overLimit } from '../kernel/errors.js';
 import { wellFormed } from '../kernel/names.js';
