@@ -40,6 +40,7 @@ export const throughPorts = {
     ...properties([...ambient, 'Date'], viaPort),
     { object: 'Date', property: 'now', message: viaPort },
     { object: 'process', property: 'hrtime', message: viaPort },
+    { object: 'URL', property: 'canParse', message: 'unreliable on Node 20: use parseUrl of @coterie/system' },
     {
       object: 'process',
       property: 'env',

@@ -1,6 +1,6 @@
 import { CoterieError, invalid } from '@coterie/errors';
 import { guardedLogger, type KvLimits, type Logger } from '@coterie/kv';
-import { monotonicNow, setTimeout, timerMsMax } from '@coterie/system';
+import { monotonicNow, parseUrl, setTimeout, timerMsMax } from '@coterie/system';
 import { lastingFault, MemberDialler, type MemberDiallerOptions } from '@coterie/transport-ws';
 import { LocalDialler, readEndpoint, type ExpectedPeer } from '@coterie/transport-ws/local';
 import { openClient, type ClusterClient, type Dialler } from './connect.js';
@@ -62,7 +62,7 @@ export async function connectLocal(options: LocalClientOptions): Promise<Cluster
       if (url === home) return { ...(await awaitHost(local, signal, options)), local: true };
       // As between peers, a certificate may be for a member's name instead of its host.
       const names = [...members.map(({ name }) => name), others?.serviceName ?? []].flat();
-      urls.splice(0, Infinity, ...names.map((name) => `wss://${name}`).filter((each) => URL.canParse(each)));
+      urls.splice(0, Infinity, ...names.map((name) => `wss://${name}`).filter((each) => parseUrl(each)));
       return remote!.dial(url, signal);
     },
     close: async () => {

@@ -3,6 +3,7 @@ import { invalid } from '@coterie/errors';
 import { checkOptionNames, isPlainObject } from '@coterie/kv';
 import type { ClientAccount } from '@coterie/peer';
 import type { ConfigNamespaceOptions } from '@coterie/recipes';
+import { parseUrl } from '@coterie/system';
 
 /** A user that `authenticate` has identified, with the permissions of a `clients` account. */
 export interface ConsoleUser extends Pick<ClientAccount, 'roles' | 'allow' | 'manage'> {
@@ -76,8 +77,8 @@ export function settingsOf(given: unknown = {}): Settings {
 
 /** The host name of a `Host` header. Undefined if it is malformed. */
 export function hostnameOf(host: unknown): string | undefined {
-  if (typeof host !== 'string' || /[/\\?#@*\s]/.test(host) || !URL.canParse(`http://${host}`)) return undefined;
-  return new URL(`http://${host}`).hostname.replace(/\.$/, '');
+  if (typeof host !== 'string' || /[/\\?#@*\s]/.test(host)) return undefined;
+  return parseUrl(`http://${host}`)?.hostname.replace(/\.$/, '');
 }
 
 function hostsOf(hosts: unknown): ReadonlySet<string> {

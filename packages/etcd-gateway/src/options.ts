@@ -2,6 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { getHeapStatistics } from 'node:v8';
 import { invalid } from '@coterie/errors';
 import { checkOptionNames, isPlainObject, shown } from '@coterie/kv';
+import { parseUrl } from '@coterie/system';
 
 /** The gateway's certificate, and the authorities of client certificates. Give each as PEM text or as a file. */
 export interface EtcdTlsOptions {
@@ -117,12 +118,12 @@ export function settingsOf(options: EtcdOptions): Settings {
   if (!Array.isArray(origins)) throw invalid('origins', `must be a list, not ${shown(origins)}`);
   const advertise = [urls ?? []].flat();
   if (advertise.length > advertisedMax) throw invalid('advertise', `must have at most ${advertisedMax} URLs`);
-  for (const url of advertise) parseUrl('advertise', url);
+  for (const url of advertise) clientUrl('advertise', url);
   return {
     ...given,
     host: host.replace(/^\[(.*)\]$/, '$1'),
     advertise: advertise.map((url) => url.replace(/\/$/, '')),
-    origins: new Set(origins.map((origin) => parseUrl('origins', origin).origin)),
+    origins: new Set(origins.map((origin) => clientUrl('origins', origin).origin)),
     limits: limitsOf(limits ?? {}),
   };
 }
@@ -149,8 +150,8 @@ function checkTls(tls: EtcdTlsOptions): void {
   }
 }
 
-function parseUrl(argument: string, text: unknown): URL {
-  const url = typeof text === 'string' && text.length <= urlLengthMax && URL.canParse(text) ? new URL(text) : undefined;
+function clientUrl(argument: string, text: unknown): URL {
+  const url = typeof text === 'string' && text.length <= urlLengthMax ? parseUrl(text) : undefined;
   if (url !== undefined && /^https?:$/.test(url.protocol) && url.href === `${url.origin}/`) return url;
   throw invalid(argument, `must have http:// or https:// URLs without a path, not ${shown(text)}`);
 }

@@ -2,6 +2,7 @@ import { isIPv6 } from 'node:net';
 import { hostname } from 'node:os';
 import type { Peer } from '@coterie/peer';
 import { gatewayHostOf, type GatewayEngine } from '@coterie/peer/gateway';
+import { parseUrl } from '@coterie/system';
 import { Authenticator } from './access/authenticator.js';
 import { defaultControl } from './call.js';
 import { settingsOf, type EtcdOptions, type Settings } from './options.js';
@@ -79,7 +80,7 @@ export async function serveEtcd(peer: Peer, options: EtcdOptions = {}): Promise<
 
 /** A wildcard address cannot be dialed. Clients most likely reach this machine as other peers do. */
 function ownHost(peerUrl: string): string {
-  return (URL.canParse(peerUrl) ? new URL(peerUrl).hostname : '') || hostname();
+  return (parseUrl(peerUrl)?.hostname ?? '') || hostname();
 }
 
 function advertise(engine: GatewayEngine, gateway: Settings, urls: readonly string[]): Promise<unknown> {

@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import { isLoopback } from '@coterie/transport-ws';
+import { parseUrl } from '@coterie/system';
 import { HttpError } from '../http/http-error.js';
 import { hostnameOf, type Settings } from '../options.js';
 
@@ -11,8 +12,7 @@ export const hostOf = ({ headers }: IncomingMessage): string => String(headers.h
 
 /** The URL of the page that sent a request, if the browser reveals it. */
 function pageOf({ headers }: IncomingMessage): URL | undefined {
-  const url = headers.origin ?? headers.referer ?? '';
-  return URL.canParse(url) ? new URL(url) : undefined;
+  return parseUrl(headers.origin ?? headers.referer ?? '');
 }
 
 /**

@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { checkServerIdentity } from 'node:tls';
 import { gatewayHostOf, refuseSelfAdmission, type RosterMember } from '@coterie/peer/gateway';
+import { parseUrl } from '@coterie/system';
 import { defaultControl, type Call } from '../call.js';
 import { headerOf, type ById, type Header, type Int64 } from '../wire/messages.js';
 import { etcdError, gatewayError, hasCode } from '../wire/status.js';
@@ -113,13 +114,13 @@ function asHttp(url: string): string {
 }
 
 function isSameUrl(a: string, b: string): boolean {
-  return URL.canParse(a) && new URL(a).href === new URL(b).href;
+  return parseUrl(a)?.href === new URL(b).href;
 }
 
 /** An `http://` peer URL means `ws://`, and `https://` means `wss://`. */
 function peerUrlOf({ peerURLs }: WithUrls): string {
   if (peerURLs.length > 1) throw gatewayError('InvalidArgument', `a member has one peer URL, not ${peerURLs.length}`);
   const url = peerURLs[0]?.replace(/^http(s?):/, 'ws$1:') ?? '';
-  if (!/^wss?:\/\//.test(url) || !URL.canParse(url)) throw etcdError('badMemberUrls');
+  if (!/^wss?:\/\//.test(url) || !parseUrl(url)) throw etcdError('badMemberUrls');
   return url;
 }

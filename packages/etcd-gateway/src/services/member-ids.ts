@@ -4,11 +4,12 @@
  */
 import { createHash } from 'node:crypto';
 import type { RosterMember } from '@coterie/peer/gateway';
+import { parseUrl } from '@coterie/system';
 import { numberOf, type Int64 } from '../wire/messages.js';
 
 /** Above every Raft id, and a safe integer. */
 function idOfUrl(url: string): number {
-  const normal = URL.canParse(url) ? new URL(url).href : url;
+  const normal = parseUrl(url)?.href ?? url;
   return 2 ** 48 + createHash('sha256').update(normal).digest().readUIntBE(0, 6);
 }
 

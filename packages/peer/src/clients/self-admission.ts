@@ -1,4 +1,5 @@
 import { CoterieError } from '@coterie/errors';
+import { parseUrl } from '@coterie/system';
 
 /** Whether a client's certificate would authenticate a peer with this name or host. */
 export type PassesAsPeer = (nameOrHost: string) => boolean;
@@ -25,5 +26,5 @@ export function refuseSelfAdmission(
 }
 
 function hostOf(url: unknown): string | undefined {
-  return typeof url === 'string' && URL.canParse(url) ? new URL(url).hostname.replace(/^\[|\]$/g, '') : undefined;
+  return typeof url === 'string' ? parseUrl(url)?.hostname.replace(/^\[|\]$/g, '') : undefined;
 }

@@ -1,3 +1,4 @@
+import { parseUrl } from '@coterie/system';
 import type { BootstrapRecord } from '../data-dir/bootstrap-record.js';
 import { flag, listOf, optional, parseJson, shape, whole, type Check } from '../options/shapes.js';
 
@@ -40,7 +41,7 @@ export function encodeAnnouncement(announcement: Announcement): Uint8Array {
 }
 
 const shortText: Check = (value) => typeof value === 'string' && value !== '' && value.length <= textLengthMax;
-const address: Check = (value) => shortText(value) && URL.canParse(value as string);
+const address: Check = (value) => shortText(value) && parseUrl(value as string) !== undefined;
 const peerFields = { name: shortText, incarnation: shortText, url: address, epoch: whole };
 const isAnnouncement = shape({
   ...peerFields,

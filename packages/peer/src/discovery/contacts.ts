@@ -1,4 +1,5 @@
 import type { LinkFault } from '@coterie/raft';
+import { parseUrl } from '@coterie/system';
 import type { Announcement } from './announcement.js';
 
 /** An address that may lead to a peer. */
@@ -97,5 +98,5 @@ export class Contacts {
 
 /** Ignores differences of spelling: case, a default port, a trailing slash, the notation of an IPv6 address. */
 export function keyOf(url: string): string {
-  return URL.canParse(url) ? new URL(url).href : url;
+  return parseUrl(url)?.href ?? url;
 }

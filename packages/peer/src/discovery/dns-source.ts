@@ -1,4 +1,5 @@
 import { isLoopback } from '@coterie/transport-ws';
+import { parseUrl } from '@coterie/system';
 import { parseDnsName, type DnsName } from '../options/dns-name.js';
 import type { DiscoverySource, Listing } from './source.js';
 
@@ -52,7 +53,7 @@ export class DnsSource implements DiscoverySource {
     const urls = endpoints.map(
       ({ name, port }) => `${protocol}//${name.includes(':') ? `[${name}]` : name}:${port}${path}`,
     );
-    return { urls: urls.filter((url) => URL.canParse(url)), rank: 0 };
+    return { urls: urls.filter((url) => parseUrl(url)), rank: 0 };
   }
 
   async close(): Promise<void> {

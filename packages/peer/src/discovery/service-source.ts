@@ -1,5 +1,6 @@
 import { CoterieError, invalid } from '@coterie/errors';
 import { shown, type AnyKv, type Kv, type Lease } from '@coterie/kv';
+import { parseUrl } from '@coterie/system';
 import { isKv, type DiscoveryService } from '../options/discovery-options.js';
 import type { DiscoverySource, Listing } from './source.js';
 
@@ -46,7 +47,7 @@ export class ServiceSource implements DiscoverySource {
       ({ registrations, uid } = await readToken(kv, this.#prefix, signal));
     }
     return {
-      urls: registrations.map(({ value }) => value).filter((url) => URL.canParse(url)),
+      urls: registrations.map(({ value }) => value).filter((url) => parseUrl(url)),
       rank: registrations.find(({ key }) => key === own)?.createRevision ?? Number.MAX_SAFE_INTEGER,
       ...(uid === undefined ? {} : { uid }),
     };

@@ -1,3 +1,4 @@
+import { parseUrl } from '@coterie/system';
 import { zoneLengthMax } from '../options/join-options.js';
 
 /** The longest address of a member, in bytes. It bounds the size of records and control messages. */
@@ -9,7 +10,7 @@ const urlBytesMax = 1024;
  * @param check the transport's own check, which throws
  */
 export function whyBadUrl(url: unknown, check: (address: string) => void): string | undefined {
-  if (typeof url !== 'string' || !URL.canParse(url) || /[\s\p{Cc}]/u.test(url))
+  if (typeof url !== 'string' || !parseUrl(url) || /[\s\p{Cc}]/u.test(url))
     return 'is not an address such as ws://10.0.0.1:7001';
   if (Buffer.byteLength(url) > urlBytesMax) return `is longer than ${urlBytesMax} bytes`;
   const { hostname, port } = new URL(url);
@@ -24,7 +25,7 @@ export function whyBadUrl(url: unknown, check: (address: string) => void): strin
 
 /** Whether two addresses differ at most in spelling, such as a trailing slash. */
 export function isSameUrl(a: string, b: string): boolean {
-  return a === b || (URL.canParse(a) && URL.canParse(b) && new URL(a).href === new URL(b).href);
+  return a === b || (parseUrl(a)?.href ?? a) === (parseUrl(b)?.href ?? b);
 }
 
 export function isZone(zone: unknown): zone is string {

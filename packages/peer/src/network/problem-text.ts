@@ -1,5 +1,6 @@
 import type { LinkFault, LinkFaultReason, TransportPeer } from '@coterie/raft';
 import { isLoopback } from '@coterie/transport-ws';
+import { parseUrl } from '@coterie/system';
 import { peersMax } from '../options/check-options.js';
 import type { LinkDirectory } from './link-directory.js';
 
@@ -112,5 +113,5 @@ function addresses({ links }: LinkDirectory): string {
 }
 
 function onThisMachine({ address }: TransportPeer): boolean {
-  return URL.canParse(address) && isLoopback(new URL(address).hostname);
+  return isLoopback(parseUrl(address)?.hostname ?? '');
 }

@@ -3,6 +3,7 @@ import { checkMethods, checkName, checkOptionNames, shown } from '@coterie/kv';
 import { heldLevel } from '@coterie/kv/commands';
 import type { Transport } from '@coterie/raft';
 import { isLoopback } from '@coterie/transport-ws';
+import { parseUrl } from '@coterie/system';
 import { checkClients } from './client-accounts.js';
 import { checkDiscoveryOptions } from './discovery-options.js';
 import { checkRole } from './join-options.js';
@@ -274,7 +275,7 @@ function checkListen(options: PeerOptions): void {
 }
 
 function isUrl(text: string, anyScheme: boolean): boolean {
-  return URL.canParse(text) && (anyScheme || ['ws:', 'wss:'].includes(new URL(text).protocol));
+  return parseUrl(text) !== undefined && (anyScheme || ['ws:', 'wss:'].includes(new URL(text).protocol));
 }
 
 /** Suggests a correction for an address without `ws://`. */

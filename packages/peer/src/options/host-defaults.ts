@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { isIP } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
 import { invalid } from '@coterie/errors';
+import { parseUrl } from '@coterie/system';
 
 /** What the defaults of `name` and `advertise` are derived from. */
 export interface HostFacts {
@@ -29,8 +30,7 @@ const nameLengthMax = 128;
 export function defaultUrl({ secure, host, port, path }: Endpoint, facts: HostFacts): string {
   const address = isWildcard(host) ? ownAddress(host, facts) : host;
   const url = `${secure ? 'wss' : 'ws'}://${isIP(address) === 6 ? `[${address}]` : address}:${port}`;
-  if (!URL.canParse(url))
-    throw invalid('advertise', `is required, because listen.host ${host} cannot be part of a URL`);
+  if (!parseUrl(url)) throw invalid('advertise', `is required, because listen.host ${host} cannot be part of a URL`);
   return path === '/' ? url : url + path;
 }
 

@@ -1,5 +1,6 @@
 import { invalidWrite } from '@coterie/errors';
 import { jsonText } from '@coterie/kv';
+import { parseUrl } from '@coterie/system';
 import { checkDuration } from '../kernel/arguments.js';
 import { wellFormed } from '../kernel/names.js';
 import { checkInteger } from '../kernel/numbers.js';
@@ -68,7 +69,7 @@ export function described(what: InstanceDescription<object>): ReadyDescription {
   // JSON would store Infinity as null, which readers take for no slow start.
   const rampMs = slowStartMs === undefined ? undefined : Math.min(slowStartMs, Number.MAX_SAFE_INTEGER);
   const record = { address, port, protocol, zone, version, weight, slowStartMs: rampMs, meta };
-  if (!URL.canParse(urlOf(record))) throw invalidWrite('address', 'must be valid as the host of a URL');
+  if (!parseUrl(urlOf(record))) throw invalidWrite('address', 'must be valid as the host of a URL');
   return {
     name,
     id,

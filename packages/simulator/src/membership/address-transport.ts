@@ -11,6 +11,7 @@ import type {
   TransportPeer,
 } from '@coterie/raft';
 import type { ProcessTime, VirtualTime } from '@coterie/raft/testing';
+import { parseUrl } from '@coterie/system';
 
 /** The most machines in one run. */
 export const machinesMax = 60;
@@ -25,7 +26,7 @@ const headBytes = 5;
 
 /** Whether the simulated transport can dial an address. */
 export function isDialable(address: string): boolean {
-  return URL.canParse(address) && new URL(address).protocol === 'ws:';
+  return parseUrl(address)?.protocol === 'ws:';
 }
 
 /** What the transports of one run share. */

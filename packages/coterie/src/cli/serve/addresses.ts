@@ -1,6 +1,7 @@
 import { invalid } from '@coterie/errors';
 import { isLoopback } from '@coterie/transport-ws';
 import { isIPv6 } from 'node:net';
+import { parseUrl } from '@coterie/system';
 
 /** Where a server listens. An IPv6 host has no brackets. */
 export interface Address {
@@ -33,7 +34,7 @@ export function parseAddress(origin: string, text: string): Address {
 
 /** Parses an `http`, `https`, `ws` or `wss` URL. @throws CoterieError ERR_INVALID_ARGUMENT */
 export function parseEndpoint(origin: string, text: string): Endpoint {
-  const url = /^(?:http|ws)s?:\/\//i.test(text) && URL.canParse(text) ? new URL(text) : undefined;
+  const url = /^(?:http|ws)s?:\/\//i.test(text) ? parseUrl(text) : undefined;
   if (url === undefined) {
     const example = /url|initial/i.test(origin) ? 'http://127.0.0.1:2380' : 'ws://127.0.0.1:7001';
     const cause = /^unixs?:/i.test(text) ? ': Unix sockets are not supported' : '';

@@ -3,6 +3,7 @@ import { invalid } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import type { PeerOptions } from '@coterie/peer';
 import { isLoopback, type CertificateFiles } from '@coterie/transport-ws';
+import { parseUrl } from '@coterie/system';
 import { hostAndPort, type Address } from './addresses.js';
 import { security } from './etcd-gateways.js';
 import type { Settings } from './settings.js';
@@ -37,7 +38,7 @@ export function withConsole(
   if (http.length === 0) throw invalid(origin, 'needs an address, such as --http 127.0.0.1:9001');
   const badHost = settings
     .list('console-hosts')
-    ?.find((each) => /[/\\?#@*\s]/.test(each) || !URL.canParse(`http://${each}`));
+    ?.find((each) => /[/\\?#@*\s]/.test(each) || !parseUrl(`http://${each}`));
   if (badHost !== undefined)
     throw invalid(settings.origin('console-hosts'), `must list host names such as ops.example.com, not '${badHost}'`);
   const signsIn =

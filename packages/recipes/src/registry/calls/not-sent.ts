@@ -1,5 +1,6 @@
 import { lookup } from 'node:dns/promises';
 import { isIP } from 'node:net';
+import { parseUrl } from '@coterie/system';
 import type { RecipeClock } from '../../kernel/system-clock.js';
 import { within } from '../../kernel/waiting.js';
 
@@ -75,5 +76,5 @@ function targetsInMessage(message: string): readonly Target[] {
 /** One spelling per host: lower case, punycode, compressed IPv6. */
 function canonical(address: string): string {
   const url = `http://${isIP(address) === 6 ? `[${address}]` : address}`;
-  return URL.canParse(url) ? new URL(url).hostname : address;
+  return parseUrl(url)?.hostname ?? address;
 }

@@ -1,6 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { unescape } from 'node:querystring';
 import { invalidWrite } from '@coterie/errors';
+import { parseUrl } from '@coterie/system';
 
 /** What an HTTP check requests. */
 export interface HttpTarget {
@@ -25,7 +26,7 @@ export interface HttpResponse {
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
 export function httpTarget(check: { url: unknown; ca?: unknown }, argument: string, base: string): HttpTarget {
-  const url = typeof check.url === 'string' && URL.canParse(check.url, base) ? new URL(check.url, base) : undefined;
+  const url = typeof check.url === 'string' ? parseUrl(check.url, base) : undefined;
   if (url?.protocol !== 'http:' && url?.protocol !== 'https:')
     throw invalidWrite(`${argument}.url`, "must be an http or https URL, or a path if the instance's protocol is one");
   if (check.ca !== undefined && url.protocol !== 'https:')

@@ -1,5 +1,6 @@
 import { connect } from 'node:net';
 import { onceAborted } from '@coterie/kv';
+import { parseUrl } from '@coterie/system';
 import type { RecipeClock } from '../../kernel/system-clock.js';
 import type { Probe, Verdict } from './check.js';
 import { type HttpResponse, requestHead } from './http-check.js';
@@ -56,7 +57,7 @@ async function ask(how: Probe['how'], address: string, signal: AbortSignal): Pro
 function judge({ status, location }: HttpResponse, url: string): Answer {
   if (status >= 200 && status < 300) return { verdict: 'passing' };
   let why = `HTTP status ${status}`;
-  if (status >= 300 && status < 400 && location !== undefined && URL.canParse(location, url)) {
+  if (status >= 300 && status < 400 && location !== undefined && parseUrl(location, url)) {
     // Leaves out credentials and the query, which may hold a token.
     const { protocol, host, pathname } = new URL(location, url);
     why += `: health checks do not follow redirects (to ${protocol}//${host}${pathname})`;

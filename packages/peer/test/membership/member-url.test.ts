@@ -1,0 +1,8 @@
+import { expect, test } from 'vitest';
+import { isSameUrl } from '../../src/membership/member-url.js';
+
+test('a host name beyond ASCII stays valid once the check is optimized', () => {
+  let refused = 0;
+  for (let n = 0; n < 100_000; n++) if (!isSameUrl('ws://münchen:7001', 'ws://münchen:7001/')) refused++;
+  expect(refused).toBe(0);
+});
