@@ -137,6 +137,8 @@ function inputs(from, entries, ending) {
 /** @param {Order} order @returns {import('rolldown').InputOptions} */
 const inputOf = ({ from, entries, whole }) => ({
   input: inputs(from, entries, '.js'),
+  // Comments in the output name modules relative to it.
+  cwd: root,
   platform: 'node',
   plugins: [packages(whole, '.js'), threadProgram, consolePage, engineText, compiledMaps()],
   // The plugins bundle whole programs, so their share of the time is no fault.

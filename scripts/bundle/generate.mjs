@@ -24,6 +24,8 @@ export const filledIn = (file, name, make) => ({
   name: `fill-in-${name}`,
   /** @param {string} id */
   async load(id) {
-    return id === file ? { code: `export const ${name} = ${JSON.stringify(await make())};`, map: null } : null;
+    return id === file
+      ? { code: `export const ${name} = ${JSON.stringify(await make())};`, map: { mappings: '' } }
+      : null;
   },
 });

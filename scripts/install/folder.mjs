@@ -64,12 +64,14 @@ export class Folder {
 
   /** @param {string} command @param {string[]} args @returns {string} what it printed */
   run(command, ...args) {
-    const result = spawnSync(command, args, {
+    // On Windows, npm is a batch file. Its shell would split a path at a space.
+    const shell = process.platform === 'win32' && command === 'npm';
+    const result = spawnSync(command, shell ? args.map((arg) => `"${arg}"`) : args, {
       cwd: this.path,
       env: this.environment,
       encoding: 'utf8',
       timeout: commandMsMax,
-      shell: process.platform === 'win32' && command === 'npm',
+      shell,
     });
     if (result.status === 0) return result.stdout;
     const why = result.error?.message ?? result.signal ?? `exit code ${result.status}`;

@@ -28,7 +28,9 @@ fs.mkdirSync(folder, { recursive: true });
 const tarball = releaseTarball(folder);
 /** @param {string[]} linter */
 function lint(...linter) {
-  if (spawnSync(process.execPath, linter, { stdio: 'inherit' }).status !== 0) process.exit(1);
+  if (spawnSync(process.execPath, linter, { stdio: 'inherit' }).status === 0) return;
+  fs.rmSync(tarball);
+  process.exit(1);
 }
 lint('node_modules/publint/src/cli.js', 'run', tarball, '--strict');
 // The engine's worker is a program that a peer starts. Nothing imports it.

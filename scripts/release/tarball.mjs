@@ -6,7 +6,27 @@ import { Folder, root } from '../install/folder.mjs';
 const checkoutOnly = ['private', 'files', 'workspaces', 'scripts', 'devDependencies', '@coterie/source'];
 
 /**
- * Builds the package to publish: the files of a git install, without scripts, and with a README that installs from npm.
+ * A page as the package has it: it installs from npm, and does not link to files that the package lacks.
+ *
+ * @param {string} file in the staged package
+ */
+function publishedPage(file) {
+  const page = fs
+    .readFileSync(file, 'utf8')
+    .replace(' (Coterie is not on npm yet)', '')
+    .replace(/^npm install --allow-git=root git\+\S+( pm2)? #.*/gm, 'npm install coterie$1')
+    .replace(/^(node \S+) +#/m, '$1 #')
+    .replace(/^npm 12 needs that flag[^]*?\n\n/m, '')
+    .replace(' --allow-git=root', '')
+    .replace(/\[([^\]]+)\]\(([^):#\s]+)[^):]*\)/g, (link, text, target) =>
+      fs.existsSync(path.join(path.dirname(file), target)) ? link : text,
+    );
+  if (/HOST\/PATH|allow-git|not on npm/.test(page)) throw new Error(`${file} still describes an install from git`);
+  return page;
+}
+
+/**
+ * Builds the package to publish: the files of a git install, without scripts.
  *
  * @param {string} destination an existing folder
  * @returns {string} the tarball's path
@@ -15,15 +35,17 @@ export function releaseTarball(destination) {
   const stage = new Folder();
   const pack = (/** @type {string[]} */ ...args) =>
     Object.values(JSON.parse(stage.npm('pack', '--json', '--silent', '--ignore-scripts', ...args)))[0];
-  const read = (/** @type {string} */ file) => fs.readFileSync(path.join(root, file), 'utf8');
   try {
     stage.run(process.execPath, path.join(root, 'scripts/bundle/whole.mjs'));
-    for (const { path: file } of pack('--dry-run', root).files)
+    /** @type {string[]} */
+    const files = pack('--dry-run', root).files.map((/** @type {{ path: string }} */ file) => file.path);
+    for (const file of files)
       if (!file.startsWith('scripts/')) fs.cpSync(path.join(root, file), path.join(stage.path, file));
-    const manifest = JSON.parse(read('package.json'), (key, value) => (checkoutOnly.includes(key) ? undefined : value));
+    for (const file of files) if (file.endsWith('.md')) stage.write(file, publishedPage(path.join(stage.path, file)));
+    const manifest = JSON.parse(fs.readFileSync(path.join(root, 'package.json'), 'utf8'), (key, value) =>
+      checkoutOnly.includes(key) ? undefined : value,
+    );
     stage.write('package.json', `${JSON.stringify(manifest, null, 2)}\n`);
-    const readme = read('README.md').replace(' (Coterie is not on npm yet)', '');
-    stage.write('README.md', readme.replace(/^npm install .*git\+.*\n(.*?) +#/m, 'npm install coterie\n$1 #'));
     return path.join(destination, pack('--pack-destination', destination).filename);
   } finally {
     stage.remove();
