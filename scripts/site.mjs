@@ -20,6 +20,19 @@ function keepCodeInAnchors(parser) {
   });
 }
 
+/**
+ * TypeDoc's search takes `-` and `:` for query syntax, and finds every page for the word "a". This one requires each
+ * word that has three letters or more.
+ *
+ * @param {string} file the site's script
+ */
+function searchForWords(file) {
+  const [before, after] = fs.readFileSync(file, 'utf8').split(/\.split\(" "\)\.map\(\w+=>\w+\.length\?`\*[^)]*\)/);
+  if (after === undefined) throw new Error(`TypeDoc's search has changed: adapt searchForWords to ${file}`);
+  const words = '.split(/[^\\w.]+/).filter((w,_,all)=>w.length>2||(w&&all.length<2)).map(w=>`+*${w}*`)';
+  fs.writeFileSync(file, `${before}${words}${after}`);
+}
+
 /** @param {Application} app */
 export function load(app) {
   app.on(Application.EVENT_BOOTSTRAP_END, () => app.options.setValue('markdownItLoader', keepCodeInAnchors));
@@ -51,7 +64,8 @@ export function load(app) {
     -100,
   );
 
-  app.renderer.on(RendererEvent.END, ({ outputDirectory }) =>
-    fs.copyFileSync('node_modules/@mermaid-js/tiny/dist/mermaid.tiny.js', `${outputDirectory}/assets/mermaid.js`),
-  );
+  app.renderer.on(RendererEvent.END, ({ outputDirectory }) => {
+    fs.copyFileSync('node_modules/@mermaid-js/tiny/dist/mermaid.tiny.js', `${outputDirectory}/assets/mermaid.js`);
+    searchForWords(`${outputDirectory}/assets/main.js`);
+  });
 }
