@@ -41,7 +41,8 @@ export class Admission {
           [own, all] = [other.user === user ? own + held : own, all + held];
         if (own <= limits.heldBodyBytes && all <= limits.largeRequests * limits.heldBodyBytes) return;
         this.#bodies.delete(place);
-        throw busy(`${limits.heldBodyBytes} bytes of requests for each of ${limits.largeRequests} accounts`);
+        const whose = own > limits.heldBodyBytes ? 'this account' : `each of ${limits.largeRequests} accounts`;
+        throw busy(`${limits.heldBodyBytes} bytes of requests for ${whose}`);
       },
       start: () => {
         const most = this.#started.size < limits.requests ? limits.userRequests : limits.reservedRequests;
