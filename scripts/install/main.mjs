@@ -12,6 +12,7 @@ import { customTransport } from './custom-transport.mjs';
 import { entryPoints, loadedCode } from './entry-points.mjs';
 import { Folder, root, thisRuntime, tsc } from './folder.mjs';
 import { inJest, inNode, libraries } from './integrations.mjs';
+import { inNext, underYarn } from './other-tools.mjs';
 import { gitFlags, readmeProgram, readmePrograms } from './readme.mjs';
 import { testRunners } from './test-runners.mjs';
 import { threeProcesses } from './three-processes.mjs';
@@ -134,6 +135,8 @@ try {
     }
     console.log(`tarball: ${bundled(fromTarball)}`);
   }
+  for (const check of quick ? [] : [underYarn, inNext])
+    console.log(`tarball: ${check(folderFor(thisRuntime), tarball)}`);
 } finally {
   for (const folder of folders) folder.remove();
 }

@@ -8,3 +8,6 @@ const load = createRequire((import.meta as { readonly url?: string }).url ?? __f
 let loaded: typeof Protobuf | undefined;
 
 export const protobuf = (): typeof Protobuf => (loaded ??= load('protobufjs') as typeof Protobuf);
+
+/** Never called. Next.js copies a library into its standalone output only if it is required in this form. */
+export const traced = (): unknown[] => [createRequire(import.meta.url)('protobufjs')];

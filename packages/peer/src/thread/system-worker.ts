@@ -53,5 +53,6 @@ function newWorker(workerFile: string | URL | undefined): Worker {
   const named = String(program.file);
   const file = named.startsWith('file:') ? fileURLToPath(named) : path.resolve(named);
   if (!fs.existsSync(file)) throw workerFileError(`${file} does not exist`);
-  return new Worker(file, options);
+  // For `new Worker` with a variable path, Turbopack traces the whole package, and fails on its declarations.
+  return Reflect.construct(Worker, [file, options]);
 }

@@ -17,3 +17,9 @@ const loaded: { btree?: typeof SortedBtree; level?: typeof ClassicLevel } = {};
 export const sortedBtree = (): typeof SortedBtree => (loaded.btree ??= require('sorted-btree') as typeof SortedBtree);
 export const classicLevel = async (): Promise<typeof ClassicLevel> =>
   (loaded.level ??= require('classic-level') as typeof ClassicLevel);
+
+/** Never called. Next.js copies a library into its standalone output only if it is required in this form. */
+export const traced = (): unknown[] => [
+  createRequire(import.meta.url)('sorted-btree'),
+  createRequire(import.meta.url)('classic-level'),
+];

@@ -2,7 +2,7 @@ import { CoterieError, invariant } from '@coterie/errors';
 import { existsSync } from 'node:fs';
 import { open, readdir, rm, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { isBusy, retryWhileBusy, retryWhileBusySync } from '@coterie/system';
+import { isBusy, retryWhileBusy, retryWhileBusySync, syncFile } from '@coterie/system';
 import { classicLevel } from '#engines';
 import { nodeBackgroundFiles, noSpaceError, readError } from '@coterie/wal';
 import { isOpenBlocked, isTableBusy, levelError, levelReadError, retryRead } from './classic-error.js';
@@ -99,10 +99,10 @@ async function openClassicOrderedStore(directory: string, bytesMax: number): Pro
   try {
     if (version !== undefined) await repairSplitKeys(level, directory, version);
     directoryHandle = await openDirectory(directory);
-    await directoryHandle?.sync();
+    await syncFile(directoryHandle);
     const parent = await openDirectory(dirname(directory));
     try {
-      await parent?.sync();
+      await syncFile(parent);
     } finally {
       await parent?.close();
     }
@@ -355,7 +355,7 @@ class ClassicBatch implements OrderedBatch {
     if (this.#fault !== undefined) throw this.#fault;
     await this.fence.writing(() => this.#batch.write(options));
     this.written(this.#bytes);
-    if (options.sync) await this.directoryHandle?.sync();
+    if (options.sync) await syncFile(this.directoryHandle);
   }
 
   discard(): void {

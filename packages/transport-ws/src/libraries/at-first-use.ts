@@ -17,3 +17,9 @@ export const ws = (): typeof Ws => (loaded.ws ??= require('ws') as typeof Ws);
 // Its build without a native part: as fast for what is packed here, and loaded in half the time.
 export const msgpackr = (): typeof Msgpackr =>
   (loaded.msgpackr ??= require('msgpackr/index-no-eval') as typeof Msgpackr);
+
+/** Never called. Next.js copies a library into its standalone output only if it is required in this form. */
+export const traced = (): unknown[] => [
+  createRequire(import.meta.url)('ws'),
+  createRequire(import.meta.url)('msgpackr/index-no-eval'),
+];

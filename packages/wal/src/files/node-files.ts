@@ -32,7 +32,7 @@ import type { BackgroundFiles, FileDone, FileResult } from './background-files.j
 import type { FileHandle, FileSystem, OpenMode } from './file-system.js';
 import { freeBytes, mayOpen } from './free-space.js';
 import { systemErrorCode } from './storage-error.js';
-import { isBusy, retryWhileBusy, retryWhileBusySync, setImmediate } from '@coterie/system';
+import { isBusy, retryWhileBusy, retryWhileBusySync, setImmediate, syncFile } from '@coterie/system';
 
 const openFlags: Readonly<Record<OpenMode, number>> = {
   read: constants.O_RDONLY,
@@ -103,9 +103,13 @@ function renameFile(from: string, to: string): void {
 }
 
 async function renameFileLater(from: string, to: string): Promise<void> {
-  await using file = directoriesSync ? undefined : await openHandle(from, constants.O_RDWR);
-  await rename(from, to);
-  await file?.sync();
+  const file = directoriesSync ? undefined : await openHandle(from, constants.O_RDWR);
+  try {
+    await rename(from, to);
+    await syncFile(file);
+  } finally {
+    await file?.close();
+  }
 }
 
 function unlinkFile(path: string, whenBusy?: 'fail'): void {

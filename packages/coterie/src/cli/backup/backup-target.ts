@@ -1,5 +1,5 @@
 import { CoterieError, invalid } from '@coterie/errors';
-import { retryWhileBusy, systemRandom } from '@coterie/system';
+import { retryWhileBusy, syncFile, systemRandom } from '@coterie/system';
 import { fstatSync, rmSync, type Stats } from 'node:fs';
 import { lstat, open, realpath, rename, stat, type FileHandle } from 'node:fs/promises';
 import { dirname, sep } from 'node:path';
@@ -51,16 +51,17 @@ async function atomicFile(path: string, mode: number): Promise<BackupTarget> {
     isStandardOutput: false,
     write: (bytes) => storing(path, handle.writeFile(bytes)),
     commit: async () => {
-      await storing(path, handle.sync());
+      await storing(path, syncFile(handle));
       await storing(
         path,
         retryWhileBusy(() => rename(partial, path)),
       );
       // Windows and some network file systems cannot sync a directory. There, this makes the name durable.
-      await storing(path, handle.sync());
+      await storing(path, syncFile(handle));
       await storing(path, handle.close());
-      await using directory = await open(dirname(path), 'r').catch(() => undefined);
-      await directory?.sync().catch(() => undefined);
+      const directory = await open(dirname(path), 'r').catch(() => undefined);
+      await syncFile(directory).catch(() => undefined);
+      await directory?.close();
     },
     [Symbol.asyncDispose]: async () => {
       await handle.close().catch(() => undefined);

@@ -1,4 +1,4 @@
-import { retryWhileBusy } from '@coterie/system';
+import { retryWhileBusy, syncFile } from '@coterie/system';
 import { mkdir, open, readFile, rename, rm, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { threadId } from 'node:worker_threads';
@@ -83,7 +83,7 @@ export class LastGoodFile {
         await file.writeFile(
           `${encodeRecord({ namespace: this.#context.name, checksum: sha256(text), release: text })}\n`,
         );
-        await file.sync();
+        await syncFile(file);
       } finally {
         await file.close();
       }
