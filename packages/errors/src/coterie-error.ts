@@ -72,7 +72,7 @@ nameError(CoterieErrorImpl, 'CoterieError');
  *
  * @example
  * ```ts
- * import { CoterieError } from '@coterie/errors';
+ * import { CoterieError } from 'coterie';
  *
  * function describe(error: unknown): string {
  *   if (error instanceof CoterieError && error.code === 'ERR_COMPACTED') return `start at ${error.compactRevision}`;

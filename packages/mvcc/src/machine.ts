@@ -51,8 +51,8 @@ import type { ProgressWatch } from './watch/watch.js';
  *
  * @example
  * ```ts
- * import { MvccStateMachine, type MvccStateMachineOptions } from '@coterie/mvcc';
- * import type { CommittedEntry } from '@coterie/raft';
+ * import { MvccStateMachine, type MvccStateMachineOptions } from 'coterie/mvcc';
+ * import type { CommittedEntry } from 'coterie/raft';
  *
  * export async function applyOne(options: MvccStateMachineOptions, entry: CommittedEntry): Promise<number> {
  *   const machine = new MvccStateMachine(options);

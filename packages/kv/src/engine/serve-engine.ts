@@ -283,7 +283,7 @@ function overloaded(name: keyof PortLimits, limits: PortLimits): PlainError {
  * @example
  * ```ts
  * import { MessageChannel } from 'node:worker_threads';
- * import { connectEngine, createKv, serveEngine, type KvEngine } from '@coterie/mvcc';
+ * import { connectEngine, createKv, serveEngine, type KvEngine } from 'coterie/mvcc';
  *
  * export function throughPort(engine: KvEngine) {
  *   const { port1, port2 } = new MessageChannel();

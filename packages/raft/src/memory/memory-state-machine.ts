@@ -37,7 +37,7 @@ export interface MemoryStateMachineOptions<S> {
  *
  * @example
  * ```ts
- * import { MemorySnapshotStore, MemoryStateMachine } from '@coterie/raft';
+ * import { MemorySnapshotStore, MemoryStateMachine } from 'coterie/raft';
  *
  * const counter = new MemoryStateMachine<number>({
  *   initial: () => 0,

@@ -11,8 +11,8 @@ import { suiteOf, type Register, type Suite } from './suite.js';
  * @param register a test runner's `test(name, run)`. Without it, run `suite.tests` yourself.
  * @example
  * ```ts
- * import { MemoryLogStorage } from '@coterie/raft';
- * import { logStorageSuite } from '@coterie/raft/testing';
+ * import { MemoryLogStorage } from 'coterie/raft';
+ * import { logStorageSuite } from 'coterie/raft/testing';
  *
  * const suite = logStorageSuite(async () => {
  *   const log = new MemoryLogStorage({ defer: setImmediate });

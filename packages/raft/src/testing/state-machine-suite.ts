@@ -186,8 +186,8 @@ const cases: readonly (readonly [string, (drivers: Drivers) => Promise<void>])[]
  * @param register a test runner's `test(name, run)`. Without it, run `suite.tests` yourself.
  * @example
  * ```ts
- * import { MemorySnapshotStore, MemoryStateMachine } from '@coterie/raft';
- * import { stateMachineSuite } from '@coterie/raft/testing';
+ * import { MemorySnapshotStore, MemoryStateMachine } from 'coterie/raft';
+ * import { stateMachineSuite } from 'coterie/raft/testing';
  *
  * const suite = stateMachineSuite({
  *   async place() {

@@ -58,8 +58,8 @@ const cases: readonly (readonly [string, Body])[] = [
  * @example
  * ```ts
  * import { test } from 'node:test';
- * import { MemoryNetwork } from '@coterie/raft';
- * import { transportSuite } from '@coterie/raft/testing';
+ * import { MemoryNetwork } from 'coterie/raft';
+ * import { transportSuite } from 'coterie/raft/testing';
  *
  * const network = new MemoryNetwork();
  * transportSuite(async () => network.transport(), (name, run) => void test(name, run));

@@ -26,8 +26,7 @@ export interface Barriers {
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
  * ```ts
- * import type { Kv } from '@coterie/kv';
- * import { createBarriers } from '@coterie/recipes';
+ * import { createBarriers, type Kv } from 'coterie';
  *
  * export async function serveWhenAllAreWarm(kv: Kv, name: string): Promise<void> {
  *   const warm = createBarriers(kv).latch('warm');

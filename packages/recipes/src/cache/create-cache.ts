@@ -41,8 +41,7 @@ export interface Cache<V> extends Closable {
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
  * ```ts
- * import type { Kv } from '@coterie/kv';
- * import { createCache, type Cache } from '@coterie/recipes';
+ * import { createCache, type Cache, type Kv } from 'coterie';
  *
  * export function priceCache(kv: Kv, readPrice: (sku: string) => Promise<number>): Cache<number> {
  *   return createCache(kv, { name: 'prices', load: readPrice, ttlMs: 60_000, l1: { max: 10_000 } });

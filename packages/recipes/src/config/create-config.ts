@@ -93,8 +93,7 @@ async function listNamespaces(kv: Kv, clock: RecipeClock, opts: CallOptions | un
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
  * ```ts
- * import type { Kv } from '@coterie/kv';
- * import { createConfig } from '@coterie/recipes';
+ * import { createConfig, type Kv } from 'coterie';
  *
  * export async function raiseTimeout(kv: Kv): Promise<number> {
  *   const namespace = createConfig(kv).namespace<{ timeoutMs: number }>('pay/prod');

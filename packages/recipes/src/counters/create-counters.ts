@@ -106,8 +106,7 @@ class StoredCounter implements Counter {
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
  * ```ts
- * import type { Kv } from '@coterie/kv';
- * import { createCounters } from '@coterie/recipes';
+ * import { createCounters, type Kv } from 'coterie';
  *
  * export async function invoice(kv: Kv, text: string): Promise<number> {
  *   const { counter, sequence } = createCounters(kv);

@@ -48,8 +48,7 @@ export interface Cron<T extends AnyKv> {
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
  * ```ts
- * import type { Kv } from '@coterie/kv';
- * import { createCron, type CronJob } from '@coterie/recipes';
+ * import { createCron, type CronJob, type Kv } from 'coterie';
  *
  * export function nightlyReport(kv: Kv): Promise<CronJob> {
  *   return createCron(kv).schedule(

@@ -22,8 +22,7 @@ export interface Elections<T extends AnyKv> {
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
  * ```ts
- * import type { Kv } from '@coterie/kv';
- * import { createElections } from '@coterie/recipes';
+ * import { createElections, type Kv } from 'coterie';
  *
  * export async function bill(kv: Kv, signal: AbortSignal): Promise<void> {
  *   await createElections(kv)

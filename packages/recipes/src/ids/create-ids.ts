@@ -28,8 +28,7 @@ export interface Ids {
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
  * ```ts
- * import type { Kv } from '@coterie/kv';
- * import { createIds } from '@coterie/recipes';
+ * import { createIds, type Kv } from 'coterie';
  *
  * export async function numberOrders(kv: Kv, orders: { id?: number }[]): Promise<void> {
  *   await using ids = createIds(kv).block('order', { size: 100 });

@@ -34,8 +34,7 @@ const waitingMax = 100_000;
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
  * ```ts
- * import type { Kv } from '@coterie/kv';
- * import { createRateLimiter } from '@coterie/recipes';
+ * import { createRateLimiter, type Kv } from 'coterie';
  *
  * export function loginGuard(kv: Kv): (user: string) => Promise<boolean> {
  *   const limiter = createRateLimiter(kv, { name: 'login', rate: 5, perMs: 60_000 });

@@ -89,8 +89,7 @@ export interface Locks<T extends AnyKv> {
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
  * ```ts
- * import type { Kv } from '@coterie/kv';
- * import { createLocks } from '@coterie/recipes';
+ * import { createLocks, type Kv } from 'coterie';
  *
  * export async function pay(kv: Kv, order: string): Promise<void> {
  *   await createLocks(kv)

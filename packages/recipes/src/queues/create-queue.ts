@@ -98,8 +98,7 @@ async function countJobs({ kv, prefix, meter }: QueuePlace, opts: CallOptions | 
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
  * ```ts
- * import type { Kv } from '@coterie/kv';
- * import { createQueue } from '@coterie/recipes';
+ * import { createQueue, type Kv } from 'coterie';
  *
  * export async function mail(kv: Kv, send: (to: string) => Promise<void>): Promise<void> {
  *   const emails = createQueue<{ to: string }>(kv, { name: 'emails', attempts: 5 });

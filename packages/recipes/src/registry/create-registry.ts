@@ -70,8 +70,7 @@ const byStore = new WeakMap<object, Map<string, Shared>>();
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
  * ```ts
- * import type { Kv } from '@coterie/kv';
- * import { createRegistry } from '@coterie/recipes';
+ * import { createRegistry, type Kv } from 'coterie';
  *
  * export async function pay(kv: Kv, order: string): Promise<Response> {
  *   await using payments = createRegistry(kv).service('payments');

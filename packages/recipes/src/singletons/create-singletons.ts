@@ -30,8 +30,7 @@ export interface Singletons<T extends AnyKv> {
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
  * ```ts
- * import type { Kv } from '@coterie/kv';
- * import { createSingletons, type ServedCall } from '@coterie/recipes';
+ * import { createSingletons, type ServedCall, type Kv } from 'coterie';
  *
  * export async function nextTable(kv: Kv, guests: number): Promise<number> {
  *   await using tables = createSingletons(kv).singleton('tables', {

@@ -100,8 +100,7 @@ function topicAt<T>(place: TopicPlace, publisher: Publisher, random: () => numbe
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
  * ```ts
- * import type { Kv } from '@coterie/kv';
- * import { createTopics } from '@coterie/recipes';
+ * import { createTopics, type Kv } from 'coterie';
  *
  * export async function mailOrders(kv: Kv, send: (order: string) => Promise<void>): Promise<void> {
  *   for await (const message of createTopics(kv).topic<string>('orders').subscribe({ group: 'mailer' })) {
