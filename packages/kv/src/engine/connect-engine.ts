@@ -55,7 +55,11 @@ class Connection {
   readonly closed: Promise<void>;
   readonly #port: EnginePort;
   readonly #limits: PortLimits;
-  readonly #calls = new Map<number, PendingCall>();
+  /**
+   * A slot is emptied when its call ends. The Map's discarded tables would otherwise keep the call and its answer alive
+   * until a full garbage collection.
+   */
+  readonly #calls = new Map<number, { call: PendingCall | undefined }>();
   /** Calls that were given up. They count against the limit until the engine answers them. */
   readonly #abandoned = new Set<number>();
   readonly #streams = new Map<number, PortStream>();
@@ -92,16 +96,9 @@ class Connection {
     const answer = new Promise<unknown>((resolve, reject) => {
       // The answer is still awaited: only the engine knows whether a write was applied by then.
       const unlisten = signal === undefined ? undefined : onceAborted(signal, () => this.#post({ kind: 'cancel', id }));
+      const sinceMs = this.#now?.() ?? 0;
       this.#calls.set(id, {
-        method,
-        write,
-        signal,
-        timeoutMs,
-        sinceMs: this.#now?.() ?? 0,
-        unlisten,
-        parts: [],
-        resolve,
-        reject,
+        call: { method, write, signal, timeoutMs, sinceMs, unlisten, parts: [], resolve, reject },
       });
     });
     try {
@@ -146,14 +143,14 @@ class Connection {
       const timeoutMs = (request as CallControl | null)?.timeoutMs;
       const waiting = { method, write: false, signal: undefined, timeoutMs, sinceMs: this.#now() };
       const reject = (error: unknown): void => stream.fail(error);
-      this.#calls.set(id, { ...waiting, unlisten: undefined, parts: [], resolve: () => undefined, reject });
+      this.#calls.set(id, { call: { ...waiting, unlisten: undefined, parts: [], resolve: () => undefined, reject } });
     }
     return stream;
   }
 
   giveUp(why: (call: WaitingCall) => CoterieError | undefined): void {
-    for (const [id, call] of this.#calls) {
-      const error = why(call);
+    for (const [id, { call }] of this.#calls) {
+      const error = why(call!);
       if (error === undefined) continue;
       this.#take(id)!.reject(error);
       if (this.#streams.delete(id)) this.#post({ kind: 'close', id });
@@ -168,7 +165,7 @@ class Connection {
         this.#answer(id, message.value);
         return;
       case 'part':
-        this.#calls.get(id)?.parts.push(message.entries);
+        this.#calls.get(id)?.call!.parts.push(message.entries);
         return;
       case 'items':
         this.#take(id);
@@ -187,15 +184,17 @@ class Connection {
 
   #answer(id: number, value: unknown): void {
     // Before the call is taken: if this throws, closing the port rejects it.
-    const call = this.#calls.get(id);
+    const call = this.#calls.get(id)?.call;
     const whole = call?.method === 'range' || call?.parts.length ? ofParts(call.parts, value) : value;
     this.#take(id)?.resolve(whole);
   }
 
   #take(id: number): PendingCall | undefined {
-    const call = this.#calls.get(id);
-    if (call === undefined) this.#abandoned.delete(id);
-    else this.#calls.delete(id);
+    const slot = this.#calls.get(id);
+    const call = slot?.call;
+    if (slot === undefined) this.#abandoned.delete(id);
+    else slot.call = undefined;
+    this.#calls.delete(id);
     call?.unlisten?.();
     return call;
   }

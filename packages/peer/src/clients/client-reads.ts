@@ -40,7 +40,8 @@ const byKind = <T>(make: (kind: Kind) => T): Record<Kind, T> => ({
 /** The reads of one kind on one connection. */
 interface Queue {
   readonly port: Port;
-  readonly waiting: Set<() => void>;
+  /** An item is emptied when it starts. The Set's discarded tables would keep its response alive for long. */
+  readonly waiting: Set<{ start: (() => void) | undefined }>;
   free: number;
   /** Whether it is in the lane's line, or waits for room in its port. */
   lined: boolean;
@@ -59,7 +60,7 @@ class Lane {
   }
 
   turns(port: Port): ReadTurn {
-    const waiting = new Set<() => void>();
+    const waiting: Queue['waiting'] = new Set();
     const queue: Queue = { port, waiting, free: this.#perConnection, lined: false };
     let gone: CoterieError | undefined;
     const leave = <T>(settle: (result: T) => void, result: T): void => {
@@ -76,9 +77,10 @@ class Lane {
           (value) => leave(resolve, value),
           (error: unknown) => leave(reject, error),
         );
-      waiting.add(start);
+      const item = { start };
+      waiting.add(item);
       this.#offer(queue);
-      return () => waiting.delete(start);
+      return () => waiting.delete(item);
     };
   }
 
@@ -95,9 +97,11 @@ class Lane {
         continue;
       }
       queue.lined = false;
-      const [start] = queue.waiting;
-      if (start === undefined) continue;
-      queue.waiting.delete(start);
+      const [item] = queue.waiting;
+      if (item === undefined) continue;
+      const start = item.start!;
+      item.start = undefined;
+      queue.waiting.delete(item);
       queue.free--;
       this.#free--;
       this.#line(queue);

@@ -8,7 +8,7 @@ const pageRecords = 16;
 /** Makes scans from memory yield to the event loop, as scans of the disk do. Pages start in call order. */
 export class ScanPacer {
   readonly #defer: Defer;
-  readonly #waiting = new Map<() => void, number>();
+  readonly #waiting: { readonly start: () => void; readonly cost: number }[] = [];
   #used = 0;
 
   constructor(defer: Defer) {
@@ -18,17 +18,16 @@ export class ScanPacer {
   /** Resolves when a page of this many records may be read. */
   take(records: number): Promise<void> {
     return new Promise((start) => {
-      this.#waiting.set(start, pageRecords + records);
+      this.#waiting.push({ start, cost: pageRecords + records });
       this.#admit();
     });
   }
 
   #admit(): void {
-    for (const [start, cost] of this.#waiting) {
-      if (this.#used >= recordsPerTurn) return;
+    while (this.#waiting.length > 0 && this.#used < recordsPerTurn) {
+      const { start, cost } = this.#waiting.shift()!;
       if (this.#used === 0) this.#defer(this.#nextTurn);
       this.#used += cost;
-      this.#waiting.delete(start);
       start();
     }
   }
