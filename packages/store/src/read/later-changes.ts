@@ -13,6 +13,8 @@ export interface Candidate {
 }
 
 const revisionBytes = 8;
+/** A view of each cached value would cost more than copying its revision here. */
+const revisionView = new DataView(new ArrayBuffer(revisionBytes));
 /** How much of a key's history is read at once. Concurrent reads of a file open it only once. */
 const batch = { changes: 32, bytes: 256 * 1024 };
 
@@ -73,9 +75,10 @@ export class LaterChanges {
   cached(key: BinaryKey): KeyRecord | undefined {
     const entry = this.#cache.get(key);
     if (entry === 'unknown' || entry!.modRevision > this.#revision) return undefined;
-    const { value } = entry!;
-    if (new DataView(value.buffer, value.byteOffset).getFloat64(0, true) <= this.#revision) return undefined;
-    return { ...entry!, value: value.subarray(revisionBytes) };
+    const { value, createRevision, modRevision, version, lease, crc32c } = entry!;
+    for (let at = 0; at < revisionBytes; at++) revisionView.setUint8(at, value[at]!);
+    if (revisionView.getFloat64(0, true) <= this.#revision) return undefined;
+    return { value: value.subarray(revisionBytes), createRevision, modRevision, version, lease, crc32c };
   }
 
   /** The record that the key's first change replaced. Undefined if all candidates belong to other keys. */
