@@ -20,6 +20,8 @@ const pacedBytesMax = 1 << 20;
 const roomBytes = 2 * pacedBytesMax;
 /** A connection that holds less than this is read even if its account holds too much. */
 const smallFrameBytes = 16 << 10;
+/** After so many answers, a client sends the calls that follow from them, so that the member works in parallel. */
+const answersPerTurn = 32;
 /** The header of a client's ping or pong. */
 const controlFrameBytes = 6;
 /** The most waiting messages. Each watch has at most one, so only a client that has stopped reading gets there. */
@@ -66,6 +68,8 @@ export class SocketPort implements ClientPort {
   #onRoom: (() => void) | undefined;
   /** The bytes of the frame that is arriving, and of whole frames that wait for their account's turn. */
   readonly #received = { partial: 0, queued: 0 };
+  /** At a client, the frames that are not fully handled. */
+  readonly #frames: Iterator<number>[] = [];
   #why: string | undefined;
   /** Set after a malformed frame. Those behind it are dropped. */
   #refused = false;
@@ -232,7 +236,17 @@ export class SocketPort implements ClientPort {
     this.#received.queued += data.length;
     const steps = this.#handle(data);
     if (share !== undefined) share.handle(steps);
-    else while (steps.next().done !== true);
+    else if (this.#frames.push(steps) === 1) this.#handleAnswers(answersPerTurn);
+  }
+
+  #handleAnswers(count: number): void {
+    for (let left = count; left > 0 && this.#frames.length > 0; left--)
+      if (this.#frames[0]!.next().done === true) this.#frames.shift();
+    if (this.#frames.length === 0) return;
+    setImmediate(() => {
+      this.#flush();
+      this.#handleAnswers(answersPerTurn);
+    });
   }
 
   *#handle(data: Buffer): Generator<number, void> {
@@ -262,6 +276,7 @@ export class SocketPort implements ClientPort {
   }
 
   #closed(why: string): void {
+    this.#handleAnswers(Infinity);
     this.#why = why;
     this.#paced.clear();
     this.#outbox = [];
