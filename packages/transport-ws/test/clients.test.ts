@@ -4,6 +4,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { lacks } from '../../system/test/requirements.js';
 import type { ClientPort } from '../src/clients/client-port.js';
 import { lastingFault, MemberDialler, type MemberDiallerOptions } from '../src/clients/member-dialler.js';
+import { Connection } from '../src/connection/connection.js';
 import { closeAfterwards, Journal, open, type End } from './ends.js';
 
 const clients = { proofOf: () => undefined, accept: () => undefined };
@@ -19,6 +20,14 @@ function dialFrom(end: Pick<End, 'peer'>, more: Partial<MemberDiallerOptions> = 
   });
   closeAfterwards(dialler);
   return () => dialler.dial(end.peer.address, new AbortController().signal);
+}
+
+async function connected(): Promise<{ port: ClientPort; member: ClientPort }> {
+  const members: ClientPort[] = [];
+  const end = await open(1, { clients: { ...clients, accept: (member: ClientPort) => void members.push(member) } });
+  const { port } = (await dialFrom(end)()) as { port: ClientPort };
+  await expect.poll(() => members).toHaveLength(1);
+  return { port, member: members[0]! };
 }
 
 it('tells a client before it is let in that there is no room for it', async () => {
@@ -94,4 +103,29 @@ it.skipIf(lacks('loopbackAddresses'))('reports every address of a host that has 
     message: `connect ECONNREFUSED 127.0.0.1:${port}; connect ECONNREFUSED 127.0.0.2:${port}`,
     reason: 'refused',
   });
+});
+
+it('sends what a client posts on its first answers before it handles the last ones', async () => {
+  const { port, member } = await connected();
+  const seen: unknown[] = [];
+  port.on('message', (answer) => {
+    if (answer === 0) port.postMessage('next');
+    if (answer === 99) seen.push(sent.mock.calls.length);
+  });
+  const sent = vi.spyOn(Connection.prototype, 'send');
+  onTestFinished(() => sent.mockRestore());
+  for (let n = 0; n < 100; n++) member.postMessage(n);
+  // The member's frame, and the client's.
+  await expect.poll(() => seen).toEqual([2]);
+});
+
+it('delivers all answers in order before it reports the close that follows them', async () => {
+  const { port, member } = await connected();
+  const answers = Array.from({ length: 20_000 }, (_, n) => n);
+  const seen: unknown[] = [];
+  port.on('message', (answer) => seen.push(answer));
+  const closed = new Promise((resolve) => port.on('close', () => resolve([...seen])));
+  for (const answer of answers) member.postMessage(answer);
+  member.close();
+  expect(await closed).toEqual(answers);
 });
