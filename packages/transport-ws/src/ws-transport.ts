@@ -222,51 +222,53 @@ export class WsTransport implements Transport {
     this.#self = handler.self;
     const secret = await ClusterSecret.of(secrets, handler.clusterId);
     const rules = (this.#rules = { secret, lenient, mutual, serviceName });
-    const keepalive: Keepalive = new Keepalive(limits.pingIntervalMs, limits.missedPings, () => {
-      links.tick(!server.listening);
-      this.#guard(() => self.tick());
-    });
-    const faults = this.#makeFaults(handler);
-    const links = this.#makeLinks(keepalive, faults, handler);
-    const lane = this.#makeLane(keepalive, handler);
-    const gate = service && new ClientGate(service, handler.clusterId, () => [handler.self, ...this.#peers.values()]);
-    const clients = gate && new ClientPorts(gate, keepalive, limits.maxClients);
-    const server: PeerServer = new PeerServer({
-      clients,
-      acceptedClient: (socket, name) => {
-        if (this.#closing === undefined) clients?.accept(socket, name);
-        else socket.ws.close(closeCodes.closing, 'closing');
-      },
-      options: this.#options,
-      sockets: this.#sockets,
-      judge: this.#judge(handler),
-      dynamic: handler.onRequest !== undefined,
-      peersNamed: (name) => [...this.#peers.values()].filter((peer) => peer.name === name),
-      respond: (caller, request) => {
-        let response: Uint8Array | undefined;
-        this.#guard(() => (response = handler.onRequest?.(caller, request)));
-        return response;
-      },
-      rules,
-      tls: this.#served(),
-      accepted: (socket, admitted) => this.#accepted(socket, admitted),
-      refused: (peer, fault, proven) => faults.seen(peer.id, fault, proven) && handler.onLink !== undefined,
-    });
-    const self = new ListenerMonitor({
-      server,
-      serving: this.#serving,
-      dialling: this.#dialling,
-      limits,
-      renewed: () => server.renew(this.#served()!),
-      tell: (fault) => this.#guard(() => handler.onLink?.(this.#self!.id, fault)),
-    });
+    let tick: (() => void) | undefined;
+    const keepalive = new Keepalive(limits.pingIntervalMs, limits.missedPings, () => tick?.());
     try {
+      const faults = this.#makeFaults(handler);
+      const links = this.#makeLinks(keepalive, faults, handler);
+      const lane = this.#makeLane(keepalive, handler);
+      const gate = service && new ClientGate(service, handler.clusterId, () => [handler.self, ...this.#peers.values()]);
+      const clients = gate && new ClientPorts(gate, keepalive, limits.maxClients);
+      const server: PeerServer = new PeerServer({
+        clients,
+        acceptedClient: (socket, name) => {
+          if (this.#closing === undefined) clients?.accept(socket, name);
+          else socket.ws.close(closeCodes.closing, 'closing');
+        },
+        options: this.#options,
+        sockets: this.#sockets,
+        judge: this.#judge(handler),
+        dynamic: handler.onRequest !== undefined,
+        peersNamed: (name) => [...this.#peers.values()].filter((peer) => peer.name === name),
+        respond: (caller, request) => {
+          let response: Uint8Array | undefined;
+          this.#guard(() => (response = handler.onRequest?.(caller, request)));
+          return response;
+        },
+        rules,
+        tls: this.#served(),
+        accepted: (socket, admitted) => this.#accepted(socket, admitted),
+        refused: (peer, fault, proven) => faults.seen(peer.id, fault, proven) && handler.onLink !== undefined,
+      });
+      const self = new ListenerMonitor({
+        server,
+        serving: this.#serving,
+        dialling: this.#dialling,
+        limits,
+        renewed: () => server.renew(this.#served()!),
+        tell: (fault) => this.#guard(() => handler.onLink?.(this.#self!.id, fault)),
+      });
+      tick = () => {
+        links.tick(!server.listening);
+        this.#guard(() => self.tick());
+      };
       await server.start();
+      this.#running = { keepalive, links, lane, server, clients };
     } catch (error) {
       keepalive.stop();
       throw error;
     }
-    this.#running = { keepalive, links, lane, server, clients };
     this.#usePeers();
   }
 
