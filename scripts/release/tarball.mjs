@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import { Folder, root } from '../install/folder.mjs';
@@ -37,10 +38,14 @@ export function releaseTarball(destination) {
     Object.values(JSON.parse(stage.npm('pack', '--json', '--silent', '--ignore-scripts', ...args)))[0];
   try {
     stage.run(process.execPath, path.join(root, 'scripts/bundle/whole.mjs'));
+    // npm also lists files that git ignores, such as a private key beside an example.
+    const tracked = new Set(execFileSync('git', ['ls-files', '-z'], { cwd: root, encoding: 'utf8' }).split('\0'));
     /** @type {string[]} */
-    const files = pack('--dry-run', root).files.map((/** @type {{ path: string }} */ file) => file.path);
-    for (const file of files)
-      if (!file.startsWith('scripts/')) fs.cpSync(path.join(root, file), path.join(stage.path, file));
+    const listed = pack('--dry-run', root).files.map((/** @type {{ path: string }} */ file) => file.path);
+    const files = listed.filter(
+      (file) => file.startsWith('dist/') || (tracked.has(file) && !file.startsWith('scripts/')),
+    );
+    for (const file of files) fs.cpSync(path.join(root, file), path.join(stage.path, file));
     for (const file of files) if (file.endsWith('.md')) stage.write(file, publishedPage(path.join(stage.path, file)));
     const manifest = JSON.parse(fs.readFileSync(path.join(root, 'package.json'), 'utf8'), (key, value) =>
       checkoutOnly.includes(key) ? undefined : value,
