@@ -22,14 +22,18 @@ function keepCodeInAnchors(parser) {
 
 /**
  * TypeDoc's search takes `-` and `:` for query syntax, and finds every page for the word "a". This one requires each
- * word that has three letters or more.
+ * word, but ignores short ones beside a longer one.
  *
  * @param {string} file the site's script
  */
 function searchForWords(file) {
   const [before, after] = fs.readFileSync(file, 'utf8').split(/\.split\(" "\)\.map\(\w+=>\w+\.length\?`\*[^)]*\)/);
   if (after === undefined) throw new Error(`TypeDoc's search has changed: adapt searchForWords to ${file}`);
-  const words = '.split(/[^\\w.]+/).filter((w,_,all)=>w.length>2||(w&&all.length<2)).map(w=>`+*${w}*`)';
+  const words = [
+    '.split(/[^\\p{L}\\d_]+/u).filter(Boolean)',
+    '.filter((w,_,all)=>w.length>2||all.every(v=>v.length<3))',
+    '.map(w=>`+*${w}*`)',
+  ].join('');
   fs.writeFileSync(file, `${before}${words}${after}`);
 }
 
