@@ -5,7 +5,7 @@ import path from 'node:path';
 
 const program = `import { openSharedPeer } from 'coterie';
 export async function use(meanwhile) {
-  const kv = await openSharedPeer({ name: 'a', dataDir: 'data', cluster: { id: 'example', solo: true } });
+  const kv = await openSharedPeer({ name: 'a', dataDir: 'data', cluster: { id: 'example', solo: true }, thread: true });
   const { ok } = await kv.put('k', 'v');
   await meanwhile?.();
   await kv.close();
@@ -31,7 +31,7 @@ export function underYarn(folder, tarball) {
   folder.write('use.mjs', program);
   folder.write('main.mjs', withBackup);
   assert.equal(yarn('node', 'main.mjs'), 'true\n');
-  return "a peer and a backup work under Yarn's Plug'n'Play";
+  return "a peer, its thread and a backup work under Yarn's Plug'n'Play";
 }
 
 /** @param {import('./folder.mjs').Folder} folder an empty one @param {string} tarball */

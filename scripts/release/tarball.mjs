@@ -18,6 +18,7 @@ function publishedPage(file) {
     .replace(/^npm install --allow-git=root git\+\S+( pm2)? #.*/gm, 'npm install coterie$1')
     .replace(/^(node \S+) +#/m, '$1 #')
     .replace(/^npm 12 needs that flag[^]*?\n\n/m, '')
+    .replace(/^A git install compiles.*\n\n/m, '')
     .replace(' --allow-git=root', '')
     .replace(/\[([^\]]+)\]\(([^):#\s]+)[^):]*\)/g, (link, text, target) =>
       fs.existsSync(path.join(path.dirname(file), target)) ? link : text,

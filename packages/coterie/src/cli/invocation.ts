@@ -16,6 +16,8 @@ export function shellWord(text: string): string {
  * @param script the path of this program
  */
 export function invocation(script: string): string {
+  // Yarn's Plug'n'Play keeps the script in an archive.
+  if ('pnp' in process.versions) return 'yarn coterie';
   const isThis = (directory: string): boolean => realPath(join(directory, 'coterie')) === (realPath(script) ?? script);
   // npm adds its own directories to PATH only for the command that it runs.
   const path = (environment['PATH'] ?? '').split(delimiter).filter((each) => !each.includes('node_modules'));

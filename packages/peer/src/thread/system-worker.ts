@@ -47,6 +47,11 @@ function newWorker(workerFile: string | URL | undefined): Worker {
   // The rest of the environment is kept, because `ws` and the resolver read it.
   const { NODE_OPTIONS = '', ...env } = process.env;
   const execArgv = workerFlags([...NODE_OPTIONS.replaceAll('"', '').split(/\s+/), ...process.execArgv]);
+  // Under Yarn's Plug'n'Play, no package can be found without its hooks. It quotes a path with spaces as JSON.
+  for (const [, flag, file] of NODE_OPTIONS.matchAll(
+    /(--require|--experimental-loader) ("[^"]*\.pnp\.cjs"|\S*\.pnp\.\S+)/g,
+  ))
+    execArgv.push(flag!, file!.startsWith('"') ? (JSON.parse(file!) as string) : file!);
   const options: WorkerOptions = { name: 'coterie-engine', env, execArgv };
   const program = workerFile === undefined ? engineProgram() : { file: workerFile };
   if ('text' in program) return new Worker(program.text, { ...options, eval: true, workerData: program.base });
