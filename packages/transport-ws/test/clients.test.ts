@@ -129,3 +129,18 @@ it('delivers all answers in order before it reports the close that follows them'
   member.close();
   expect(await closed).toEqual(answers);
 });
+
+it('handles a backlog of answers within two iterations, which a busy application makes long', async () => {
+  const { port, member } = await connected();
+  const iterations: number[] = [];
+  let iteration = 0;
+  let ticking = setImmediate(function tick() {
+    iteration++;
+    ticking = setImmediate(tick);
+  });
+  onTestFinished(() => clearImmediate(ticking));
+  port.on('message', () => iterations.push(iteration));
+  for (let n = 0; n < 5_000; n++) member.postMessage(n);
+  await expect.poll(() => iterations).toHaveLength(5_000);
+  expect(iterations.at(-1)! - iterations[0]!).toBeLessThanOrEqual(1);
+});

@@ -21,7 +21,7 @@ const roomBytes = 2 * pacedBytesMax;
 /** A connection that holds less than this is read even if its account holds too much. */
 const smallFrameBytes = 16 << 10;
 /** After so many answers, a client sends the calls that follow from them, so that the member works in parallel. */
-const answersPerTurn = 32;
+const firstAnswers = 32;
 /** The header of a client's ping or pong. */
 const controlFrameBytes = 6;
 /** The most waiting messages. Each watch has at most one, so only a client that has stopped reading gets there. */
@@ -236,7 +236,7 @@ export class SocketPort implements ClientPort {
     this.#received.queued += data.length;
     const steps = this.#handle(data);
     if (share !== undefined) share.handle(steps);
-    else if (this.#frames.push(steps) === 1) this.#handleAnswers(answersPerTurn);
+    else if (this.#frames.push(steps) === 1) this.#handleAnswers(firstAnswers);
   }
 
   #handleAnswers(count: number): void {
@@ -245,7 +245,8 @@ export class SocketPort implements ClientPort {
     if (this.#frames.length === 0) return;
     setImmediate(() => {
       this.#flush();
-      this.#handleAnswers(answersPerTurn);
+      // All the rest, because a renewal's answer must not wait for many iterations of a busy application.
+      this.#handleAnswers(Infinity);
     });
   }
 
