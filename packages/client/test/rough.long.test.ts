@@ -47,6 +47,18 @@ describe('a remote client', () => {
       expect(await once(child, 'exit')).toEqual([0, null]);
     }
   }, 30_000);
+
+  it('holds its process for an explicit renewal after unref', async () => {
+    const program = `
+      import { connect } from '@coterie/client';
+      const client = await connect({ urls: ['${url}'], cluster: { id: 'rough' } });
+      client.unref();
+      await (await client.lease({ ttlMs: 5000, keepAlive: false })).renew();`;
+    const args = ['--conditions=@coterie/modules', '--input-type=module', '-e', program];
+    const child = spawn(process.execPath, args, { cwd: import.meta.dirname, stdio: 'inherit' });
+    // Node exits with 13 if a top-level await is unsettled.
+    expect(await once(child, 'exit')).toEqual([0, null]);
+  }, 30_000);
 });
 
 describe('a member', () => {

@@ -4,6 +4,7 @@ import type { CallControl, KvEngine } from '../../engine/engine.js';
 import { replicatedLimits } from '../../limits.js';
 import { KvLease, momentOf, type LeaseOwner, type LeasePolicy, type Moment } from './kv-lease.js';
 import type { KvLifecycle } from '../runtime/lifecycle.js';
+import type { BackgroundControl } from '../runtime/process-hold.js';
 import type { KvClock } from '../runtime/system-time.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
 
@@ -129,10 +130,12 @@ export class LeaseKeeper implements LeaseOwner {
     if (due.length === 0) return;
     this.#sentMs = now.ms;
     const shortest = due.reduce((least, { ttlMs }) => Math.min(least, ttlMs), Infinity);
-    this.renew(due, { timeoutMs: Math.max(renewalTimeoutMsMin, shortest / 3) }).catch((error: unknown) => {
-      // Other errors are retried. If no retry succeeds, the handles expire.
-      if (isForbidden(error)) for (const lease of due) lease.lose('this process is not permitted to renew it');
-    });
+    this.renew(due, { timeoutMs: Math.max(renewalTimeoutMsMin, shortest / 3), background: true }).catch(
+      (error: unknown) => {
+        // Other errors are retried. If no retry succeeds, the handles expire.
+        if (isForbidden(error)) for (const lease of due) lease.lose('this process is not permitted to renew it');
+      },
+    );
   }
 
   /** Calls that are made together share one command. */
@@ -158,7 +161,7 @@ export class LeaseKeeper implements LeaseOwner {
     merged.settle(held.length === 0 ? undefined : this.renew(held, {}));
   }
 
-  async renew(leases: readonly KvLease[], control: CallControl): Promise<void> {
+  async renew(leases: readonly KvLease[], control: BackgroundControl): Promise<void> {
     const sent = this.now();
     for (const lease of leases) lease.renewing = true;
     const handles = leases.map(({ id, generation }) => ({ id, generation }));

@@ -1,4 +1,4 @@
-import type { EngineStream, KvEngine } from '../../engine/engine.js';
+import type { CallControl, EngineStream, KvEngine } from '../../engine/engine.js';
 import { clearInterval, setInterval } from '@coterie/system';
 
 /** The longest delay of a Node.js timer. */
@@ -47,16 +47,19 @@ export class ProcessHold {
   };
 }
 
-/** Wraps an engine so that its calls keep the process alive, except watches and lease renewals, which never end. */
+/** The control of an automatic lease renewal. */
+export type BackgroundControl = CallControl & { readonly background?: true };
+
+/** Wraps an engine so that its calls keep the process alive, except watches and automatic renewals, which never end. */
 export function holdingEngine(engine: KvEngine, hold: ProcessHold): KvEngine {
   const held = <T>(stream: EngineStream<T>): EngineStream<T> => ({
     next: () => hold.duringRead(stream.next()),
     close: () => stream.close(),
   });
   return {
-    write: (request, control) => {
+    write: (request, control: BackgroundControl = {}) => {
       const written = engine.write(request, control);
-      return request.kind === 'renewLeases' ? written : hold.during(written);
+      return control.background ? written : hold.during(written);
     },
     get: (request, control) => hold.duringRead(engine.get(request, control)),
     range: (request, control) => hold.duringRead(engine.range(request, control)),
