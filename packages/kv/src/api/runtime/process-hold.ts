@@ -57,7 +57,7 @@ export function holdingEngine(engine: KvEngine, hold: ProcessHold): KvEngine {
     close: () => stream.close(),
   });
   return {
-    write: (request, control: BackgroundControl = {}) => {
+    write: (request, control: BackgroundControl) => {
       const written = engine.write(request, control);
       return control.background ? written : hold.during(written);
     },
