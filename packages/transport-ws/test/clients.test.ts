@@ -144,3 +144,20 @@ it('handles a backlog of answers within two iterations, which a busy application
   await expect.poll(() => iterations).toHaveLength(5_000);
   expect(iterations.at(-1)! - iterations[0]!).toBeLessThanOrEqual(1);
 });
+
+it('sends the call that follows from the last answer of a backlog in the same iteration', async () => {
+  const { port, member } = await connected();
+  const sentInIteration = new Promise((resolve) => {
+    port.on('message', (n) => {
+      if (n !== 63) return;
+      port.postMessage('next');
+      // Timers run before the immediates of the next iteration.
+      const send = vi.spyOn(Connection.prototype, 'send');
+      onTestFinished(() => send.mockRestore());
+      setTimeout(() => resolve(send.mock.calls.length), 1);
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 5);
+    });
+  });
+  for (let n = 0; n < 64; n++) member.postMessage(n);
+  expect(await sentInIteration).toBe(1);
+});

@@ -248,6 +248,8 @@ export class SocketPort implements ClientPort {
       // All the rest, because a renewal's answer must not wait for many iterations of a busy application.
       this.#handleAnswers(Infinity);
     });
+    // The calls that follow from the rest leave in this iteration too.
+    setImmediate(() => this.#flush());
   }
 
   *#handle(data: Buffer): Generator<number, void> {
