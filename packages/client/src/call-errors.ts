@@ -11,10 +11,6 @@ export function isGone(error: unknown): boolean {
   return error instanceof CoterieError && ['ERR_CLOSED', 'ERR_REMOVED'].includes(error.code);
 }
 
-export function isTimeout(error: unknown): boolean {
-  return error instanceof CoterieError && error.code === 'ERR_TIMEOUT';
-}
-
 /** The last try had only what those before it had left: the caller knows the time of the whole. */
 export function timeoutError(what: string, timeoutMs: number, cause: unknown): CoterieError {
   return new CoterieError('ERR_TIMEOUT', { message: `${what} did not finish within ${timeoutMs} ms`, cause });

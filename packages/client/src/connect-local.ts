@@ -1,6 +1,6 @@
-import { CoterieError, invalid } from '@coterie/errors';
+import { CoterieError, hasCode, invalid } from '@coterie/errors';
 import { guardedLogger, type KvLimits, type Logger } from '@coterie/kv';
-import { monotonicNow, parseUrl, setTimeout, timerMsMax } from '@coterie/system';
+import { monotonicNow, parseUrl, pause, timerMsMax } from '@coterie/system';
 import { lastingFault, MemberDialler, type MemberDiallerOptions } from '@coterie/transport-ws';
 import { LocalDialler, readEndpoint, type ExpectedPeer } from '@coterie/transport-ws/local';
 import { openClient, type ClusterClient, type Dialler } from './connect.js';
@@ -83,7 +83,7 @@ export async function connectLocal(options: LocalClientOptions): Promise<Cluster
     policy: others && new FollowPolicy(others.plain ? ['ws://localhost'] : [], others.insecure),
     lasting: (error, url) => {
       if (url !== home) return lastingFault(error, url, others!.clusterId);
-      return error instanceof CoterieError && error.code === 'ERR_DATA_DIR_MISMATCH' ? error : undefined;
+      return hasCode(error, 'ERR_DATA_DIR_MISMATCH') ? error : undefined;
     },
   });
 }
@@ -101,6 +101,6 @@ async function awaitHost(
       if (signal.aborted || cause instanceof CoterieError) throw cause;
       if (monotonicNow() >= untilMs) throw new Error(whyUnhosted?.() ?? (cause as Error).message, { cause });
     }
-    await new Promise((resolve) => setTimeout(resolve, redialMs).unref());
+    await pause(redialMs, { ref: false });
   }
 }

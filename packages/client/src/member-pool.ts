@@ -1,9 +1,9 @@
-import { fromPlainError, invariant, type CoterieError } from '@coterie/errors';
+import { fromPlainError, hasCode, invariant, type CoterieError } from '@coterie/errors';
 import type { CallControl, EngineStream } from '@coterie/kv';
 import { type Deadlines, type MemberReport } from '@coterie/session';
 import { inRootContext } from '@coterie/system';
 import { AwaitedAnswers } from './awaited-answers.js';
-import { closedError, isTimeout } from './call-errors.js';
+import { closedError } from './call-errors.js';
 import { ClusterHistory } from './cluster-history.js';
 import { hasStopped, readReport, rolledBack } from './member-reports.js';
 import { IdleRefresh } from './idle-refresh.js';
@@ -165,7 +165,7 @@ export class MemberPool {
         return () => (this.#waiting = this.#waiting.filter((each) => each !== check));
       });
     } catch (error) {
-      throw isTimeout(error) ? this.#finder.whyNone(error) : error;
+      throw hasCode(error, 'ERR_TIMEOUT') ? this.#finder.whyNone(error) : error;
     }
   }
 

@@ -1,7 +1,7 @@
 import { onceAborted } from '@coterie/kv';
 import { memberCapabilities, type MemberEngine, type MemberReport } from '@coterie/session';
 import type { MemberLink } from './ports.js';
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { ClusterHistory } from './cluster-history.js';
 
 /** Reads a member's current status. If the member hangs, the connection's keep-alive ends the wait. */
@@ -70,7 +70,7 @@ export async function rolledBack(
   if (reported.leader === undefined || !isBehind(reported)) return undefined;
   // Any client may look up a lease, whatever keys it may read.
   await link.engine.lease({ id: Number.MAX_SAFE_INTEGER }, { timeoutMs: 1_000 }).catch((error: unknown) => {
-    if (!(error instanceof CoterieError) || error.code !== 'ERR_PERMISSION') throw error;
+    if (!hasCode(error, 'ERR_PERMISSION')) throw error;
   });
   const report = await readReport(link, signal);
   return epoch === history.epoch && isBehind(report) ? report : undefined;

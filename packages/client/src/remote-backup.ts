@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import { onceAborted, throwIfAborted, type Consistency } from '@coterie/kv';
 import type { ClientPorts, MemberLink } from './ports.js';
 
@@ -49,7 +49,7 @@ export async function* remoteBackup(
 }
 
 function explained(cause: unknown, member: string): CoterieError {
-  if (cause instanceof CoterieError && cause.code === 'ERR_PROTOCOL') {
+  if (hasCode(cause, 'ERR_PROTOCOL')) {
     const message = `member '${member}' cannot send a backup, which needs version 0.3.0: upgrade it, or call peer.backup() in its process`;
     return new CoterieError('ERR_PROTOCOL', { message, cause });
   }

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type {
   CallControl,
   EngineStream,
@@ -32,7 +32,7 @@ import {
   type WriteQueueOptions,
 } from '@coterie/session';
 import { backoffDelay, RetryBudget } from '@coterie/system';
-import { closedError, isGone, isTimeout, outdatedError, timeoutError } from './call-errors.js';
+import { closedError, isGone, outdatedError, timeoutError } from './call-errors.js';
 import { currentRevision, requireCapability } from './member-reports.js';
 import { isHistoryBound, replacedText } from './cluster-history.js';
 import { MemberPool, type PoolOptions, type Use } from './member-pool.js';
@@ -170,7 +170,7 @@ export class RemoteEngine implements KvEngine {
       return this.#deadlines
         .race('an iterate', {}, timeoutMs, () => stream.next())
         .catch((error: unknown) => {
-          if (!isTimeout(error) || this.#leaderKnown) throw error;
+          if (!hasCode(error, 'ERR_TIMEOUT') || this.#leaderKnown) throw error;
           throw this.pool.outage ?? new CoterieError('ERR_NO_LEADER', { message: `no leader within ${timeoutMs} ms` });
         });
     };
@@ -310,7 +310,7 @@ export class RemoteEngine implements KvEngine {
           if (answer !== null && answer !== undefined && 'revision' in answer) this.#shown(answer.revision);
           return answer;
         } catch (error) {
-          if (isTimeout(error) && timeoutMs > 0) throw timeoutError(what, timeoutMs, error);
+          if (hasCode(error, 'ERR_TIMEOUT') && timeoutMs > 0) throw timeoutError(what, timeoutMs, error);
           // A member's ERR_CLOSED must not reach the caller, who would take it to mean that this client is closed.
           const lost = isGone(error) && !this.pool.closed;
           if (clock.now() >= untilMs) throw lost ? timeoutError(what, timeoutMs, error) : error;

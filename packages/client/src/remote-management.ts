@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { CallControl } from '@coterie/kv';
 import {
   withOutcome,
@@ -109,5 +109,5 @@ function earlier(control: CallControl): CallControl {
 
 /** How releases up to 0.2.0 answer these calls. */
 function isUnknownCall(error: unknown): boolean {
-  return error instanceof CoterieError && error.code === 'ERR_PROTOCOL';
+  return hasCode(error, 'ERR_PROTOCOL');
 }

@@ -85,3 +85,8 @@ export const CoterieError = CoterieErrorImpl as unknown as {
   readonly prototype: CoterieErrorBase;
   [Symbol.hasInstance](value: unknown): value is CoterieError;
 };
+
+/** Whether an error is a `CoterieError` with one of these codes. */
+export function hasCode<C extends ErrorCode>(error: unknown, ...codes: readonly C[]): error is CoterieError<C> {
+  return error instanceof CoterieError && codes.includes(error.code as C);
+}

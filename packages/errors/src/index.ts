@@ -12,7 +12,7 @@
  * ```
  */
 export { retryableCodes, type ErrorCode, type ErrorFields, type PeerTrouble } from './codes.js';
-export { CoterieError, type ErrorInit, type Outcome } from './coterie-error.js';
+export { CoterieError, hasCode, type ErrorInit, type Outcome } from './coterie-error.js';
 export { invalid, invalidWrite } from './invalid.js';
 export {
   fromPlainError,

@@ -50,6 +50,7 @@ export { placeOf, type Place } from './api/place.js';
 export { isReloadable, markReloadable } from './api/place.js';
 export type { Range } from './api/range.js';
 export { onceAborted } from './api/runtime/abort-listeners.js';
+export type { DecodedTxn } from './api/results.js';
 export { systemClock, systemScheduler, type KvClock, type KvScheduler } from './api/runtime/system-time.js';
 export type {
   AddOp,

@@ -1,4 +1,4 @@
-import { CoterieError, invariant } from '@coterie/errors';
+import { CoterieError, hasCode, invariant } from '@coterie/errors';
 import type {
   ClusterState,
   CommittedEntry,
@@ -127,7 +127,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
   }
 
   #fail(host: StateMachineHost, error: Error): void {
-    if (error instanceof CoterieError && error.code === 'ERR_CORRUPT') this.#damage ??= error;
+    if (hasCode(error, 'ERR_CORRUPT')) this.#damage ??= error;
     host.failed(error);
   }
 
@@ -376,7 +376,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     try {
       return await this.#scrub.step();
     } catch (error) {
-      const corrupt = error instanceof CoterieError && error.code === 'ERR_CORRUPT';
+      const corrupt = hasCode(error, 'ERR_CORRUPT');
       if (corrupt && this.#host !== undefined) this.#fail(this.#host, error);
       throw error;
     }

@@ -1,5 +1,5 @@
 import fs from 'node:fs';
-import { CoterieError, invalid } from '@coterie/errors';
+import { hasCode, invalid } from '@coterie/errors';
 import { directoryError, diskPorts, type DataDirLock } from '@coterie/mvcc';
 import { preloadLevel } from '@coterie/store';
 import type { Peer } from './api/peer.js';
@@ -49,7 +49,7 @@ export async function tryHostPeer(
     locks!.check(dir);
     lock = await locks!.take(dir);
   } catch (error) {
-    if (error instanceof CoterieError && error.code === 'ERR_DATA_DIR_IN_USE') return undefined;
+    if (hasCode(error, 'ERR_DATA_DIR_IN_USE')) return undefined;
     throw directoryError(dir, error);
   }
   let peer: Peer | undefined;

@@ -1,4 +1,4 @@
-import { CoterieError, InvariantError } from '@coterie/errors';
+import { CoterieError, hasCode, InvariantError } from '@coterie/errors';
 import type { Condemned, DataDirPorts } from '@coterie/mvcc';
 import type { Store } from '@coterie/store';
 import { InlineWalRunner, type WalRunner } from '@coterie/wal';
@@ -305,7 +305,7 @@ function whileRunning(runner: InlineWalRunner, machine: SimMachine, process: Pro
     read: (from, maxBytes, done) =>
       runner.read(from, maxBytes, (error, page) => {
         if (page !== undefined) machine.pagesRead++;
-        if (error instanceof CoterieError && error.code === 'ERR_CORRUPT') machine.pagesRefused++;
+        if (hasCode(error, 'ERR_CORRUPT')) machine.pagesRefused++;
         process.run(() => done(error, page));
       }),
   });

@@ -5,7 +5,7 @@
  * @packageDocumentation
  * @example
  * ```ts
- * import { openLevelStore, type OpenLevelStoreOptions, type Store } from '@coterie/store';
+ * import { closeQuietly, openLevelStore, type OpenLevelStoreOptions, type Store } from '@coterie/store';
  *
  * export const open = (options: OpenLevelStoreOptions): Promise<Store> => openLevelStore(options);
  * ```
@@ -23,11 +23,11 @@ export { emptyManifest } from './history/manifest.js';
 export { tableBlocks } from './level/files/level-table.js';
 export { behind } from './images/deleted-runs.js';
 export { ModelOrderedStores } from './ordered/model-ordered-store.js';
-export { openLevelStore, type OpenLevelStoreOptions } from './open-level-store.js';
+export { closeQuietly, openLevelStore, type OpenLevelStoreOptions } from './open-level-store.js';
 export type { FileStep, FileWalk, OrderedStore, OrderedStores } from './ordered/ordered-store.js';
 export { recordChecksum } from './memory/record-checksum.js';
 export { checkRecord, decodeRecord, encodeRecord } from './memory/record-codec.js';
-export { blockHeadBytes, decodeItems, encodeItem } from './snapshot/snapshot-format.js';
+export { blockHeadBytes, decodeItems, encodeBlock, encodeItem } from './snapshot/snapshot-format.js';
 export { stateBlock } from './snapshot/state-block.js';
 export type { Store, StoreHost } from './store.js';
 export { StoreBuilder } from './store-builder.js';

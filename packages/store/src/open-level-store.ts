@@ -57,7 +57,7 @@ export async function openLevelStore(options: OpenLevelStoreOptions): Promise<St
     await options.ordered.destroy(spillPath(path), 'optional').catch(ignoreBusy);
     return new LevelStore(directory, number, { directory: path, store, checkpoint }, opening);
   } catch (error) {
-    if (found !== undefined) await closeStore(found.store);
+    if (found !== undefined) await closeQuietly(found.store);
     throw storageError('cannot open the store', error);
   }
 }
@@ -68,7 +68,7 @@ async function findStore(directory: StoreDirectory, options: Opening): Promise<F
   if (current !== undefined) {
     const found = await openStore(directory, options, current);
     if (appliedIndex(found) >= minAppliedIndex) return found;
-    await closeStore(found.store);
+    await closeQuietly(found.store);
   }
   for (const number of directory.numbers().reverse()) {
     if (number === current) continue;
@@ -79,10 +79,10 @@ async function findStore(directory: StoreDirectory, options: Opening): Promise<F
         return found;
       }
     } catch (error) {
-      await closeStore(found.store);
+      await closeQuietly(found.store);
       throw error;
     }
-    await closeStore(found.store);
+    await closeQuietly(found.store);
   }
   if (current !== undefined || minAppliedIndex > 0) {
     const message = `the store is behind entry ${minAppliedIndex}, where the log begins: state is missing`;
@@ -117,7 +117,7 @@ async function openStore(directory: StoreDirectory, options: Opening, number: nu
   try {
     return { number, store, checkpoint: await recoverCheckpoint(store, directory.storePath(number), options) };
   } catch (error) {
-    await closeStore(store);
+    await closeQuietly(store);
     throw error;
   }
 }
@@ -127,6 +127,6 @@ function appliedIndex(found: Found): number {
 }
 
 /** Ignores errors of closing: the store is being discarded, or there is already an error to report. */
-function closeStore(store: OrderedStore): Promise<void> {
+export function closeQuietly(store: OrderedStore): Promise<void> {
   return new Promise((resolve) => store.close(() => resolve()));
 }

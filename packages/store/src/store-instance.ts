@@ -1,4 +1,4 @@
-import { CoterieError, invariant } from '@coterie/errors';
+import { CoterieError, hasCode, invariant } from '@coterie/errors';
 import { type BackgroundFiles, storageError } from '@coterie/wal';
 import { ApplyThrottle } from './checkpoint/apply-throttle.js';
 import { Backlog } from './checkpoint/backlog.js';
@@ -137,7 +137,7 @@ export class StoreInstance {
         this.postponed = undefined;
       })
       .catch((error: unknown) => {
-        if (!(error instanceof CoterieError) || error.code !== 'ERR_NO_SPACE') this.fail(error as Error);
+        if (!hasCode(error, 'ERR_NO_SPACE')) this.fail(error as Error);
         else this.postponed = { ...contents, reason: error };
       })
       .finally(() => {

@@ -30,9 +30,11 @@ export {
   clearInterval,
   clearTimeout,
   monotonicNow,
+  pause,
   setImmediate,
   setInterval,
   setTimeout,
   timeoutSignal,
   wallNow,
 } from './system-timers.js';
+export { coterieVersion } from './version.js';

@@ -41,6 +41,21 @@ export function timeoutSignal(ms: number): AbortSignal {
   return controller.signal;
 }
 
+/** Waits for any duration, or until the signal aborts. With `ref: false`, it does not keep the process alive. */
+export function pause(ms: number, { signal, ref }: { signal?: AbortSignal; ref?: boolean } = {}): Promise<void> {
+  return new Promise((resolve) => {
+    const end = (): void => {
+      clearTimeout(timer);
+      signal?.removeEventListener('abort', end);
+      resolve();
+    };
+    const timer = setTimeout(end, ms);
+    if (ref === false) timer.unref();
+    signal?.addEventListener('abort', end);
+    if (signal?.aborted) end();
+  });
+}
+
 /** `setImmediate` of the running process. */
 export const setImmediate = ((fn: Callback, ...args: unknown[]): NodeJS.Immediate =>
   inRootContext(() => nodeSetImmediate(fn, ...args))) as typeof timers.setImmediate;

@@ -1,4 +1,4 @@
-import { CoterieError, invalid } from '@coterie/errors';
+import { hasCode, invalid } from '@coterie/errors';
 import type { Kv } from '@coterie/kv';
 import { keyAlone, prefixRange, type BinaryKey, type RawEntry } from '@coterie/kv/commands';
 import { timeoutSignal } from '@coterie/system';
@@ -131,7 +131,7 @@ async function historyOf(
 }
 
 function ignoreCompaction(error: unknown): void {
-  if (!(error instanceof CoterieError) || error.code !== 'ERR_COMPACTED') throw error;
+  if (!hasCode(error, 'ERR_COMPACTED')) throw error;
 }
 
 /** The caller has authorized the prefix. The watch ends with the request, so any member can serve the next one. */

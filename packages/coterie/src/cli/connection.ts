@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import { connect, connectLocal, type ClientOptions, type ClusterClient } from '@coterie/client';
 import { CoterieError, invalid } from '@coterie/errors';
-import { monotonicNow, setTimeout } from '@coterie/system';
+import { monotonicNow, pause } from '@coterie/system';
 import { readSecretFile } from './input.js';
 import { credentialOptions, type Options } from './options.js';
 import { requestTimeoutMs } from './quantities.js';
@@ -45,7 +45,7 @@ async function attach(given: string, options: Options, keepAliveMs?: number): Pr
   for (const untilMs = monotonicNow() + takeoverMs; has('SOCKET') && !has('HOLDER');) {
     if (monotonicNow() >= untilMs)
       throw new CoterieError('ERR_NO_LEADER', { message: `no process hosts the shared peer of ${given}` });
-    await new Promise((resolve) => setTimeout(resolve, 25));
+    await pause(25);
   }
   return connectLocal({ keepAliveMs, dataDir, argument: '--data-dir', requestTimeoutMs: requestTimeoutMs(options) });
 }

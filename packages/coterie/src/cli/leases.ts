@@ -1,8 +1,9 @@
 import type { Lease } from '@coterie/kv';
+import { pause } from '@coterie/system';
 import type { Call, Command } from './command.js';
 import { exitCodes } from './errors.js';
 import { duration, wholeNumber } from './quantities.js';
-import { onInterruption, pause } from './system-process.js';
+import { onInterruption } from './system-process.js';
 
 async function attach({ operands: [text = ''], connect }: Call): Promise<Lease> {
   const id = wholeNumber('ID', text);
@@ -29,7 +30,7 @@ export const keepAlive: Command = async (call) => {
     await lease.renew();
     await out.line([`renewed ${id} for ${ttlMs}ms`], { id, ttlMs });
     if (options.once === true || out.closed.aborted) return exitCodes.success;
-    await pause(ttlMs / 3, stopped);
+    await pause(ttlMs / 3, { signal: stopped });
   }
   return interruption.exitCode;
 };

@@ -1,13 +1,14 @@
 import type { Client } from '@coterie/client';
-import { CoterieError } from '@coterie/errors';
+import { hasCode } from '@coterie/errors';
 import type { Kv } from '@coterie/kv';
 import { createLocks, type Lock, type Mutex } from '@coterie/recipes';
+import { pause } from '@coterie/system';
 import type { Call } from './command.js';
 import { fail, report } from './errors.js';
 import { runProgram } from './program.js';
 import { duration, requestTimeoutMs } from './quantities.js';
 import { explainTimeout } from './quorum.js';
-import { onInterruption, pause, terminatingSignals } from './system-process.js';
+import { onInterruption, terminatingSignals } from './system-process.js';
 import { Watchdog } from './watchdog.js';
 
 /** Holds a lock while a command runs, or until interrupted. */
@@ -40,7 +41,7 @@ export async function lock({ operands: [name = ''], program, options, out, conne
       return await running;
     }
     await out.line([held.token], { token: held.token });
-    await pause(Infinity, AbortSignal.any([signal, held.signal]));
+    await pause(Infinity, { signal: AbortSignal.any([signal, held.signal]) });
     held.assertHeld();
     return interruption.exitCode;
   } finally {
@@ -62,7 +63,7 @@ async function acquire(
     if (waitMs === undefined) throw error;
     // Exit code 1 tells a script that the job runs elsewhere, which is not true of a cluster without a quorum.
     const explained = await explainTimeout(client, error);
-    if (explained instanceof CoterieError && explained.code === 'ERR_TIMEOUT') return undefined;
+    if (hasCode(explained, 'ERR_TIMEOUT')) return undefined;
     throw explained;
   }
 }

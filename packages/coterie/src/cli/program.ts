@@ -1,9 +1,10 @@
 import type { Lock } from '@coterie/recipes';
 import { isatty } from 'node:tty';
+import { pause } from '@coterie/system';
 import { exitCodes, report } from './errors.js';
 import { launch, sendSignal } from './launch.js';
 import { processInfo, ProcessTree } from './process-tree.js';
-import { environment, exitCodeOfSignal, pause, terminatingSignals } from './system-process.js';
+import { environment, exitCodeOfSignal, terminatingSignals } from './system-process.js';
 import { graceSeconds, type Watchdog } from './watchdog.js';
 
 /** Only a parent is notified when a process exits, so the command's descendants are polled. */
@@ -67,7 +68,7 @@ async function terminate(pid: number | undefined, tree: ProcessTree, exited: Abo
     new Set([...(pid === undefined || exited.aborted ? [] : [pid]), ...tree.running()]);
   for (const each of running()) sendSignal(each, 'SIGTERM');
   const grace = AbortSignal.timeout(graceSeconds * 1_000);
-  while (!grace.aborted && running().size > 0) await pause(pollMs, grace);
+  while (!grace.aborted && running().size > 0) await pause(pollMs, { signal: grace });
   for (const each of running()) sendSignal(each, 'SIGKILL');
 }
 

@@ -1,5 +1,5 @@
 import type { Client } from '@coterie/client';
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { PeerStatus } from '@coterie/peer';
 
 /** What a member reports. Older ones have no quotas. */
@@ -13,13 +13,13 @@ const statusTimeoutMs = 1_000;
  * Returns other errors unchanged, including the timeout of a write that may have been applied.
  */
 export async function explainTimeout(client: Client, error: unknown): Promise<unknown> {
-  if (!(error instanceof CoterieError) || error.code !== 'ERR_TIMEOUT') return error;
+  if (!hasCode(error, 'ERR_TIMEOUT')) return error;
   if (error.outcome === 'unknown' || error.outcome === 'applied') return error;
   let status: Status;
   try {
     status = (await client.status({ timeoutMs: statusTimeoutMs })) as unknown as Status;
   } catch (failure) {
-    return failure instanceof CoterieError && failure.code === 'ERR_NO_LEADER' ? failure : error;
+    return hasCode(failure, 'ERR_NO_LEADER') ? failure : error;
   }
   const voters = status.members.filter(({ voter }) => voter);
   const down = voters.filter(({ healthy }) => !healthy).map(({ name }) => name);

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { hasCode } from '@coterie/errors';
 import type { Kv, Range } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
 import { keyPages, rangeAfter, type ListKeys } from '@coterie/kv/parts';
@@ -28,7 +28,7 @@ export async function countRecipeKeys(kv: Store, keys: KeySelection): Promise<nu
     return count;
   } catch (error) {
     // A client may be allowed to delete keys that it cannot list.
-    if (error instanceof CoterieError && error.code === 'ERR_PERMISSION') return 0;
+    if (hasCode(error, 'ERR_PERMISSION')) return 0;
     throw error;
   }
 }

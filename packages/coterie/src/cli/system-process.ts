@@ -1,4 +1,3 @@
-import { clearTimeout, setTimeout } from '@coterie/system';
 import { createWriteStream } from 'node:fs';
 import { constants } from 'node:os';
 
@@ -6,20 +5,6 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 
 /** The environment of this process, which is part of a command line's input. */
 export const environment: Environment = process.env;
-
-/** Waits for any duration, or until the signal aborts. */
-export function pause(ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      clearTimeout(timer);
-      signal.removeEventListener('abort', end);
-      resolve();
-    };
-    const timer = setTimeout(end, ms);
-    signal.addEventListener('abort', end);
-    if (signal.aborted) end();
-  });
-}
 
 /**
  * Replaces `process.stdout` and `process.stderr` with streams that leave their file descriptors unchanged.

@@ -1,4 +1,4 @@
-import type { Entry, RangeResult } from '@coterie/kv';
+import type { DecodedTxn, Entry, RangeResult } from '@coterie/kv';
 import type { Command } from './command.js';
 import { exitCodes } from './errors.js';
 import { readInputFile, readStandardInput } from './input.js';
@@ -16,31 +16,25 @@ export const txn: Command = async ({ operands: [file = '-'], out, connect }) => 
   const { kv } = await connect();
   const recipeKeys: number[] = [];
   for (const { keys } of deletes) recipeKeys.push(await countRecipeKeys(kv, keys));
-  const result: Result = await kv.txn(spec);
+  const result: DecodedTxn = await kv.txn(spec);
   await out.write(out.json ? jsonLine(result) : linesOf(result));
   warnOfDeletedRecipeKeys(deletes.reduce((sum, each, i) => sum + Math.min(recipeKeys[i]!, deletedBy(each, result)), 0));
   return result.succeeded ? exitCodes.success : exitCodes.failure;
 };
 
 /** The number of keys that one operation deleted: 0 if its branch did not run. */
-function deletedBy({ path }: TxnDelete, outermost: Result): number {
+function deletedBy({ path }: TxnDelete, outermost: DecodedTxn): number {
   let result: unknown = outermost;
   for (const { branch, index } of path) {
-    const { succeeded, results } = result as Result;
+    const { succeeded, results } = result as DecodedTxn;
     if (succeeded !== (branch === 'success')) return 0;
     result = results[index];
   }
   return (result as { readonly deleted: number }).deleted;
 }
 
-interface Result {
-  readonly succeeded: boolean;
-  readonly revision: number;
-  readonly results: readonly unknown[];
-}
-
 /** The branch that ran, followed by the results of its operations, which are distinguished by shape. */
-function linesOf({ succeeded, revision, results }: Result): Uint8Array {
+function linesOf({ succeeded, revision, results }: DecodedTxn): Uint8Array {
   const first = textLine([`${succeeded ? 'success' : 'failure'}, revision ${revision}`]);
   return Buffer.concat([first, ...results.map((each) => lineOfResult(each))]);
 }
@@ -48,11 +42,11 @@ function linesOf({ succeeded, revision, results }: Result): Uint8Array {
 function lineOfResult(result: unknown): Uint8Array {
   if (result === undefined) return textLine(['none']);
   const each = result as Partial<
-    Result & RangeResult<Entry<Uint8Array, Uint8Array>> & Entry<Uint8Array, Uint8Array>
+    DecodedTxn & RangeResult<Entry<Uint8Array, Uint8Array>> & Entry<Uint8Array, Uint8Array>
   > & {
     readonly deleted?: number;
   };
-  if (each.results !== undefined) return linesOf(each as Result);
+  if (each.results !== undefined) return linesOf(each as DecodedTxn);
   if (each.count !== undefined) return textLine([each.count]);
   if (each.entries !== undefined) return Buffer.concat(each.entries.map((entry) => entryLine(entry)));
   if (each.key !== undefined) return entryLine(each as Entry<Uint8Array, Uint8Array>);

@@ -3,7 +3,8 @@ import { once } from 'node:events';
 import { constants } from 'node:os';
 import { createInterface } from 'node:readline';
 import type { Readable, Writable } from 'node:stream';
-import { environment, pause, terminatingSignals } from './system-process.js';
+import { pause } from '@coterie/system';
+import { environment, terminatingSignals } from './system-process.js';
 
 /** Time between SIGTERM and SIGKILL for a command that no longer has its lock. */
 export const graceSeconds = 5;
@@ -83,7 +84,7 @@ export class Watchdog implements Disposable {
     const answered = new AbortController();
     this.#questions.push(answered);
     this.#shell.stdin.write('\n');
-    await pause(answerTimeoutMs, AbortSignal.any([answered.signal, this.#exited.signal]));
+    await pause(answerTimeoutMs, { signal: AbortSignal.any([answered.signal, this.#exited.signal]) });
   }
 
   [Symbol.dispose](): void {

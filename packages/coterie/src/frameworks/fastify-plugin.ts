@@ -2,7 +2,7 @@ import { memberMetrics } from '@coterie/client';
 import { CoterieError, invalid } from '@coterie/errors';
 import type { CoterieKv } from '@coterie/kv';
 import { OpenResponses, SocketTracker, toPrometheusText, type Peer, type PeerMetrics } from '@coterie/peer';
-import { clearInterval, monotonicNow, setInterval, setTimeout } from '@coterie/system';
+import { clearInterval, monotonicNow, pause, setInterval } from '@coterie/system';
 import type { FastifyInstance, FastifyPluginAsync } from 'fastify';
 import { openKv, whyUnavailable, type KvSource, type OpenedKv } from './kv-source.js';
 
@@ -77,7 +77,7 @@ function drainOnClose(app: FastifyInstance, timeoutMs: number): () => Promise<vo
     }, pollMs).unref();
   });
   return async () => {
-    while (timer !== undefined && !responses.isEmpty) await new Promise((resolve) => setTimeout(resolve, pollMs));
+    while (timer !== undefined && !responses.isEmpty) await pause(pollMs);
     clearInterval(timer);
     tracker.stop();
   };

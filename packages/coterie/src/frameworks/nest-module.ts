@@ -1,7 +1,7 @@
 /* eslint-disable @typescript-eslint/no-extraneous-class -- Nest identifies a module by its class. */
 import { invalid } from '@coterie/errors';
 import type { CoterieKv, Logger } from '@coterie/kv';
-import { setTimeout } from '@coterie/system';
+import { pause } from '@coterie/system';
 import { Inject, Logger as NestLogger, type DynamicModule, type FactoryProvider } from '@nestjs/common';
 import { DiscoveryModule, DiscoveryService, ModulesContainer, Reflector } from '@nestjs/core';
 import { openKv, whyUnavailable, type KvSource } from './kv-source.js';
@@ -82,7 +82,7 @@ class Closer {
     if (this.close === undefined) return;
     const providers = [...this.#modules.values()].flatMap((module) => [...module.providers.values()]);
     if (providers.some(({ metatype }) => metatype && new Reflector().get('websockets:is_gateway', metatype) === true))
-      await new Promise((resolve) => setTimeout(resolve, disconnectMs));
+      await pause(disconnectMs);
     await this.close();
   }
 }

@@ -5,6 +5,7 @@ import {
   clearInterval,
   clearTimeout,
   monotonicNow,
+  pause,
   setInterval,
   setTimeout,
   timerMsMax,
@@ -70,7 +71,7 @@ export class Hosting {
           const message = `the data directory ${this.#options.dataDir} is in use by ${holderOf(this.#options.dataDir)}, which has not accepted a connection for ${timeoutMs} ms (${String(this.#dialError?.message)}): stop that process, or ${cure}`;
           throw new CoterieError('ERR_DATA_DIR_IN_USE', { message });
         }
-        await pause();
+        await pause(pollMs, { ref: false });
       }
       this.#running = this.#run(term.ended);
     } finally {
@@ -86,7 +87,7 @@ export class Hosting {
     if (!this.#locked()) this.#notBeforeMs = 0;
     if (onHost === undefined && this.#locked()) this.#runHook();
     for (const untilMs = monotonicNow() + lockCheckMs.wait; !this.#locked() && monotonicNow() < untilMs;)
-      await new Promise((resolve) => setTimeout(resolve, pollMs));
+      await pause(pollMs);
     // No new host came, so the lock may only have been absent for a moment. Later opens must not wait again.
     if (this.peer === undefined && !this.#locked()) this.#locked = lockCheck(this.#options.dataDir);
   }
@@ -105,10 +106,10 @@ export class Hosting {
     await first.catch((error: unknown) => this.#failed(error));
     while (!this.#closing.signal.aborted) {
       try {
-        await ((await this.#join())?.ended ?? pause());
+        await ((await this.#join())?.ended ?? pause(pollMs, { ref: false }));
       } catch (error) {
         this.#failed(error);
-        await pause();
+        await pause(pollMs, { ref: false });
       }
     }
   }
@@ -208,8 +209,4 @@ function cureFor(error: NodeJS.ErrnoException | undefined, dataDir: string): str
   return hidden && process.platform !== 'win32'
     ? "shorten the directory's real path to at most 77 bytes. With a longer one, the socket is in that process's temporary folder, which may be private (PrivateTmp, a container)"
     : 'use openSharedPeer there too';
-}
-
-function pause(): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, pollMs).unref());
 }

@@ -1,5 +1,5 @@
 import type { CallControl } from '@coterie/kv';
-import { clearTimeout, monotonicNow, Pacer, setTimeout } from '@coterie/system';
+import { clearTimeout, monotonicNow, Pacer, pause, setTimeout } from '@coterie/system';
 import { etcdError, gatewayError, StatusError } from '../wire/status.js';
 import { Lane } from './lane.js';
 
@@ -43,7 +43,6 @@ const streamReserve = 1 / 16;
 /** How many times the free memory an account may hold, by what it asks for. A stream's request gets one more. */
 const priorities = { large: 1, lasting: 1.5, small: 2 } as const;
 
-const pause = (): Promise<unknown> => new Promise((resolve) => setTimeout(resolve, retryMs));
 const priorityOf = (bytes: number): number => (bytes <= smallCallBytes ? priorities.small : priorities.large);
 
 /** The budget's refusal. */
@@ -194,7 +193,7 @@ export class Allowance {
   async waitForEvents(bytes: number, canceled: () => boolean, read: () => Promise<void>): Promise<void> {
     let reading: Promise<void> | undefined;
     // The caller has just found no space. Without a pause, it could read and drop the same events in a loop.
-    await pause();
+    await pause(retryMs);
     await this.#retry(() => canceled() || (reading = this.pinEvents([{}], () => bytes, read)) !== undefined);
     await reading;
   }
@@ -288,7 +287,7 @@ export class Allowance {
   /** Repeats an attempt until it succeeds. @throws StatusError ResourceExhausted */
   async #retry(attempt: () => boolean, deadlineMs = monotonicNow() + streamWaitMs): Promise<void> {
     while (!attempt()) {
-      await pause();
+      await pause(retryMs);
       if (this.#abandoned || monotonicNow() > deadlineMs) throw this.#exhausted();
     }
   }

@@ -2,12 +2,13 @@ import { onlyKey, replicatedLimits, type BinaryKey, type KeyRange } from '@coter
 import type { Operation, WriteRequest, WriteResult } from '@coterie/kv/commands';
 import { deleteInSlices, type ListKeys } from '@coterie/kv/parts';
 import type { Position, Positioned } from '@coterie/peer/gateway';
-import { setTimeout, systemRandom } from '@coterie/system';
+import { pause, systemRandom } from '@coterie/system';
+import { hasCode } from '@coterie/errors';
 import { defaultControl, type Call } from '../call.js';
 import type { EtcdLimits } from '../options.js';
 import { headerOf, numberOf } from '../wire/messages.js';
 import type { DeleteRangeRequest, Int64, PutRequest, RangeRequest, TxnRequest } from '../wire/messages.js';
-import { etcdError, gatewayError, hasCode } from '../wire/status.js';
+import { etcdError, gatewayError } from '../wire/status.js';
 import { queryOf } from './range-query.js';
 import { despiteCompaction, RangeReader } from './range-reader.js';
 import { checkWrite, deleteOperation, leavesOf, needsPreview, planOf, putStep, txnOperation } from './txn-plan.js';
@@ -161,7 +162,7 @@ export class KvService {
       const { succeeded, results, revision } = result as Done<'txn'>;
       if (succeeded) return { result: { revision, txn: results[0] as TxnResult, preview }, position };
       // Random pauses separate writers that would otherwise collide again.
-      await new Promise((resolve) => setTimeout(resolve, systemRandom.nextInt(attempt + 1)));
+      await pause(systemRandom.nextInt(attempt + 1));
     }
     throw gatewayError('Aborted', `other writes changed the request's keys ${previewsMax} times; nothing was written`);
   }

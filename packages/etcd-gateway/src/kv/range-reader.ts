@@ -1,10 +1,11 @@
 import type { Consistency } from '@coterie/kv';
 import { replicatedLimits, type KeyRange, type RawRange } from '@coterie/kv/commands';
 import type { Positioned } from '@coterie/peer/gateway';
+import { hasCode } from '@coterie/errors';
 import type { Call } from '../call.js';
 import type { EtcdLimits } from '../options.js';
 import { lengthOf } from '../wire/codec.js';
-import { gatewayError, hasCode } from '../wire/status.js';
+import { gatewayError } from '../wire/status.js';
 import { Selection, type RangeBody, type RangeQuery } from './range-query.js';
 
 type Page = Positioned<{ readonly revision: number } & RawRange>;

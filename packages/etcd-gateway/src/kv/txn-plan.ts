@@ -11,9 +11,10 @@ import {
   type TxnOperation,
   type WriteRequest,
 } from '@coterie/kv/commands';
+import { hasCode } from '@coterie/errors';
 import { bufferOf, keyOf, leaseIdOf, numberOf, rangeOf } from '../wire/messages.js';
 import type { Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest } from '../wire/messages.js';
-import { etcdError, gatewayError, hasCode } from '../wire/status.js';
+import { etcdError, gatewayError } from '../wire/status.js';
 import { queryOf, type RangeQuery } from './range-query.js';
 
 /** A validated operation. */

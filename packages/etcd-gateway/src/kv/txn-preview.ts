@@ -1,8 +1,9 @@
 import { keyAlone, type Comparison, type Operation, type RawEntry, type TxnOperation } from '@coterie/kv/commands';
 import type { PutOperation } from '@coterie/kv/commands';
 import { recordHolds } from '@coterie/mvcc';
+import { hasCode } from '@coterie/errors';
 import { defaultControl, type Call } from '../call.js';
-import { etcdError, hasCode } from '../wire/status.js';
+import { etcdError } from '../wire/status.js';
 import type { RangeBody } from './range-query.js';
 import type { RangeReader, Reply } from './range-reader.js';
 import { leavesOf, operationOf, type Step, type TxnPlan } from './txn-plan.js';

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import type { Peer } from '@coterie/peer';
 import { gatewayHostOf } from '@coterie/peer/gateway';
 import { answerAfterHalfClose, discardBody, limitPipelining, Pacer, paceRequests } from '@coterie/system';
-import { clearTimeout, setTimeout } from '@coterie/system';
+import { clearTimeout, coterieVersion, setTimeout } from '@coterie/system';
 import type { Backend, Connection } from '../call.js';
 import type { Settings } from '../options.js';
 import { whyUnhealthy } from '../services/health-service.js';
@@ -20,8 +20,6 @@ interface Client {
   idle: NodeJS.Timeout;
 }
 
-/** The release of this package. A bundle has no package.json to read it from, so a test keeps the two equal. */
-const coterieVersion = '0.4.0';
 const versions = { etcdserver: etcdVersion, etcdcluster: etcdVersion.replace(/\d+$/, '0'), coterie: coterieVersion };
 
 /** The time for the headers of a connection's first request, and for those of each later one. */

@@ -3,9 +3,10 @@ import { createHash } from 'node:crypto';
 import { checkServerIdentity } from 'node:tls';
 import { gatewayHostOf, refuseSelfAdmission, type RosterMember } from '@coterie/peer/gateway';
 import { parseUrl } from '@coterie/system';
+import { hasCode } from '@coterie/errors';
 import { defaultControl, type Call } from '../call.js';
 import { headerOf, type ById, type Header, type Int64 } from '../wire/messages.js';
-import { etcdError, gatewayError, hasCode } from '../wire/status.js';
+import { etcdError, gatewayError } from '../wire/status.js';
 import { listedId, memberWithId } from './member-ids.js';
 
 interface WithUrls {

@@ -5,6 +5,7 @@
 import type { RawLease } from '@coterie/kv';
 import { replicatedLimits, type WriteResult } from '@coterie/kv/commands';
 import type { Position } from '@coterie/peer/gateway';
+import { hasCode } from '@coterie/errors';
 import { defaultControl, type Call, type MessageStream, type User } from '../call.js';
 import {
   headerOf,
@@ -16,7 +17,7 @@ import {
   type Header,
   type Int64,
 } from '../wire/messages.js';
-import { etcdError, gatewayError, hasCode } from '../wire/status.js';
+import { etcdError, gatewayError } from '../wire/status.js';
 
 interface Granted {
   readonly header: Header;

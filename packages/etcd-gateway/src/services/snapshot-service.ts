@@ -1,7 +1,8 @@
 import { Writable } from 'node:stream';
 import { SnapshotTrailer } from '@coterie/mvcc';
+import { hasCode } from '@coterie/errors';
 import type { Call, MessageStream, User } from '../call.js';
-import { gatewayError, hasCode } from '../wire/status.js';
+import { gatewayError } from '../wire/status.js';
 
 /** Each snapshot holds a view of the store. One account gets only a part, so that it cannot block the others. */
 const snapshotsMax = 4;

@@ -2,6 +2,7 @@ import type { RawBatch } from '@coterie/kv';
 import type { KeyRange } from '@coterie/kv/commands';
 import type { Position } from '@coterie/peer/gateway';
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '@coterie/system';
+import { hasCode } from '@coterie/errors';
 import { defaultControl, type Call, type MessageStream } from '../call.js';
 import type { EtcdLimits } from '../options.js';
 import { rangeOf } from '../wire/messages.js';
@@ -13,7 +14,7 @@ import {
   type WatchCreateRequest,
   type WatchRequest,
 } from '../wire/messages.js';
-import { gatewayError, hasCode, statusOf } from '../wire/status.js';
+import { gatewayError, statusOf } from '../wire/status.js';
 import { fragmentsOf, groupBytes } from './watch-responses.js';
 import { Watcher } from './watcher.js';
 

@@ -99,10 +99,6 @@ const equivalents: Partial<Record<ErrorCode, keyof typeof etcdErrors>> = {
   ERR_STORAGE: 'stopped',
 };
 
-export function hasCode<C extends ErrorCode>(error: unknown, code: C): error is CoterieError<C> {
-  return error instanceof CoterieError && error.code === code;
-}
-
 /** Translates any failure into the status that etcd reports for it. */
 export function statusOf(error: unknown): StatusError {
   if (error instanceof StatusError) return error;

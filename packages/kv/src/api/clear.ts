@@ -1,4 +1,4 @@
-import { CoterieError, invalid, type ErrorCode } from '@coterie/errors';
+import { hasCode, invalid } from '@coterie/errors';
 import { storedKeysSymbol } from './encoding/codecs.js';
 import type { Kv } from './kv.js';
 import { checkMethods, isPlainObject, kindOf } from './options/arguments.js';
@@ -33,9 +33,6 @@ interface KeyPage<K> {
 
 /** A tenth of what one revision may change, so that other writes wait only briefly behind a slice. */
 const slice = { limit: 1_000, keysOnly: true } as const;
-
-const hasCode = (error: unknown, code: ErrorCode): error is CoterieError =>
-  error instanceof CoterieError && error.code === code;
 
 /**
  * Deletes a range of any size. A range that fits in one revision (10,000 keys and 64 MiB) is deleted atomically.

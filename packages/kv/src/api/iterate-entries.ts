@@ -9,7 +9,7 @@ import { onceAborted } from './runtime/abort-listeners.js';
 import { onceUnreachable } from './runtime/unreachable.js';
 import type { ViewCodec } from './encoding/view-codec.js';
 
-/** What an iteration needs of its store. */
+/** What an iteration or a watch needs from its store. */
 export interface IterateContext {
   readonly engine: KvEngine;
   readonly lifecycle: KvLifecycle;

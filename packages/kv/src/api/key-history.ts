@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { VersionsPage, VersionsRequest } from '../engine/engine.js';
 import type { KeyHistoryOptions } from './coterie-kv.js';
 import type { IterateContext } from './iterate-entries.js';
@@ -47,7 +47,7 @@ async function* readPages(context: IterateContext, first: () => VersionsRequest,
     const rest: VersionsRequest = { key: request.key, limit, minRevision: revision, consistency: 'serializable' };
     const same: VersionsRequest = epoch === undefined ? rest : { ...rest, epoch };
     page = await read({ ...same, revision }).catch(async (error: unknown) => {
-      if (!(error instanceof CoterieError) || error.code !== 'ERR_COMPACTED') throw error;
+      if (!hasCode(error, 'ERR_COMPACTED')) throw error;
       // A history that was replaced has the same code, but also fails a read of the present.
       await read({ ...same, limit: 1 });
       return undefined;

@@ -3,7 +3,7 @@ import type { BinaryKey } from '../command/binary-key.js';
 import type { WriteRequest } from '../command/operation.js';
 import type { GetRequest, IterateRequest, RangeRequest, ReadRequest, WatchRequest } from '../engine/engine.js';
 import { choice, flag, integer, isPlainObject, kindOf, optionalInteger, options } from './options/arguments.js';
-import { mergeRanges } from './encoding/key-range.js';
+import { mergeRanges } from '../command/key-range.js';
 import type { GetOptions, PutOptions, RangeOptions } from './kv.js';
 import { checkLeaseRequest } from '../command/check-lease.js';
 import { leaseChoice, type NewLeaseOptions } from './lease/lease.js';

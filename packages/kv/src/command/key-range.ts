@@ -42,21 +42,20 @@ export function prefixRange(prefix: BinaryKey): KeyRange {
   return end === undefined ? { start: prefix } : { start: prefix, end };
 }
 
-/** The ranges in order, overlapping ones made one, so that a state is read without doubles. Empty ones are left out. */
-export function disjointRanges(ranges: readonly KeyRange[]): readonly KeyRange[] {
-  const sorted = ranges
-    .filter(({ start, end }) => end === undefined || start < end)
-    .sort((a, b) => (a.start < b.start ? -1 : a.start > b.start ? 1 : 0));
+/** Sorts and merges ranges, so that a key in two of them is watched or read once. */
+export function mergeRanges(ranges: readonly KeyRange[]): readonly KeyRange[] {
   const merged: KeyRange[] = [];
-  for (const range of sorted) {
+  for (const range of ranges.toSorted((a, b) => compareKeys(a.start, b.start))) {
     const last = merged.at(-1);
     if (last === undefined || (last.end !== undefined && last.end < range.start)) merged.push(range);
-    else if (last.end !== undefined) merged[merged.length - 1] = joined(last.start, last.end, range.end);
+    else if (last.end !== undefined && (range.end === undefined || range.end > last.end)) {
+      merged[merged.length - 1] = { ...range, start: last.start };
+    }
   }
   return merged;
 }
 
-function joined(start: BinaryKey, end: BinaryKey, otherEnd: BinaryKey | undefined): KeyRange {
-  if (otherEnd === undefined) return { start };
-  return { start, end: otherEnd > end ? otherEnd : end };
+/** {@link mergeRanges} without the empty ones. */
+export function disjointRanges(ranges: readonly KeyRange[]): readonly KeyRange[] {
+  return mergeRanges(ranges.filter(({ start, end }) => end === undefined || start < end));
 }

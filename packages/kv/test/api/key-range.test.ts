@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { inRange } from '../../src/command/key-range.js';
-import { mergeRanges, parseRange } from '../../src/api/encoding/key-range.js';
+import { inRange, mergeRanges } from '../../src/command/key-range.js';
+import { parseRange } from '../../src/api/encoding/key-range.js';
 import type { KeyRange } from '../../src/command/binary-key.js';
 
 // Few different bytes, so that bounds, prefixes and keys meet; 0x00 and 0xff are where successors go wrong.

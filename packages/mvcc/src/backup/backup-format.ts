@@ -63,15 +63,6 @@ export function checkPrefix(bytes: Uint8Array): void {
   });
 }
 
-export function encodeBackupBlock(kind: BackupKind, content: Uint8Array): Uint8Array {
-  const bytes = Buffer.allocUnsafe(headBytes + content.length);
-  bytes.writeUInt32LE(content.length, 0);
-  bytes[8] = kind;
-  bytes.set(content, headBytes);
-  bytes.writeUInt32LE(crc32c(bytes, 0, 8), 4);
-  return bytes;
-}
-
 export interface BackupBlock {
   readonly kind: number;
   readonly content: Uint8Array;

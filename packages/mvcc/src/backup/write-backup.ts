@@ -1,17 +1,17 @@
 import type { EngineStream } from '@coterie/kv';
 import { crc32c } from '@coterie/wal';
 import {
+  encodeBlock,
   encodeItem,
+  stateBlock,
   type FrozenPart,
   type FrozenState,
   type KeyedRecord,
-  stateBlock,
   type StoreView,
 } from '@coterie/store';
 import {
   backupBlockBytes,
   backupKinds,
-  encodeBackupBlock,
   encodeEnd,
   encodeHeader,
   encodePrefix,
@@ -81,7 +81,7 @@ async function* backupChunks(source: BackupSource): AsyncGenerator<Uint8Array, v
     sum = crc32c(chunk, sum);
     return chunk;
   };
-  const block = (kind: BackupKind, content: Uint8Array): Uint8Array => counted(encodeBackupBlock(kind, content));
+  const block = (kind: BackupKind, content: Uint8Array): Uint8Array => counted(encodeBlock(kind, content));
   yield counted(encodePrefix());
   yield block(backupKinds.header, encodeHeader({ ...origin, revision: state.revision }));
   const leases = state.leases instanceof Uint8Array ? state.leases : await encoded(state.leases, defer);
@@ -93,7 +93,7 @@ async function* backupChunks(source: BackupSource): AsyncGenerator<Uint8Array, v
     keys += page.length;
     yield block(backupKinds.keys, encodePage(page));
   }
-  yield encodeBackupBlock(backupKinds.end, encodeEnd({ keys, bytes, crc32c: sum }));
+  yield encodeBlock(backupKinds.end, encodeEnd({ keys, bytes, crc32c: sum }));
 }
 
 async function encoded(part: FrozenPart, defer: BackupSource['defer']): Promise<Uint8Array> {

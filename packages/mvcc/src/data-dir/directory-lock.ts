@@ -2,8 +2,8 @@ import { CoterieError } from '@coterie/errors';
 import fs from 'node:fs';
 import path from 'node:path';
 import { systemClock } from '@coterie/kv';
-import { classicOrderedStores, type OrderedStore } from '@coterie/store';
-import { retryWhileBusy } from '@coterie/system';
+import { classicOrderedStores, closeQuietly, type OrderedStore } from '@coterie/store';
+import { pause, retryWhileBusy } from '@coterie/system';
 import { holdFile } from './held-file.js';
 import { isRunning, ownHolder, readHolder } from './lock-holder.js';
 
@@ -99,7 +99,7 @@ async function takeLocks(
 ): Promise<boolean> {
   const system = await retryWhileLocked(real, () => openLock(path.join(real, 'lock')));
   if (system === undefined) throw inUse(real, runningHolder(real));
-  held.push(() => closed(system));
+  held.push(() => closeQuietly(system));
   const hold = await retryWhileLocked(real, async () => {
     const found = await holdFile(path.join(real, 'lock', 'HELD'));
     return found === 'taken' ? undefined : found;
@@ -138,17 +138,8 @@ async function retryWhileLocked<T>(dir: string, take: () => Promise<T | undefine
   for (;;) {
     const taken = await take();
     if (taken !== undefined || systemClock.now() >= end || runningHolder(dir) !== undefined) return taken;
-    await pause();
+    await pause(retryMs);
   }
-}
-
-function pause(): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = systemClock.setInterval(() => {
-      systemClock.clearInterval(timer);
-      resolve();
-    }, retryMs);
-  });
 }
 
 /**
@@ -165,7 +156,7 @@ export async function untilLeft(dir: string, timeoutMs = closingWaitMs): Promise
   if (!openHere.has(real)) return;
   const end = systemClock.now() + timeoutMs;
   // Waits at least once, because a close that was just called announces itself in a later event-loop iteration.
-  do await pause();
+  do await pause(retryMs);
   while (closingHere.has(real) && systemClock.now() < end);
 }
 
@@ -180,10 +171,6 @@ async function openLock(directory: string, retries = 8): Promise<OrderedStore | 
     if (raced && retries > 0) return openLock(directory, retries - 1);
     throw error;
   }
-}
-
-function closed(store: OrderedStore): Promise<void> {
-  return new Promise((resolve) => store.close(() => resolve()));
 }
 
 /**

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import {
   checkRecord,
   completion,
@@ -191,7 +191,7 @@ export class Scrub {
         this.#source.store.changes(from, sliceBytes, (error, changes, next) => done(error, { changes, next }));
       });
     } catch (error) {
-      if (error instanceof CoterieError && error.code === 'ERR_COMPACTED') return undefined;
+      if (hasCode(error, 'ERR_COMPACTED')) return undefined;
       throw error;
     }
     if (epoch !== this.#epoch) return undefined;

@@ -9,6 +9,7 @@ const { expiriesPerEntry: leasesPerCommand, leaseDeletesPerEntry } = replicatedL
 export interface ExpiryHost {
   readonly machine: Pick<MvccStateMachine, 'takeDueLeases'> & Partial<Pick<MvccStateMachine, 'featureLevel'>>;
   readonly proposer: Pick<Proposer, 'write'>;
+  /** The timestamp of the next entry, or undefined if this process is not the leader. */
   logTimeMs(): number | undefined;
   submit(commands: readonly Uint8Array[]): SubmitResult;
 }

@@ -1,10 +1,8 @@
-import type { SubmitResult } from '@coterie/raft';
 import { encodeEndSession } from '@coterie/kv/commands';
 import type { Logger } from '@coterie/kv';
 import type { MvccStateMachine } from '../machine.js';
-import type { Proposer } from '@coterie/session';
 import { CheckpointRetry } from './checkpoint-retry.js';
-import { LeaseExpiry } from './lease-expiry.js';
+import { LeaseExpiry, type ExpiryHost } from './lease-expiry.js';
 import { compactionDue, type History, type HistoryLimits } from './auto-compaction.js';
 
 /** How often sessions and history are checked. */
@@ -16,12 +14,8 @@ const expiryMs = 50;
 type Used = 'takeDueLeases' | 'expiredSessions' | 'quotaCounts' | 'historyFrom' | 'noSpace' | 'retryCheckpoint';
 
 /** What maintenance reads and proposes through: a cluster member or a single-process store. */
-export interface MaintenanceHost {
+export interface MaintenanceHost extends ExpiryHost {
   readonly machine: Pick<MvccStateMachine, Used> & Partial<Pick<MvccStateMachine, 'look' | 'featureLevel'>> & History;
-  readonly proposer: Pick<Proposer, 'write'>;
-  /** The timestamp of the next entry, or undefined if this process is not the leader. */
-  logTimeMs(): number | undefined;
-  submit(commands: readonly Uint8Array[]): SubmitResult;
   /** Called several times a second on a follower, to keep up with the leader's log time. */
   follow?(): void;
   /** Called several times a second to save log time, so that it survives a killed process. */

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { EngineStream, IterateRequest } from '@coterie/kv';
 import type { KeyRange, RawEntry } from '@coterie/kv/commands';
 import { behind, type KeyedRecord, type StoreView } from '@coterie/store';
@@ -96,7 +96,7 @@ export class EntryStream implements EngineStream<RawEntry> {
     try {
       return await this.#page();
     } catch (error) {
-      if (!(error instanceof CoterieError) || error.code !== 'ERR_OVERLOADED' || this.#ended) throw error;
+      if (!hasCode(error, 'ERR_OVERLOADED') || this.#ended) throw error;
       this.releaseView();
       return this.#page();
     }

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { TurnScheduler } from '@coterie/raft';
 import type { EngineStream, IterateRequest, RangeRequest, RawEvent, VersionsPage, VersionsRequest } from '@coterie/kv';
 import type { BinaryKey, MvccLimits, RawEntry, RawRange } from '@coterie/kv/commands';
@@ -117,7 +117,7 @@ export class Reads {
           return { revision, events, ...rest };
         } catch (error) {
           // The read holds the oldest history, so a compaction can end it without reaching its revision.
-          if (!(error instanceof CoterieError) || error.code !== 'ERR_COMPACTED') throw error;
+          if (!hasCode(error, 'ERR_COMPACTED')) throw error;
         }
       }
       throw new CoterieError('ERR_OVERLOADED', {

@@ -1,4 +1,4 @@
-import { CoterieError, invariant } from '@coterie/errors';
+import { CoterieError, hasCode, invariant } from '@coterie/errors';
 import {
   type BinaryKey,
   changedStore,
@@ -60,7 +60,7 @@ export async function reconstructResult(
     return { ...kept, results: withKept(outcome.results, kept.results) };
   } catch (error) {
     // A compaction can end the view.
-    throw error instanceof CoterieError && error.code === 'ERR_COMPACTED' ? gone(revision, error) : error;
+    throw hasCode(error, 'ERR_COMPACTED') ? gone(revision, error) : error;
   } finally {
     await view.close();
   }

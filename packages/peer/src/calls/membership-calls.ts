@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { CallControl } from '@coterie/kv';
 import { featureLevels } from '@coterie/kv/commands';
 import { remaining, type Deadlines, type MemberChange, type MemberInfo } from '@coterie/session';
@@ -45,7 +45,7 @@ export class MembershipCalls {
       const timeoutMs = Math.min(reportMsMax, control.timeoutMs || reportMsMax);
       this.#running?.changes?.askForReport();
       await this.#deadlines.until('members', { ...control, timeoutMs }, 0, pollMs, answered).catch((error: unknown) => {
-        if (!(error instanceof CoterieError) || error.code !== 'ERR_TIMEOUT') throw error;
+        if (!hasCode(error, 'ERR_TIMEOUT')) throw error;
       });
     }
     this.#lifecycle.publish();

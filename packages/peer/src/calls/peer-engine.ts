@@ -1,4 +1,4 @@
-import { CoterieError, invariant } from '@coterie/errors';
+import { CoterieError, hasCode, invariant } from '@coterie/errors';
 import type {
   CallControl,
   EngineStream,
@@ -361,7 +361,7 @@ export class PeerEngine implements Engine {
   #isDueToRejoin(error: unknown): error is CoterieError {
     const { name, refusal } = this.#lifecycle.stage;
     const dropped = name === 'resetting' && refusal.code === 'ERR_NO_LEADER';
-    return dropped && error instanceof CoterieError && error.code === 'ERR_NO_LEADER';
+    return dropped && hasCode(error, 'ERR_NO_LEADER');
   }
 
   #remaining(control: CallControl, begunMs: number): CallControl {

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { hasCode } from '@coterie/errors';
 import type { EngineStream, RawBatch } from '@coterie/kv';
 import type { ProgressWatch } from '@coterie/mvcc';
 
@@ -45,7 +45,7 @@ async function afterOpening(watch: EngineStream<RawBatch>): Promise<Batches> {
     return batches?.length === 0 ? await watch.next() : batches;
   } catch (error) {
     // Closing the peer ends watches normally.
-    if (error instanceof CoterieError && error.code === 'ERR_CLOSED') return undefined;
+    if (hasCode(error, 'ERR_CLOSED')) return undefined;
     throw error;
   }
 }

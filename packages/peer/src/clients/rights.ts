@@ -7,6 +7,7 @@ import {
   onlyKey,
   parseJobKey,
   prefixRange,
+  rangesOverlap,
   type KeyRange,
   type LeaseHandle,
   type Operation,
@@ -176,7 +177,7 @@ export class Rights {
       return this.#askHook({
         role,
         within: (prefix) => covers(rangeOf(prefix), range),
-        touches: (prefix) => overlap(rangeOf(prefix), range),
+        touches: (prefix) => rangesOverlap(rangeOf(prefix), range),
       });
     return this.#ranges[role].some((granted) => covers(granted, range));
   }
@@ -275,10 +276,6 @@ function covers(granted: KeyRange, asked: KeyRange): boolean {
   if (asked.end !== undefined && asked.end <= asked.start) return true;
   if (!inRange(asked.start, granted)) return false;
   return granted.end === undefined || (asked.end !== undefined && asked.end <= granted.end);
-}
-
-function overlap(a: KeyRange, b: KeyRange): boolean {
-  return (a.end === undefined || b.start < a.end) && (b.end === undefined || a.start < b.end);
 }
 
 function rangeText(range: KeyRange): string {

@@ -1,6 +1,6 @@
 import type { Logger } from '@coterie/kv';
 import { defaultHistoryLimits, Maintenance } from '@coterie/mvcc';
-import { monotonicNow, setTimeout } from '@coterie/system';
+import { monotonicNow, pause } from '@coterie/system';
 import { LocalServer } from '@coterie/transport-ws/local';
 import type { PeerEngine } from '../calls/peer-engine.js';
 import type { PeerOptions } from '../options/peer-options.js';
@@ -43,7 +43,7 @@ async function endOverdueLeases({ replica }: PeerEngine, logger: Logger): Promis
     // First, because a renewed lease hides later ones from `nextLeaseEndMs` until this check.
     maintenance.endLeases();
     if (openedMs !== undefined && replica.machine.nextLeaseEndMs > openedMs) return;
-    await new Promise((resolve) => setTimeout(resolve, overdueMs.every));
+    await pause(overdueMs.every);
   }
 }
 

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { hasCode } from '@coterie/errors';
 import type { Clock, LinkFault, Random } from '@coterie/raft';
 import { decodeAnnouncement, encodeAnnouncement, type Announcement } from './announcement.js';
 import type { Contact, Contacts } from './contacts.js';
@@ -102,7 +102,7 @@ const unintelligible: LinkFault = {
 
 function faultOf(error: unknown): LinkFault {
   // The transport refuses to dial the address.
-  if (error instanceof CoterieError && error.code === 'ERR_INVALID_ARGUMENT') {
+  if (hasCode(error, 'ERR_INVALID_ARGUMENT')) {
     const detail = `${error.message.replace(/^url: /, '')} (see listen.tls, cluster.secret and cluster.insecure)`;
     return { reason: 'no-answer', detail };
   }

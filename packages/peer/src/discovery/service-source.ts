@@ -1,4 +1,4 @@
-import { CoterieError, invalid } from '@coterie/errors';
+import { CoterieError, hasCode, invalid } from '@coterie/errors';
 import { shown, type AnyKv, type Kv, type Lease } from '@coterie/kv';
 import { parseUrl } from '@coterie/system';
 import { isKv, type DiscoveryService } from '../options/discovery-options.js';
@@ -87,7 +87,7 @@ export class ServiceSource implements DiscoverySource {
   }
 
   #forgetIfExpired(error: unknown): void {
-    if (!(error instanceof CoterieError) || error.code !== 'ERR_LEASE_NOT_FOUND') throw error;
+    if (!hasCode(error, 'ERR_LEASE_NOT_FOUND')) throw error;
     this.#lease = undefined;
   }
 }

@@ -1,4 +1,4 @@
-import { CoterieError, invariant } from '@coterie/errors';
+import { CoterieError, hasCode, invariant } from '@coterie/errors';
 import { verifyStore } from '@coterie/mvcc';
 import {
   SnapshotReception,
@@ -131,7 +131,7 @@ export class Rebuild {
       await verifyStore(store);
       return true;
     } catch (error) {
-      if (error instanceof CoterieError && error.code === 'ERR_CORRUPT') return false;
+      if (hasCode(error, 'ERR_CORRUPT')) return false;
       throw error;
     } finally {
       await store?.close();

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { Consistency, EngineStream } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
 import type { SessionEvent } from '@coterie/session';
@@ -26,7 +26,7 @@ export class CallMeter {
 
   /** A read that its caller has cancelled is not a failure. */
   countReadFailure(error: unknown): void {
-    if (!(error instanceof CoterieError && error.code === 'ERR_ABORTED')) this.#readFailures++;
+    if (!hasCode(error, 'ERR_ABORTED')) this.#readFailures++;
   }
 
   /** Counts the writes of a remote client as their outcomes are sent to it. */

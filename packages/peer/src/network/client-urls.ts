@@ -1,9 +1,9 @@
 import type { NodeId } from '@coterie/raft';
+import { coterieVersion } from '@coterie/system';
 import type { UrlsByName } from '../data-dir/identity.js';
 import { listOf, parseJson, text } from '../options/shapes.js';
 import type { LinkDirectory } from './link-directory.js';
 import type { Member } from './member-record.js';
-import { coterieVersion } from './version.js';
 
 /** The first byte of this channel's messages. Releases that do not know it ignore them. */
 export const clientUrlsKind = 4;

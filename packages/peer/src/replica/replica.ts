@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { EngineStream } from '@coterie/kv';
 import { isUrgent, type MvccLimits } from '@coterie/kv/commands';
 import {
@@ -277,7 +277,7 @@ function openMachine(store: Store, { ports, limits, featureLevel, hashEvery }: R
 }
 
 function asDamage(error: unknown): never {
-  if (error instanceof CoterieError && error.code === 'ERR_CORRUPT') throw new DamagedStore(error);
+  if (hasCode(error, 'ERR_CORRUPT')) throw new DamagedStore(error);
   throw error;
 }
 

@@ -1,7 +1,7 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { AnyOp, Compare, Entry, Kv, RangeResult } from '@coterie/kv';
 import type { Call } from './call.js';
-import { hasCode, leaseIsGone, lockLost, mayBeApplied } from './errors.js';
+import { leaseIsGone, lockLost, mayBeApplied } from './errors.js';
 import { Holding, type Entries } from './holding.js';
 import { lockMeterOf } from './meters.js';
 import { paced, pauseOf } from './pacing.js';

@@ -1,9 +1,4 @@
-import { CoterieError, type ErrorCode } from '@coterie/errors';
-
-/** Whether an error is a `CoterieError` with one of these codes. */
-export function hasCode<C extends ErrorCode>(error: unknown, ...codes: readonly C[]): error is CoterieError<C> {
-  return error instanceof CoterieError && codes.includes(error.code as C);
-}
+import { CoterieError, hasCode } from '@coterie/errors';
 
 /** Whether this process lacks a permission, which a retry cannot fix. */
 export const isForbidden = (error: unknown): error is CoterieError => hasCode(error, 'ERR_PERMISSION');

@@ -1,5 +1,5 @@
 /* eslint-disable @typescript-eslint/no-explicit-any -- the types of the view are those of the one that it stands on */
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import {
   expireKey,
   notSent,
@@ -10,6 +10,7 @@ import {
   type AnyKv,
   type AnyOp,
   type CallOptions,
+  type DecodedTxn,
   type Entry,
   type ExpireOptions,
   type ExtendedKv,
@@ -23,7 +24,7 @@ import {
   type UpdateSteps,
 } from '@coterie/kv';
 import { Deadline } from './call.js';
-import { hasCode, lockLost } from './errors.js';
+import { lockLost } from './errors.js';
 import type { Hold } from './hold.js';
 import { forCalls } from './system-clock.js';
 import { fencedOver } from './unfenced.js';
@@ -40,12 +41,6 @@ type ValueOf<T> = T extends Kv<any, infer V> ? V : never;
  * fenced.
  */
 export type FencedKv<T extends AnyKv> = Kv<KeyOf<T>, ValueOf<T>> & Pick<T, keyof T & ('getMany' | 'ttl' | 'expire')>;
-
-interface Done {
-  readonly succeeded: boolean;
-  readonly revision: number;
-  readonly results: readonly unknown[];
-}
 
 /** The same default as for `Kv.update`. */
 const updateAttempts = 32;
@@ -74,17 +69,17 @@ class Fenced {
     parts: TxnSpec<readonly AnyOp[], readonly AnyOp[]>,
     opts: CallOptions | undefined,
     depth: 1 | 2,
-  ): Promise<Done> {
+  ): Promise<DecodedTxn> {
     const { signal, timeoutMs } = options(opts) ?? {};
     this.#holding.assertHeld();
-    let done: Done;
+    let done: DecodedTxn;
     try {
       const compare = this.#holding.fence?.() ?? [this.#holding.cmp()];
       done = await this.#kv.txn({ compare, success: [op.txn(parts)] }, { signal, timeoutMs });
     } catch (error) {
       throw withCallerArgument(error, depth);
     }
-    if (done.succeeded) return done.results[0] as Done;
+    if (done.succeeded) return done.results[0] as DecodedTxn;
     this.#holding.lost('it is no longer held in the store');
     throw lockLost(this.#holding.name, 'the store refused a write because it is no longer held');
   }

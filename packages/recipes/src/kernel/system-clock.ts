@@ -1,4 +1,4 @@
-import { clearInterval, monotonicNow, setInterval, startInterval, wallNow } from '@coterie/system';
+import { startInterval, wallNow } from '@coterie/system';
 
 /** A monotonic clock in ms, for the recipes' waits. It has the same shape as the Raft driver's clock. */
 export interface RecipeClock {
@@ -12,12 +12,6 @@ export interface RecipeClock {
   /** Tells a virtual clock of a cron run, which may need real time. */
   waitFor?(work: Promise<void>): void;
 }
-
-export const systemClock: RecipeClock = {
-  now: monotonicNow,
-  setInterval: (fn, ms) => setInterval(fn, ms),
-  clearInterval: (handle) => clearInterval(handle as NodeJS.Timeout),
-};
 
 /** The clock for a timer that a caller waits for. */
 export const forCalls = (clock: RecipeClock): RecipeClock => clock.forCalls ?? clock;

@@ -1,5 +1,5 @@
-import { type AnyKv, type Place, placeOf } from '@coterie/kv';
-import { systemClock, type RecipeClock } from './system-clock.js';
+import { placeOf, systemClock, type AnyKv, type Place } from '@coterie/kv';
+import type { RecipeClock } from './system-clock.js';
 
 const bases = new WeakMap<object, AnyKv>();
 

@@ -1,7 +1,7 @@
 import type { AnyKv, Logger } from '@coterie/kv';
+import { hasCode } from '@coterie/errors';
 import type { acquire, tryAcquire, Wanted } from '../kernel/acquire.js';
 import { Call } from '../kernel/call.js';
-import { hasCode } from '../kernel/errors.js';
 import type { Hold } from '../kernel/hold.js';
 import type { Holding } from '../kernel/holding.js';
 import { warn } from '../kernel/report.js';

@@ -1,8 +1,9 @@
 import { claimOp, placeOf, type Lease } from '@coterie/kv';
 import { Backoff } from '@coterie/system';
+import { hasCode } from '@coterie/errors';
 import { ClaimLoop, type ClaimLayout } from '../claims/claim-loop.js';
 import { startIdleTimer } from '../kernel/background.js';
-import { hasCode, isForbidden, leaseIsGone, mayBeApplied, storeIsClosed } from '../kernel/errors.js';
+import { isForbidden, leaseIsGone, mayBeApplied, storeIsClosed } from '../kernel/errors.js';
 import { warn } from '../kernel/report.js';
 import { sleep } from '../kernel/waiting.js';
 import { Arrivals } from './arrivals.js';

@@ -1,5 +1,5 @@
 import { AsyncResource } from 'node:async_hooks';
-import { CoterieError, invalidWrite } from '@coterie/errors';
+import { CoterieError, hasCode, invalidWrite } from '@coterie/errors';
 import {
   onceAborted,
   op as nested,
@@ -12,7 +12,7 @@ import {
 import { Backoff, inRootContext } from '@coterie/system';
 import { callOptions, checkDuration, checkFlag } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
-import { hasCode, leaseIsGone, storeIsFull } from '../kernel/errors.js';
+import { leaseIsGone, storeIsFull } from '../kernel/errors.js';
 import { report } from '../kernel/report.js';
 import type { Session, SessionDependent } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { RawEvent } from '@coterie/kv';
 import type { SimMember } from '../sim-member.js';
 import { ChangeLog } from './change-log.js';
@@ -62,7 +62,7 @@ export class ChangeRecorder {
     };
     pull().catch((error: unknown) => {
       if (member.dead) return;
-      const compacted = error instanceof CoterieError && error.code === 'ERR_COMPACTED';
+      const compacted = hasCode(error, 'ERR_COMPACTED');
       // Clients compact only recorded revisions, so a lagging watch can restart at the end of the record.
       if (compacted && this.log.next > from) this.attach(member);
       // A failed read ends the watch but not the member, and so may a process that is still joining. Retry.

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import { createKv, KvLifecycle, type Kv, type Lease } from '@coterie/kv';
 import { SeededRandom } from '@coterie/raft/testing';
 import type { ClientHost } from './client-host.js';
@@ -230,7 +230,7 @@ class LeaseClient {
     try {
       return await ask();
     } catch (error) {
-      const gone = error instanceof CoterieError && error.code === 'ERR_LEASE_NOT_FOUND';
+      const gone = hasCode(error, 'ERR_LEASE_NOT_FOUND');
       // Results in a process that has just died do not count.
       if (gone && !member.dead && world.leases.owed(id)) world.report(`lease: a client was told that ${id} is gone`);
       throw error;

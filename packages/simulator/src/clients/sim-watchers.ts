@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { EngineStream, RawBatch, RawEvent, WatchRequest } from '@coterie/kv';
 import { SeededRandom } from '@coterie/raft/testing';
 import { changeOf, wanted, type Change } from '../checks/change-log.js';
@@ -196,10 +196,10 @@ export class SimWatchers {
     this.#closers.add(close);
     if (slowMs === 0) this.#fast.add(session);
     this.#pull(session, stream, slowMs, over).then(close, (error: unknown) => {
-      if (error instanceof CoterieError && error.code === 'ERR_COMPACTED') {
+      if (hasCode(error, 'ERR_COMPACTED')) {
         session.ended = { code: error.code, revision: error.compactRevision };
         world.counts.add('watch of a compacted revision');
-      } else if (error instanceof CoterieError && error.code === 'ERR_WATCH_OVERFLOW') {
+      } else if (hasCode(error, 'ERR_WATCH_OVERFLOW')) {
         session.ended = { code: error.code, revision: error.revision };
         world.counts.add('watch overflowed');
       } else if (!(

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { hasCode } from '@coterie/errors';
 import type { SeededRandom } from '@coterie/raft/testing';
 import type { SimMember } from '../sim-member.js';
 import type { SimWorld } from '../sim-world.js';
@@ -19,7 +19,7 @@ export class DiskRepair {
 
   /** Handles a process that stopped itself or failed to open. */
   onFailure(member: SimMember, error: Error): void {
-    const corrupt = error instanceof CoterieError && error.code === 'ERR_CORRUPT';
+    const corrupt = hasCode(error, 'ERR_CORRUPT');
     this.#world.counts.add(corrupt ? 'stopped by damage' : 'stopped by a failed disk');
     const power = this.#random.chance(0.3);
     this.#world.time.schedule(this.#random.nextInt(3000), () => {

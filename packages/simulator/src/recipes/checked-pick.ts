@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { hasCode } from '@coterie/errors';
 import type { Service } from '@coterie/recipes';
 import type { InstanceLedger } from './instance-ledger.js';
 import type { RecipeContext } from './recipe-context.js';
@@ -27,7 +27,7 @@ export function checkedPick(
   try {
     picked = service.pick();
   } catch (error) {
-    if (!(error instanceof CoterieError && error.code === 'ERR_NO_INSTANCE')) throw error;
+    if (!hasCode(error, 'ERR_NO_INSTANCE')) throw error;
     context.count('no instance to pick');
     return;
   }

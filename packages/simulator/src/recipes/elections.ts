@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { EndlessOptions, Kv } from '@coterie/kv';
 import type { SeededRandom } from '@coterie/raft/testing';
 import type { Lead } from '@coterie/recipes';
@@ -61,7 +61,7 @@ export class Elections extends RecipeUse {
     try {
       await lead.transferTo(member, { timeoutMs: 3000 });
     } catch (error) {
-      if (error instanceof CoterieError && error.code === 'ERR_CONFLICT') return;
+      if (hasCode(error, 'ERR_CONFLICT')) return;
       throw error;
     }
     this.context.count('leadership handed over');

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { hasCode } from '@coterie/errors';
 import type { SeededRandom } from '@coterie/raft/testing';
 import type { Semaphore } from '@coterie/recipes';
 import type { Kv } from '@coterie/kv';
@@ -27,7 +27,7 @@ export class Semaphores extends RecipeUse {
       else await this.#acquire(app, name, semaphore, random);
     } catch (error) {
       // Another limit was set before this process had seen any.
-      if (error instanceof CoterieError && error.code === 'ERR_CONFLICT') this.#kept.get(app)?.delete(name);
+      if (hasCode(error, 'ERR_CONFLICT')) this.#kept.get(app)?.delete(name);
       throw error;
     }
   }

@@ -1,4 +1,4 @@
-import { CoterieError, type ErrorCode } from '@coterie/errors';
+import { CoterieError, hasCode, type ErrorCode } from '@coterie/errors';
 import { SeededRandom } from '@coterie/raft/testing';
 import { NotedLeases } from '../clients/noted-leases.js';
 import type { RunUntil } from '../run-until.js';
@@ -238,7 +238,7 @@ export class SimRecipes {
     const clear = async (use: RecipeUse): Promise<void> =>
       use.clear?.(app).catch(async (error: unknown) => {
         // Some worlds allow fewer waiting reads than there are recipes.
-        if (!(error instanceof CoterieError && error.code === 'ERR_OVERLOADED')) throw error;
+        if (!hasCode(error, 'ERR_OVERLOADED')) throw error;
         await app.rest(100);
         return clear(use);
       });

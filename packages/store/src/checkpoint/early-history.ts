@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { hasCode } from '@coterie/errors';
 import type { History } from '../history/history.js';
 import type { Memtable } from '../memory/memtable.js';
 import type { RecentChanges } from '../memory/recent-changes.js';
@@ -52,7 +52,7 @@ export class EarlyHistory {
       return;
     this.running = this.#write(active, checkpoint)
       .catch((error: unknown) => {
-        if (error instanceof CoterieError && error.code === 'ERR_NO_SPACE') this.#paused = true;
+        if (hasCode(error, 'ERR_NO_SPACE')) this.#paused = true;
         else fail(error as Error);
       })
       .finally(() => {

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import { isBusy } from '@coterie/system';
 import {
   type BackgroundFiles,
@@ -191,7 +191,7 @@ export class History {
       return await read(this.#segmentFiles);
     } catch (error) {
       const shown = readError('cannot read the history', error);
-      if (shown instanceof CoterieError && shown.code === 'ERR_CORRUPT') this.#failed(shown);
+      if (hasCode(shown, 'ERR_CORRUPT')) this.#failed(shown);
       throw shown;
     } finally {
       release();

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import { decodeRecord } from '../memory/record-codec.js';
 import type { OrderedEntry } from '../ordered/ordered-store.js';
 import type { StoreCounters } from '../store-statistics.js';
@@ -116,7 +116,7 @@ export class DiskImage {
       if (fault !== undefined) throw fault;
       return decode();
     } catch (error) {
-      if (error instanceof CoterieError && error.code === 'ERR_CORRUPT') this.damaged(error);
+      if (hasCode(error, 'ERR_CORRUPT')) this.damaged(error);
       throw error;
     }
   }

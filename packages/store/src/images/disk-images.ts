@@ -1,4 +1,4 @@
-import { CoterieError, InvariantError } from '@coterie/errors';
+import { CoterieError, hasCode, InvariantError } from '@coterie/errors';
 import { completion } from '../completion.js';
 import type { OrderedKey, OrderedStore, OrderedStores } from '../ordered/ordered-store.js';
 import { spillPath } from '../store-directory.js';
@@ -66,7 +66,7 @@ export class DiskImages {
         else await this.#evict(this.#old(), lack);
       } catch (error) {
         if (error instanceof InvariantError) throw error;
-        if (error instanceof CoterieError && error.code === 'ERR_CORRUPT') this.#options.damaged(error);
+        if (hasCode(error, 'ERR_CORRUPT')) this.#options.damaged(error);
         await this.#evict(this.#old(), (error as Error).message, error);
       }
     });

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { setTimeout } from '@coterie/system';
+import { pause } from '@coterie/system';
 import { existsSync } from 'node:fs';
 
 /**
@@ -78,7 +78,7 @@ export async function retryRead<T>(read: () => Promise<T>): Promise<T> {
       if (tries >= triesMax || !cannotOpenYet(error)) {
         throw error instanceof CoterieError ? error : levelReadError(error);
       }
-      await new Promise((resolve) => setTimeout(resolve, restMs));
+      await pause(restMs);
     }
   }
 }

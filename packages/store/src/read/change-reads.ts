@@ -1,4 +1,4 @@
-import type { History } from '../history/history.js';
+import type { IndexSources } from '../history/change-indexes.js';
 import type { RecentChanges } from '../memory/recent-changes.js';
 import { compactedError } from '../store-errors.js';
 import type { RevisionEvents } from '../types.js';
@@ -7,11 +7,8 @@ import type { RevisionEvents } from '../types.js';
 export type ChangesRead = (error: Error | undefined, changes: readonly RevisionEvents[], next: number) => void;
 
 /** Where changes are read from. `compactRevision` may grow during a read. */
-export interface ChangeSources {
+export interface ChangeSources extends IndexSources {
   readonly recent: RecentChanges;
-  readonly history: History;
-  readonly compactRevision: number;
-  readonly fail: (error: Error) => void;
 }
 
 /**

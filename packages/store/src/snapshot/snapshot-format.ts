@@ -35,7 +35,8 @@ export interface Block {
   readonly content: Uint8Array;
 }
 
-export function encodeBlock(kind: BlockKind, content: Uint8Array): Uint8Array {
+/** Backup files have the same framing, with their own kinds. */
+export function encodeBlock(kind: number, content: Uint8Array): Uint8Array {
   const bytes = Buffer.allocUnsafe(blockHeadBytes + content.length);
   bytes.writeUInt32LE(content.length, 0);
   bytes[8] = kind;

@@ -1,5 +1,5 @@
 import type { SnapshotMeta, SnapshotSource, TransportPeer } from '@coterie/raft';
-import { Backoff, clearTimeout, setTimeout } from '@coterie/system';
+import { Backoff, pause } from '@coterie/system';
 import { Connection, type OpenSocket } from '../connection/connection.js';
 import type { Keepalive } from '../connection/keepalive.js';
 import { closeCodes } from '../wire/hello.js';
@@ -61,7 +61,7 @@ export async function sendSnapshot(host: SnapshotSenderHost, transfer: Transfer)
       if (error instanceof PermanentError || transfer.signal.aborted || !further || attempt >= limits.snapshotAttempts)
         return false;
     }
-    await pause(random.nextInt(backoff.next() + 1), transfer.signal);
+    await pause(random.nextInt(backoff.next() + 1), { signal: transfer.signal, ref: false });
   }
 }
 
@@ -162,16 +162,4 @@ class TransferAttempt {
       if (note.type !== 'busy') throw new PermanentError(`the receiver said '${note.type}' instead of '${type}'`);
     }
   }
-}
-
-function pause(ms: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = setTimeout(done, ms).unref();
-    function done(): void {
-      clearTimeout(timer);
-      signal.removeEventListener('abort', done);
-      resolve();
-    }
-    signal.addEventListener('abort', done, { once: true });
-  });
 }

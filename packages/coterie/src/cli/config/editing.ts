@@ -1,4 +1,4 @@
-import { CoterieError, invalid } from '@coterie/errors';
+import { CoterieError, hasCode, invalid } from '@coterie/errors';
 import {
   configFileLimits,
   parseConfig,
@@ -47,7 +47,7 @@ async function jsonValueOf(text: string): Promise<unknown> {
     const { value, ...rest } = (await parseConfig(`{"value":${text}}`, 'json')).items;
     return Object.keys(rest).length === 0 ? value : undefined;
   } catch (error) {
-    if (error instanceof CoterieError && error.code === 'ERR_INVALID_ARGUMENT') return undefined;
+    if (hasCode(error, 'ERR_INVALID_ARGUMENT')) return undefined;
     throw error;
   }
 }
@@ -84,7 +84,7 @@ async function intactVersion(namespace: ConfigNamespace): Promise<number | undef
   try {
     return (await namespace.current())?.version ?? 0;
   } catch (error) {
-    if (error instanceof CoterieError && error.code === 'ERR_CORRUPT') return undefined;
+    if (hasCode(error, 'ERR_CORRUPT')) return undefined;
     throw error;
   }
 }

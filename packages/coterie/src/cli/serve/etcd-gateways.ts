@@ -1,4 +1,4 @@
-import { CoterieError, invalid } from '@coterie/errors';
+import { hasCode, invalid } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import type { Peer, PeerOptions } from '@coterie/peer';
 import { isLoopback } from '@coterie/transport-ws';
@@ -97,7 +97,7 @@ export async function openGateway(peer: Peer, options: EtcdOptions, settings: Se
   try {
     return await serveEtcd(peer, options);
   } catch (error) {
-    if (!(error instanceof CoterieError) || error.code !== 'ERR_INVALID_ARGUMENT') throw error;
+    if (!hasCode(error, 'ERR_INVALID_ARGUMENT')) throw error;
     const { argument, message } = error;
     const name = settingOfOption[argument];
     throw name === undefined ? error : invalid(settings.origin(name), message.replace(`${argument} `, ''), error);

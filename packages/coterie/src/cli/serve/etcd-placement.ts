@@ -1,5 +1,5 @@
 import { connect } from '@coterie/client';
-import { CoterieError, invalid } from '@coterie/errors';
+import { hasCode, invalid } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import { inspectDataDir, type DataDirReport, type PeerOptions } from '@coterie/peer';
 import { existsSync } from 'node:fs';
@@ -120,8 +120,7 @@ export async function checkToken(settings: Settings, { cluster, listen, dataDir 
     await (await connect({ ...options, requestTimeoutMs: probeTimeoutMs })).close();
   } catch (error) {
     // The member itself reports any other problem, and keeps trying.
-    if (!(error instanceof CoterieError) || error.code !== 'ERR_INVALID_ARGUMENT' || error.argument !== 'cluster.id')
-      return;
+    if (!hasCode(error, 'ERR_INVALID_ARGUMENT') || error.argument !== 'cluster.id') return;
     const problem = `must be the token that the running cluster was started with, which is not '${id}'`;
     throw invalid(settings.origin('initial-cluster-token'), `${problem}: unlike etcd, a joining member needs it too`);
   }

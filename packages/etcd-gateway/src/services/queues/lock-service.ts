@@ -1,13 +1,14 @@
 import { keyAlone, prefixRange, replicatedLimits } from '@coterie/kv/commands';
 import type { KeyRange, Operation, RawEntry, TxnOperation, WriteResult } from '@coterie/kv/commands';
 import type { GatewayEngine, Position } from '@coterie/peer/gateway';
-import { setTimeout } from '@coterie/system';
+import { pause } from '@coterie/system';
+import { hasCode } from '@coterie/errors';
 import { defaultControl, type Call, type MessageStream, type User } from '../../call.js';
 import { checkWrite } from '../../kv/txn-plan.js';
 import { heapBytesOf } from '../../watch/watcher.js';
 import { bufferOf, headerOf, keyBytes, keyOf, keyValueOf, leaseIdOf, numberOf, sizeOf } from '../../wire/messages.js';
 import { noSuchLease, type Bytes, type Header, type Int64 } from '../../wire/messages.js';
-import { etcdError, hasCode, statusOf, StatusError } from '../../wire/status.js';
+import { etcdError, statusOf, StatusError } from '../../wire/status.js';
 import { grantLease } from '../lease-service.js';
 import { QueueReader } from './queue-reader.js';
 import { WaitQueues, type Place, type Ticket } from './wait-queue.js';
@@ -198,8 +199,7 @@ export class LockService {
       ['Unavailable', 'ResourceExhausted'].includes(statusOf(error).status);
     const fails = (): Promise<boolean> =>
       user.write({ ...removal(place), compare }, defaultControl).then(() => false, isTransient);
-    while ((await fails()) && !this.#stopping.aborted)
-      await new Promise((resolve) => setTimeout(resolve, removalRetryMs));
+    while ((await fails()) && !this.#stopping.aborted) await pause(removalRetryMs);
   }
 
   /** Grants a lease if the request has none, unless the write that needs it would be refused. */

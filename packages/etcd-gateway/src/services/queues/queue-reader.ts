@@ -2,10 +2,11 @@ import { onceAborted, type RangeRequest, type RawBatch } from '@coterie/kv';
 import { keyAlone, replicatedLimits, type KeyRange, type RawEntry } from '@coterie/kv/commands';
 import type { GatewayEngine, Position, Positioned } from '@coterie/peer/gateway';
 import { Pacer } from '@coterie/system';
+import { hasCode } from '@coterie/errors';
 import { Lane } from '../../budget/lane.js';
 import { defaultControl } from '../../call.js';
 import { despiteCompaction } from '../../kv/range-reader.js';
-import { etcdError, hasCode } from '../../wire/status.js';
+import { etcdError } from '../../wire/status.js';
 
 const page = { limit: 1_000, bytesMax: 256 << 10 } as const;
 const readsMax = 8;

@@ -68,18 +68,3 @@ function later(a: BinaryKey, b: BinaryKey): BinaryKey {
 function earlier(a: BinaryKey | undefined, b: BinaryKey): BinaryKey {
   return a === undefined || b < a ? b : a;
 }
-
-/** Sorts and merges ranges, so that a key in two of them is watched once. */
-export function mergeRanges(ranges: readonly KeyRange[]): readonly KeyRange[] {
-  if (ranges.length < 2) return ranges;
-  const sorted = ranges.toSorted((a, b) => (a.start < b.start ? -1 : a.start > b.start ? 1 : 0));
-  const merged: KeyRange[] = [];
-  for (const range of sorted) {
-    const last = merged.at(-1);
-    if (last === undefined || (last.end !== undefined && last.end < range.start)) merged.push(range);
-    else if (last.end !== undefined && (range.end === undefined || range.end > last.end)) {
-      merged[merged.length - 1] = between(last.start, range.end);
-    }
-  }
-  return merged;
-}

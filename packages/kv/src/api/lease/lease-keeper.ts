@@ -1,4 +1,4 @@
-import { CoterieError, invariant } from '@coterie/errors';
+import { CoterieError, hasCode, invariant } from '@coterie/errors';
 import type { WriteResult } from '../../command/operation.js';
 import type { CallControl, KvEngine } from '../../engine/engine.js';
 import { replicatedLimits } from '../../limits.js';
@@ -133,7 +133,8 @@ export class LeaseKeeper implements LeaseOwner {
     this.renew(due, { timeoutMs: Math.max(renewalTimeoutMsMin, shortest / 3), background: true }).catch(
       (error: unknown) => {
         // Other errors are retried. If no retry succeeds, the handles expire.
-        if (isForbidden(error)) for (const lease of due) lease.lose('this process is not permitted to renew it');
+        if (hasCode(error, 'ERR_PERMISSION'))
+          for (const lease of due) lease.lose('this process is not permitted to renew it');
       },
     );
   }
@@ -187,15 +188,11 @@ export class LeaseKeeper implements LeaseOwner {
       const closing = kept.slice(at, at + revocationsAtOnce).map((lease) => lease.close());
       // A permission error for one lease does not stop the others.
       const failed = (await Promise.allSettled(closing)).find(
-        (each) => each.status === 'rejected' && !isForbidden(each.reason),
+        (each) => each.status === 'rejected' && !hasCode(each.reason, 'ERR_PERMISSION'),
       );
       if (failed?.status === 'rejected') throw asError(failed.reason);
     }
   };
-}
-
-function isForbidden(error: unknown): boolean {
-  return error instanceof CoterieError && error.code === 'ERR_PERMISSION';
 }
 
 function asError(reason: unknown): Error {

@@ -1,4 +1,4 @@
-import { CoterieError, invalid } from '@coterie/errors';
+import { CoterieError, hasCode, invalid } from '@coterie/errors';
 import type { Comparison, Operation, TxnOperation } from '../../command/operation.js';
 import { nestingMax } from '../../command/request-codec.js';
 import { kindOf } from '../options/arguments.js';
@@ -23,7 +23,7 @@ export interface PlannedTxn {
 
 /** Adds the operation's path to an error, such as `success[2].key`. */
 function at(place: string, error: unknown): unknown {
-  if (!(error instanceof CoterieError) || error.code !== 'ERR_INVALID_ARGUMENT') return error;
+  if (!hasCode(error, 'ERR_INVALID_ARGUMENT')) return error;
   return invalid(`${place}.${error.argument}`, error.message.slice(error.argument.length + 1), error.cause);
 }
 

@@ -1,18 +1,10 @@
-import { CoterieError, invariant, invalid } from '@coterie/errors';
-import type { EngineStream, KvEngine, RawBatch, RawEvent, WatchRequest } from '../../engine/engine.js';
-import type { CloseListener, KvLifecycle } from '../runtime/lifecycle.js';
-import type { Pacer } from '../runtime/pacing.js';
+import { CoterieError, hasCode, invalid, invariant } from '@coterie/errors';
+import type { IterateContext } from '../iterate-entries.js';
+import type { EngineStream, RawBatch, RawEvent, WatchRequest } from '../../engine/engine.js';
+import type { CloseListener } from '../runtime/lifecycle.js';
 import { onceAborted } from '../runtime/abort-listeners.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
 import type { WatchBatch, WatchEvent } from './watch.js';
-
-/** What a watch needs from its store. */
-export interface WatchContext {
-  readonly engine: KvEngine;
-  readonly lifecycle: KvLifecycle;
-  readonly pacer: Pacer;
-  readonly codec: ViewCodec;
-}
 
 type WatchEvents = readonly WatchEvent<unknown, unknown>[];
 
@@ -30,7 +22,7 @@ export interface InvalidWatch {
  */
 export class KvWatch implements CloseListener {
   readonly ready: Promise<{ readonly revision: number }>;
-  readonly #context: WatchContext;
+  readonly #context: IterateContext;
   readonly #signal: AbortSignal | undefined;
   /** Removes the abort listener. */
   #unlisten: (() => void) | undefined;
@@ -47,7 +39,7 @@ export class KvWatch implements CloseListener {
   /** Retains the handle while a caller waits, because the caller may hold only the promise. */
   holder: object | undefined;
 
-  constructor(context: WatchContext, request: WatchRequest | InvalidWatch, signal: AbortSignal | undefined) {
+  constructor(context: IterateContext, request: WatchRequest | InvalidWatch, signal: AbortSignal | undefined) {
     this.#context = context;
     this.#signal = signal;
     this.ready = this.#open(request);
@@ -214,7 +206,7 @@ export class KvWatch implements CloseListener {
 
 /** A consumer resumes after the error's revision. It must be the batch's, even if an older `prev` failed to decode. */
 function ofBatch(error: unknown, revision: number): unknown {
-  if (!(error instanceof CoterieError) || error.code !== 'ERR_DECODING' || error.revision === revision) return error;
+  if (!hasCode(error, 'ERR_DECODING') || error.revision === revision) return error;
   const { key, cause } = error;
   return new CoterieError('ERR_DECODING', { message: `revision ${revision}: ${error.message}`, key, revision, cause });
 }

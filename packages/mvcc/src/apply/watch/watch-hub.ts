@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { TurnScheduler } from '@coterie/raft';
 import type { WatchRequest } from '@coterie/kv';
 import type { MvccLimits } from '@coterie/kv/commands';
@@ -264,7 +264,7 @@ export class WatchHub implements WatchSource {
       if (error === undefined && changes.length > 0) this.#offerChanges(changes);
       else if (error === undefined) this.#endLive(revision, () => missing(from, revision));
       // Compacted during the read. Watches that were opened for a future revision beyond the compacted ones continue.
-      else if (isCompacted(error)) this.#endLive(error.compactRevision - 1, () => error);
+      else if (hasCode(error, 'ERR_COMPACTED')) this.#endLive(error.compactRevision - 1, () => error);
       else this.#endLive(revision, () => error);
     });
   }
@@ -312,10 +312,6 @@ export class WatchHub implements WatchSource {
       throw new CoterieError('ERR_OVERLOADED', { message: `${this.#limits.watches} watches are open already` });
     }
   }
-}
-
-function isCompacted(error: Error): error is CoterieError<'ERR_COMPACTED'> {
-  return error instanceof CoterieError && error.code === 'ERR_COMPACTED';
 }
 
 function invalid(argument: string, message: string): CoterieError {

@@ -1,9 +1,9 @@
 import { hostname } from 'node:os';
-import { invalidWrite } from '@coterie/errors';
+import { hasCode, invalidWrite } from '@coterie/errors';
 import type { CallOptions } from '@coterie/kv';
 import { callOptions, checkFlag, isDuration } from '../../kernel/arguments.js';
 import { Deadline } from '../../kernel/call.js';
-import { hasCode, isForbidden, storeIsClosed } from '../../kernel/errors.js';
+import { isForbidden, storeIsClosed } from '../../kernel/errors.js';
 import { wellFormed } from '../../kernel/names.js';
 import { pauseOf } from '../../kernel/pacing.js';
 import { placeIn } from '../../kernel/unfenced.js';

@@ -1,7 +1,7 @@
-import { invalidWrite } from '@coterie/errors';
+import { hasCode, invalidWrite } from '@coterie/errors';
 import type { Closable } from '@coterie/kv';
 import { checkFunction, optionsOf } from '../../kernel/arguments.js';
-import { hasCode, isForbidden, storeIsClosed } from '../../kernel/errors.js';
+import { isForbidden, storeIsClosed } from '../../kernel/errors.js';
 import { checkInteger } from '../../kernel/numbers.js';
 import { report } from '../../kernel/report.js';
 import { sleep, within } from '../../kernel/waiting.js';

@@ -1,11 +1,11 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { CoterieError, invalid } from '@coterie/errors';
-import { guardedLogger, type Closable, type Logger } from '@coterie/kv';
+import { guardedLogger, systemClock, type Closable, type Logger } from '@coterie/kv';
 import { discardBody, limitPipelining } from '@coterie/system';
 import { checkFlag, checkFunction, checkObject, optionsOf } from '../../kernel/arguments.js';
 import { checkInteger } from '../../kernel/numbers.js';
 import { report } from '../../kernel/report.js';
-import { systemClock, type RecipeClock } from '../../kernel/system-clock.js';
+import type { RecipeClock } from '../../kernel/system-clock.js';
 import type { ConfigCentre } from '../create-config.js';
 import { longPoll, streamEvents } from './delivery.js';
 import { Exchange } from './exchange.js';

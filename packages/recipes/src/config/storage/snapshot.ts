@@ -1,7 +1,6 @@
-import { invalidWrite } from '@coterie/errors';
+import { hasCode, invalidWrite } from '@coterie/errors';
 import type { GetOptions } from '@coterie/kv';
 import type { Deadline } from '../../kernel/call.js';
-import { hasCode } from '../../kernel/errors.js';
 import type { Context } from '../context.js';
 import { configLimits } from '../limits.js';
 import { decodeAuditEntry } from './audit-entry.js';

@@ -1,9 +1,8 @@
 import { AsyncResource } from 'node:async_hooks';
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import { onceAborted, type CallOptions, type NamedMeters } from '@coterie/kv';
 import { RetryBudget } from '@coterie/system';
 import { Call } from '../../kernel/call.js';
-import { hasCode } from '../../kernel/errors.js';
 import { forCalls, type RecipeClock } from '../../kernel/system-clock.js';
 import { sleep } from '../../kernel/waiting.js';
 import type { Instance } from '../instance.js';

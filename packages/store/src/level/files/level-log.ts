@@ -1,4 +1,4 @@
-import { crc32c } from '@coterie/wal';
+import { crc32c, viewOf } from '@coterie/wal';
 
 /** LevelDB's log format (its doc/log_format.md): blocks of 32 KiB, fragments with a head of 7 bytes each. */
 const blockBytes = 32 * 1024;
@@ -99,10 +99,6 @@ export class LevelLogReader {
     this.#parts = [];
     this.#begin = undefined;
   }
-}
-
-function viewOf(bytes: Uint8Array): DataView {
-  return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 function nextBlock(at: number): number {
