@@ -3,14 +3,11 @@
 // Node.js and bundlers load the ES modules, also for `require`. The `.cjs` files are for jest, which by default cannot.
 import fs from 'node:fs';
 import path from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { rolldown } from 'rolldown';
 import { rollup } from 'rollup';
 import { dts } from 'rollup-plugin-dts';
 import { consolePage } from './console-page.mjs';
-import { filledIn, generate } from './generate.mjs';
-
-const root = fileURLToPath(new URL('../..', import.meta.url));
+import { filledIn, generate, root } from './generate.mjs';
 
 /**
  * @typedef {object} Order
@@ -137,8 +134,6 @@ function inputs(from, entries, ending) {
 /** @param {Order} order @returns {import('rolldown').InputOptions} */
 const inputOf = ({ from, entries, whole }) => ({
   input: inputs(from, entries, '.js'),
-  // Comments in the output name modules relative to it.
-  cwd: root,
   platform: 'node',
   plugins: [packages(whole, '.js'), threadProgram, consolePage, engineText, compiledMaps()],
   // The plugins bundle whole programs, so their share of the time is no fault.
@@ -191,7 +186,7 @@ async function bundleCode(order) {
   };
   /** @param {readonly string[]} entries @param {string} names @param {import('rolldown').OutputOptions} options */
   const write = async (entries, names, options) => {
-    const bundle = await rolldown(inputOf({ ...order, entries }));
+    const bundle = await rolldown({ ...inputOf({ ...order, entries }), cwd: root });
     // The declarations have the docs, the source maps the sources.
     const files = { dir: order.to, comments: false, entryFileNames: names, chunkFileNames: names };
     await bundle.write({ ...files, codeSplitting, ...options });
@@ -222,6 +217,8 @@ async function bundleTypes({ from, to, typed, commonJs, whole }) {
     format: 'esm',
     entryFileNames: '[name].d.ts',
     chunkFileNames: 'shared.d.ts',
+    // A user's declaration file can name an inferred type only if the compiler has seen an entry that exports it.
+    banner: ({ name }) => (name === 'client' || name === 'recipes' ? "import './index.js';" : ''),
   });
   await bundle.close();
   // With `module: node16`, a CommonJS file may import only CommonJS declarations. These re-export the others, so that a

@@ -1,4 +1,8 @@
+import { fileURLToPath } from 'node:url';
 import { rolldown } from 'rolldown';
+
+/** The checkout. Comments in a bundle name modules relative to `cwd`. */
+export const root = fileURLToPath(new URL('../..', import.meta.url));
 
 /**
  * Bundles in memory.
@@ -7,7 +11,7 @@ import { rolldown } from 'rolldown';
  * @param {import('rolldown').OutputOptions} options
  */
 export async function generate(input, options) {
-  const bundle = await rolldown(input);
+  const bundle = await rolldown({ ...input, cwd: root });
   const { output } = await bundle.generate(options);
   await bundle.close();
   return output;

@@ -27,6 +27,11 @@ import { openPeer } from 'coterie';
 void openPeer(42);
 `;
 
+/** A declaration file must be able to name what a call returns. */
+const inferred = `import type { Client } from 'coterie/client';
+export const use = (client: Client) => [client.get('k'), client.update('k', () => 'v')] as const;
+`;
+
 /** @param {Folder} folder @param {string[]} args */
 export function compile(folder, ...args) {
   const strict = ['--noEmit', '--strict', '--target', 'es2022', '--lib', 'es2022', '--types', 'node'];
@@ -53,6 +58,8 @@ export function entryPoints(folder) {
   folder.write('typed.cts', typed);
   compile(folder, '--skipLibCheck', 'false', '--module', 'nodenext', 'typed.cts');
   compile(folder, '--skipLibCheck', 'false', ...node10, 'typed.cts');
+  folder.write('inferred.mts', inferred);
+  compile(folder, '--declaration', '--module', 'nodenext', 'inferred.mts');
   return 'require gets the ES build in Node.js and rolldown; the types compile as CommonJS without optional libraries';
 }
 

@@ -1,5 +1,5 @@
-import fs from 'node:fs';
 import path from 'node:path';
+import { packageFolders } from '../run/build.mjs';
 import { root } from './folder.mjs';
 
 /**
@@ -9,7 +9,7 @@ import { root } from './folder.mjs';
  * @returns {string[]} the paths of the tarballs
  */
 export function packTo(folder) {
-  const packages = fs.readdirSync(path.join(root, 'packages')).map((name) => path.join(root, 'packages', name));
+  const packages = packageFolders(root).map((name) => path.join(root, name));
   const packed = JSON.parse(folder.npm('pack', '--json', '--silent', ...packages));
   const all = /** @type {{ filename: string, files: { path: string }[] }[]} */ (Object.values(packed));
   for (const { filename, files } of all) {

@@ -4,11 +4,12 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
+import { packageFolders } from '../run/build.mjs';
 import { releaseTarball } from './tarball.mjs';
 
 const { values } = parseArgs({ options: { draft: { type: 'boolean' } } });
 const read = (/** @type {string} */ file) => fs.readFileSync(file, 'utf8');
-const { version } = JSON.parse(read('package.json'));
+const { version, repository } = JSON.parse(read('package.json'));
 const faults = [];
 
 const changes = execFileSync('git', ['status', '--porcelain'], { encoding: 'utf8' });
@@ -16,7 +17,7 @@ if (changes !== '') faults.push(`The tree has uncommitted changes:\n${changes.tr
 const [, heading, notes = ''] = /^## (.*)\n((?:(?!## ).*\n)*)/m.exec(read('CHANGELOG.md')) ?? [];
 if (heading !== version) faults.push(`The first section of CHANGELOG.md is "${heading}". It must be "${version}".`);
 if (notes.trim() === '') faults.push('The first section of CHANGELOG.md is empty.');
-for (const file of fs.readdirSync('packages').map((name) => `packages/${name}/package.json`))
+for (const file of packageFolders('.').map((name) => `${name}/package.json`))
   if (JSON.parse(read(file)).version !== version) faults.push(`${file} does not have the version ${version}.`);
 for (const fault of faults) console.error(fault);
 if (faults.length > 0 && !values.draft) process.exit(1);
@@ -36,5 +37,6 @@ lint('node_modules/publint/src/cli.js', 'run', tarball, '--strict');
 // The engine's worker is a program that a peer starts. Nothing imports it.
 const excluded = ['--exclude-entrypoints', 'engine-worker'];
 lint('node_modules/@arethetypeswrong/cli/dist/index.js', tarball, '-f', 'table-flipped', ...excluded);
+if (!repository) console.error("package.json has no repository, so the README's links will not work on npm's website.");
 const command = values.draft ? 'Install this draft with:\n\n  npm install' : 'Publish it with:\n\n  npm publish';
 console.log(`Built coterie ${version}. ${command} "${tarball}"`);

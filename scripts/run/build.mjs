@@ -14,10 +14,16 @@ function timesOf(file) {
   return fs.readdirSync(file).flatMap((name) => timesOf(path.join(file, name)));
 }
 
+/** Such as `packages/raft`, without the files that a file manager leaves there. @param {string} root */
+export function packageFolders(root) {
+  const entries = fs.readdirSync(path.join(root, 'packages'), { withFileTypes: true });
+  return entries.filter((entry) => entry.isDirectory()).map(({ name }) => `packages/${name}`);
+}
+
 /** @param {string} root @param {string[]} inProjects @param {string[]} inRoot */
 function listing(root, inProjects, inRoot = []) {
-  const packages = fs.readdirSync(path.join(root, 'packages')).map((name) => `packages/${name}`);
-  const files = [...packages, 'benchmarks', 'examples'].flatMap((dir) => inProjects.map((name) => `${dir}/${name}`));
+  const projects = [...packageFolders(root), 'benchmarks', 'examples'];
+  const files = projects.flatMap((dir) => inProjects.map((name) => `${dir}/${name}`));
   return [...inRoot, ...files].flatMap((file) => timesOf(path.join(root, file))).join('\n');
 }
 

@@ -4,6 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { lacks } from '../../packages/system/test/requirements.js';
+import { isBuilt } from '../run/build.mjs';
 import { root } from '../tidy/source-tree.js';
 
 const scratch = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-run-'));
@@ -85,4 +86,11 @@ describe('a task', () => {
       expect(output).toBe(`up\ncleaned up\ninterrupted ${signal}\n`);
     },
   );
+});
+
+it("ignores a file among the packages, such as Finder's", () => {
+  const tree = path.join(scratch, 'tree');
+  fs.mkdirSync(path.join(tree, 'packages/raft'), { recursive: true });
+  fs.writeFileSync(path.join(tree, 'packages/.DS_Store'), '');
+  expect(isBuilt(tree)).toBe(false);
 });

@@ -1,6 +1,7 @@
 import path from 'node:path';
 import ts from 'typescript';
-import { exists, filesBelow, packageFolders, pages, read, root, type SourceText } from './source-tree.js';
+import { packageFolders } from '../run/build.mjs';
+import { exists, filesBelow, pages, read, root, type SourceText } from './source-tree.js';
 
 /** A program in the documentation. */
 export interface Example {
@@ -37,7 +38,7 @@ export function examplesOfSource({ file, text }: SourceText): Example[] {
 
 /** The examples to type-check. A `js` block without `run` may be a fragment, so it is left out. */
 export function allExamples(): Example[] {
-  const sources = packageFolders().flatMap((folder) => filesBelow(`${folder}/src`, ['.ts']));
+  const sources = packageFolders(root).flatMap((folder) => filesBelow(`${folder}/src`, ['.ts']));
   return [...pages().flatMap(examplesOfPage), ...sources.map(read).flatMap(examplesOfSource)].filter(
     ({ language, words }) => language === 'ts' || words.includes('run'),
   );
@@ -140,7 +141,7 @@ export function exampleFaults(examples: readonly Example[]): string[] {
 
 /** Exported names of the packages' entries without a word about them. */
 export function undocumentedExports(): string[] {
-  const entries = packageFolders()
+  const entries = packageFolders(root)
     .flatMap((folder) => [`${folder}/src/index.ts`, `${folder}/src/testing/index.ts`])
     .filter(exists);
   const program = programOf(

@@ -1,6 +1,7 @@
 import path from 'node:path';
 import ts from 'typescript';
-import { exists, filesBelow, packageFolders, parse, read, type SourceText } from './source-tree.js';
+import { packageFolders } from '../run/build.mjs';
+import { exists, filesBelow, parse, read, root, type SourceText } from './source-tree.js';
 
 const withoutCodeBlocks = (text: string): string => text.replace(/```[\s\S]*?```/g, '');
 
@@ -141,7 +142,7 @@ export function unknownCodes({ file, text }: SourceText, codes: readonly string[
 
 /** A package that can be used alone says how: a README with code in it. */
 export function packagePageFaults(): string[] {
-  return packageFolders()
+  return packageFolders(root)
     .filter((folder) => exists(`${folder}/src/index.ts`))
     .flatMap((folder) => {
       if (!exists(`${folder}/README.md`)) return [`${folder} has no README.md`];

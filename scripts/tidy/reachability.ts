@@ -1,6 +1,7 @@
 import path from 'node:path';
 import ts from 'typescript';
-import { exists, filesBelow, packageFolders, parse, read } from './source-tree.js';
+import { packageFolders } from '../run/build.mjs';
+import { exists, filesBelow, parse, read, root } from './source-tree.js';
 
 /**
  * The modules that a file leads to, as paths from the root: imports, re-exports, types, dynamic imports, and files
@@ -69,7 +70,7 @@ function entriesOf(folder: string): string[] {
 export function unreachableSources(): string[] {
   const load = (file: string): string | undefined =>
     file.includes('/src/') && exists(file) ? read(file).text : undefined;
-  const packages = packageFolders().filter((folder) => exists(`${folder}/src/index.ts`));
+  const packages = packageFolders(root).filter((folder) => exists(`${folder}/src/index.ts`));
   return [...packages, 'examples', 'benchmarks'].flatMap((folder) => {
     const sources = filesBelow(`${folder}/src`, ['.ts']);
     // An example is a program of its own: each file directly in src, and each main.ts below it.
@@ -81,7 +82,7 @@ export function unreachableSources(): string[] {
 
 /** Entries that a manifest promises and no source file keeps. */
 export function missingEntries(): string[] {
-  return packageFolders()
+  return packageFolders(root)
     .filter((folder) => exists(`${folder}/src/index.ts`))
     .flatMap((folder) =>
       entriesOf(folder)

@@ -33,11 +33,6 @@ export const exists = (file: string): boolean => fs.existsSync(path.join(root, f
 export const parse = ({ file, text }: SourceText): ts.SourceFile =>
   ts.createSourceFile(file, text, ts.ScriptTarget.ES2023, true);
 
-/** The folders of the packages, by name: 'raft' → 'packages/raft'. */
-export function packageFolders(): string[] {
-  return fs.readdirSync(path.join(root, 'packages')).map((name) => `packages/${name}`);
-}
-
 /**
  * Code: what is linted, built or run. Prototypes are measurements kept beside their ADR, not code that anything stands
  * on.

@@ -38,8 +38,8 @@ export type {
 export type { ListenOptions, PeerOptions, ReplicaOptions } from './peer-options.js';
 export type { Members, Peer, PeerClosed, Quotas } from '@coterie/peer';
 export type { MemberInfo, PeerDiagnostics, PeerRole, PeerState, PeerStatus, QuotaInfo } from '@coterie/peer';
-export type { PeerProblem, ProblemReason } from '@coterie/peer';
-export { CoterieError, type ErrorCode, type ErrorFields, type Outcome } from '@coterie/errors';
+export type { PeerProblem, ProblemReason, RebuildStatus } from '@coterie/peer';
+export { CoterieError, type ErrorCode, type ErrorFields, type Outcome, type PlainError } from '@coterie/errors';
 export type { Clock, Transport } from '@coterie/raft';
 export { clear, cmp, op, type Cleared, type ClearOptions } from '@coterie/kv';
 export * from '@coterie/recipes';
@@ -103,4 +103,4 @@ export { createHttpHandler, createMetricProducer, registerOpenTelemetry, registe
 export { toPrometheusText, type HttpHandler, type HttpHandlerOptions, type MetricsRegistration } from '@coterie/peer';
 export type { OpenTelemetryMetricsOptions, PeerMetricProducer, PromClientRegistry } from '@coterie/peer';
 export type { HistogramMetric, Metric, MetricLabels, PeerMetrics, ValueMetric } from '@coterie/peer';
-export type { HistogramValue } from '@coterie/kv';
+export type { FreeOps, HistogramValue, Updated, UpdateOptions } from '@coterie/kv';

@@ -27,6 +27,7 @@ export {
   type PeerStatus,
   type ProblemReason,
   type QuotaInfo,
+  type RebuildStatus,
 } from './api/engine.js';
 export { OpenResponses } from './signals/open-responses.js';
 export { SocketTracker } from './signals/socket-tracker.js';

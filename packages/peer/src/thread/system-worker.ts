@@ -8,17 +8,18 @@ import { engineProgram } from '#engine-program';
 
 /**
  * The application's flags that also apply to the worker: those that change how Coterie is resolved, or how it connects.
- * Preloads and loaders stay out, and so do `--conditions`, which may select sources that need a loader. V8's flags,
+ * Other preloads stay out, and so do `--conditions`, which may select sources that need a loader. V8's flags,
  * such as `--max-old-space-size`, apply to the whole process anyway, and a worker refuses them.
  */
 const inheritedFlag = /^--(tls-m(in|ax)-v1\.\d|preserve-symlinks|enable-source-maps|no-warnings)$/;
-const inheritedWithValue = /^--dns-result-order(=|$)/;
+/** Under Yarn's Plug'n'Play, no package can be found without its hooks. */
+const inheritedWithValue = /^(--dns-result-order=|(-r|--require|--(experimental-)?loader)=.*\.pnp\.)/;
 
 /** Selects the worker's flags. */
 export function workerFlags(given: readonly string[]): string[] {
   return given.flatMap((flag, at) => {
-    if (!inheritedWithValue.test(flag)) return inheritedFlag.test(flag) ? [flag] : [];
-    return flag.includes('=') ? [flag] : given.slice(at, at + 2);
+    const words = flag.includes('=') ? [flag] : given.slice(at, at + 2);
+    return inheritedFlag.test(flag) ? [flag] : inheritedWithValue.test(words.join('=')) ? words : [];
   });
 }
 
@@ -46,12 +47,11 @@ export function startWorker(workerFile: string | URL | undefined): Worker {
 function newWorker(workerFile: string | URL | undefined): Worker {
   // The rest of the environment is kept, because `ws` and the resolver read it.
   const { NODE_OPTIONS = '', ...env } = process.env;
-  const execArgv = workerFlags([...NODE_OPTIONS.replaceAll('"', '').split(/\s+/), ...process.execArgv]);
-  // Under Yarn's Plug'n'Play, no package can be found without its hooks. It quotes a path with spaces as JSON.
-  for (const [, flag, file] of NODE_OPTIONS.matchAll(
-    /(--require|--experimental-loader) ("[^"]*\.pnp\.cjs"|\S*\.pnp\.\S+)/g,
-  ))
-    execArgv.push(flag!, file!.startsWith('"') ? (JSON.parse(file!) as string) : file!);
+  // As Node.js reads it: quotes keep spaces, and a backslash escapes within them.
+  const quoted = /"((?:\\.|[^"\\])*)"/g;
+  const unquote = (word: string): string => word.replace(quoted, (_, text: string) => text.replace(/\\(.)/g, '$1'));
+  const words = NODE_OPTIONS.match(new RegExp(`(?:${quoted.source}|\\S)+`, 'g')) ?? [];
+  const execArgv = workerFlags([...words.map(unquote), ...process.execArgv]);
   const options: WorkerOptions = { name: 'coterie-engine', env, execArgv };
   const program = workerFile === undefined ? engineProgram() : { file: workerFile };
   if ('text' in program) return new Worker(program.text, { ...options, eval: true, workerData: program.base });

@@ -40,3 +40,8 @@ it('the worker gets the flags for resolution and TLS, and no others', () => {
   const dropped = ['--max-old-space-size=64', '--import', './hook.mjs', '-r', 'x', '--inspect', '--input-type=module'];
   expect(workerFlags([...dropped, ...kept, '--title=app', '--conditions=source'])).toEqual(kept);
 });
+
+it("the worker gets the hooks of Yarn Plug'n'Play in every spelling", () => {
+  const kept = ['-r', './.pnp.cjs', '--require=/my app/.pnp.cjs', '--loader', 'file:///a/.pnp.loader.mjs'];
+  expect(workerFlags(['--require', 'hook.cjs', '--loader=hook.mjs', ...kept])).toEqual(kept);
+});
