@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, invalid } from '@coterie/errors';
 import type { Operation, WriteRequest } from './command/operation.js';
 
 /**
@@ -65,10 +65,7 @@ export function heldLevel(given: unknown): number {
   const known = typeof given === 'number' && Number.isInteger(given) && given <= newestFeatureLevel;
   if (known && given >= firstFeatureLevel) return given;
   const range = `from ${firstFeatureLevel} to ${newestFeatureLevel}, the newest that this build knows`;
-  throw new CoterieError('ERR_INVALID_ARGUMENT', {
-    message: `featureLevelMax must be a whole number ${range}`,
-    argument: 'featureLevelMax',
-  });
+  throw invalid('featureLevelMax', `must be a whole number ${range}`);
 }
 
 /**

@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { invalid } from '@coterie/errors';
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
@@ -149,10 +149,7 @@ export function resolveLimits(overrides: { readonly [K in keyof MvccLimits]?: nu
     if (value === undefined) continue;
     const top = capped.has(name) ? defaultLimits[name] : Number.MAX_SAFE_INTEGER;
     if (!Number.isSafeInteger(value) || value < 1 || value > top) {
-      throw new CoterieError('ERR_INVALID_ARGUMENT', {
-        message: `limits.${name} must be an integer from 1 to ${top}, not ${String(value)}`,
-        argument: `limits.${name}`,
-      });
+      throw invalid(`limits.${name}`, `must be an integer from 1 to ${top}, not ${String(value)}`);
     }
     limits[name] = value;
   }

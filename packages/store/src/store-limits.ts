@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { invalid } from '@coterie/errors';
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
@@ -65,11 +65,7 @@ export function resolveStoreLimits(given: Partial<StoreLimits> = {}): StoreLimit
     const value = given[name];
     if (value === undefined) continue;
     if (!Number.isSafeInteger(value) || value < 1) {
-      const argument = `store.limits.${name}`;
-      throw new CoterieError('ERR_INVALID_ARGUMENT', {
-        message: `${argument} must be a positive integer, not ${String(value)}`,
-        argument,
-      });
+      throw invalid(`store.limits.${name}`, `must be a positive integer, not ${String(value)}`);
     }
     limits[name] = value;
   }

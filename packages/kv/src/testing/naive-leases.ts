@@ -1,4 +1,4 @@
-import type { LeaseRequest } from '../command/operation.js';
+import type { LeaseHandle, LeaseRequest } from '../command/operation.js';
 import type { CommandOutcome, Refusal } from '../command/refusal.js';
 
 /** Ends a command wherever it stands. */
@@ -12,9 +12,7 @@ export class Stop extends Error {
 }
 
 /** A lease; which keys it has, the entries say. */
-export interface NaiveLease {
-  readonly id: number;
-  readonly generation: number;
+export interface NaiveLease extends LeaseHandle {
   readonly ttlMs: number;
   readonly own: boolean;
   readonly deadlineMs: number;

@@ -1,4 +1,4 @@
-import { CoterieError, invalid } from '@coterie/errors';
+import { invalid } from '@coterie/errors';
 import { revisionMax } from '@coterie/kv/commands';
 
 /** The smallest default jump of the revision at a restore or a forced recovery. */
@@ -31,8 +31,5 @@ export function revisionJump(revision: number, given: number | undefined, ageMs:
 export function checkedBump(given: unknown): number {
   if (given === undefined) return defaultBumpRevisions;
   if (typeof given === 'number' && Number.isSafeInteger(given) && given >= 0 && given <= revisionMax) return given;
-  throw new CoterieError('ERR_INVALID_ARGUMENT', {
-    message: `bumpRevisions must be a whole number from 0 to ${revisionMax}`,
-    argument: 'bumpRevisions',
-  });
+  throw invalid('bumpRevisions', `must be a whole number from 0 to ${revisionMax}`);
 }

@@ -1,12 +1,10 @@
+import type { KvClock } from '@coterie/kv';
 import { startInterval, wallNow } from '@coterie/system';
 
 /** A monotonic clock in ms, for the recipes' waits. It has the same shape as the Raft driver's clock. */
-export interface RecipeClock {
-  now(): number;
+export interface RecipeClock extends KvClock {
   /** The wall-clock time in ms, for cron jobs. Default: the system time. */
   wallNow?(): number;
-  setInterval(fn: () => void, ms: number): unknown;
-  clearInterval(handle: unknown): void;
   /** This clock, for the timeouts and pauses of a call. A virtual clock must fire those, or the call would hang. */
   readonly forCalls?: RecipeClock | undefined;
   /** Tells a virtual clock of a cron run, which may need real time. */

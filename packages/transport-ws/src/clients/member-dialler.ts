@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, invalid } from '@coterie/errors';
 import { clearTimeout, setTimeout, wallNow } from '@coterie/system';
 import type { Socket } from 'node:net';
 import { checkServerIdentity, type ConnectionOptions, type SecureContextOptions } from 'node:tls';
@@ -151,11 +151,7 @@ export function lastingFault(error: unknown, url: string, clusterId: string): Co
   // Use the member's reason without its close code. OpenSSL's messages are unreadable, so use the fault's detail.
   const said = error.message.includes('SSL routines') ? error.fault?.detail : error.message;
   const message = `${url} refuses this client: ${said?.replace(/^refused: \d+ /, '')}`;
-  if (reason === 'other-cluster')
-    return new CoterieError('ERR_INVALID_ARGUMENT', {
-      message: `cluster.id '${clusterId}' is wrong: ${message}`,
-      argument: 'cluster.id',
-    });
+  if (reason === 'other-cluster') return invalid('cluster.id', `'${clusterId}' is wrong: ${message}`);
   if (reason === 'not-admitted' || reason === 'other-list' || error.certificateRejected)
     return new CoterieError('ERR_UNAUTHENTICATED', { message, cause: error });
   if (reason === 'other-version') return new CoterieError('ERR_PROTOCOL', { message, cause: error });

@@ -1,4 +1,4 @@
-import type { BinaryKey } from '@coterie/kv/commands';
+import type { BinaryKey, LeaseHandle } from '@coterie/kv/commands';
 import type { HeapItem } from './deadline-heap.js';
 
 /** A lease. `generation` is never reused, so a handle of an earlier lease with the same id does not match it. */
@@ -17,9 +17,7 @@ export interface LeaseRecord extends HeapItem {
 }
 
 /** The reported state of a lease. Its deadline is in log time. */
-export interface LeaseStatus {
-  readonly id: number;
-  readonly generation: number;
+export interface LeaseStatus extends LeaseHandle {
   readonly ttlMs: number;
   readonly deadlineMs: number;
 }

@@ -1,4 +1,4 @@
-import type { BinaryKey, CommandOutcome, KeyRange, Refusal } from '@coterie/kv/commands';
+import type { BinaryKey, CommandOutcome, KeyRange, LeaseHandle, Refusal } from '@coterie/kv/commands';
 import type { KeyedRecord, KeyRecord, RevisionEvents } from '@coterie/store';
 
 /** A lease as a command sees it. */
@@ -31,9 +31,7 @@ export interface LeaseView {
 }
 
 /** A lease that a command creates. Generations grow in the order of the grants. */
-export interface LeaseGrant {
-  readonly id: number;
-  readonly generation: number;
+export interface LeaseGrant extends LeaseHandle {
   readonly ttlMs: number;
   readonly own: boolean;
 }
