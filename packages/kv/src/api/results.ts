@@ -86,6 +86,7 @@ export async function rangeResult(
   return count === undefined ? { revision, entries, more } : { revision, entries, more, count };
 }
 
+/** The result of a txn, without the types of its operations. */
 export interface DecodedTxn {
   readonly succeeded: boolean;
   readonly revision: number;
