@@ -1,4 +1,4 @@
-import { CoterieError, hasCode, invariant } from '@coterie/errors';
+import { hasCode, invariant, type CoterieError } from '@coterie/errors';
 import { type BackgroundFiles, storageError } from '@coterie/wal';
 import { ApplyThrottle } from './checkpoint/apply-throttle.js';
 import { Backlog } from './checkpoint/backlog.js';
