@@ -7,7 +7,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
-const tsc = path.join(root, 'node_modules', 'typescript', 'bin', 'tsc');
+const tsc = path.join(root, 'node_modules', 'typescript-native', 'bin', 'tsc');
 
 if (fs.existsSync(tsc)) {
   const { status } = spawnSync(process.execPath, [tsc, '-b', 'packages/coterie'], { cwd: root, stdio: 'inherit' });

@@ -3,8 +3,8 @@ import { runNode } from './child.mjs';
 
 /** What `npm run check` consists of. `tsc -b` of the sources has run before, as the build. */
 const steps = [
-  { name: 'types', bin: 'typescript/bin/tsc', args: ['-p', 'tsconfig.test.json'] },
-  { name: 'types of the console page', bin: 'typescript/bin/tsc', args: ['-p', 'packages/console/ui'] },
+  { name: 'types', bin: 'typescript-native/bin/tsc', args: ['-p', 'tsconfig.test.json'] },
+  { name: 'types of the console page', bin: 'typescript-native/bin/tsc', args: ['-p', 'packages/console/ui'] },
   { name: 'lint', bin: 'eslint/bin/eslint.js', args: ['.', '--max-warnings=0'] },
   { name: 'format', bin: 'prettier/bin/prettier.cjs', args: ['--check', '--log-level=warn', '.'] },
   {
