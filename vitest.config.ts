@@ -5,10 +5,11 @@ import { defineConfig } from 'vitest/config';
 // given twice. The bundlers' condition `module` is left out: with it, Node.js cannot load `@opentelemetry/api`.
 const conditions = ['@coterie/source', 'node', 'development|production'];
 
-const shared = ['errors', 'kv', 'raft', 'store', 'mvcc', 'wal', 'recipes', 'etcd-gateway', 'console'].map(
+const core = ['errors', 'kv', 'raft', 'store', 'mvcc', 'wal', 'recipes', 'etcd-gateway', 'console'].map(
   (name) => `packages/${name}/test/**/*.test.ts`,
 );
-const members = [
+const shared = [
+  ...core,
   'packages/peer/test/{autopilot,backup,data-dir,integrity,membership,metrics,network,quota,recovery,replica}/**/*.test.ts',
   'packages/peer/test/{calls,discovery,thread}/!(faked-timers|system-dns).test.ts',
   'packages/peer/test/!(options).test.ts',
@@ -21,8 +22,16 @@ const members = [
   'packages/{client,session}/test/**/*.test.ts',
   'packages/simulator/test/**/!(sim-cli|sim-jobs).test.ts',
 ];
+const exhaustive = [
+  'packages/wal/test/log/{crash,damage}.test.ts',
+  'packages/raft/test/core/{random-cluster,trace}.test.ts',
+  'packages/store/test/{cached-scans,recent-changes,record-cache}.test.ts',
+  'packages/mvcc/test/{session/exactly-once,integrity/checked-reads,lease/frozen-leases,lease/lease-property}.test.ts',
+  'scripts/test/tidy.test.ts',
+];
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];
 const long = '**/*.long.test.ts';
+const slow = [long, ...exhaustive];
 const installed = ['**/node_modules/**', '**/dist/**'];
 
 export default defineConfig({
@@ -30,13 +39,13 @@ export default defineConfig({
   ssr: { resolve: { conditions } },
   test: {
     projects: [
-      // Nothing of these outlives its test, so the next file goes on in the process that has their modules.
-      { extends: true, test: { name: 'shared', include: shared, exclude: [...installed, long], isolate: false } },
-      // So do these, which would otherwise spend more time loading a peer than testing it. In both projects a helper
+      // Nothing of these outlives its test, so the next file goes on in the process that has their modules. A helper
       // module is evaluated once per process, so a hook at its top level would apply to the first file only.
-      { extends: true, test: { name: 'members', include: members, exclude: [...installed, long], isolate: false } },
+      { extends: true, test: { name: 'shared', include: shared, exclude: [...slow, ...installed], isolate: false } },
       // These kill processes, mock modules and use worker threads: one process a file.
-      { extends: true, test: { name: 'alone', include: all, exclude: [...installed, long, ...shared, ...members] } },
+      { extends: true, test: { name: 'alone', include: all, exclude: [...slow, ...installed, ...shared] } },
+      // Searches that are alike on every platform. `npm test` has no time for them, but CI runs all of them.
+      { extends: true, test: { name: 'exhaustive', include: exhaustive, isolate: false } },
       // Minutes, and not for every change.
       {
         extends: true,

@@ -26,13 +26,14 @@ const program =
   };
 
 const vitest = program('node_modules/vitest/vitest.mjs', 'run');
+const quick = ['--project=shared', '--project=alone'];
 
 /** @type {Record<string, (args: string[]) => Promise<number>>} */
 const tasks = {
   build: async () => 0,
   // What takes minutes is left out, unless it is asked for: so all the rest can be run after each change.
-  test: (args) => vitest(args.every((arg) => arg.startsWith('-')) ? ['--project=!long', ...args] : args),
-  'test:long': (args) => vitest(['--project=long', ...args]),
+  test: (args) => vitest(args.every((arg) => arg.startsWith('-')) ? [...quick, ...args] : args),
+  'test:long': (args) => vitest(['--project=long', '--project=exhaustive', ...args]),
   check: () => check(root),
   format: async () => {
     await program('scripts/tidy/wrap-comments.mjs')([]);
