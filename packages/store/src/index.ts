@@ -5,7 +5,7 @@
  * @packageDocumentation
  * @example
  * ```ts
- * import { closeQuietly, openLevelStore, type OpenLevelStoreOptions, type Store } from '@coterie/store';
+ * import { openLevelStore, type OpenLevelStoreOptions, type Store } from '@coterie/store';
  *
  * export const open = (options: OpenLevelStoreOptions): Promise<Store> => openLevelStore(options);
  * ```

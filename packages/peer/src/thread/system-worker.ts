@@ -8,8 +8,8 @@ import { engineProgram } from '#engine-program';
 
 /**
  * The application's flags that also apply to the worker: those that change how Coterie is resolved, or how it connects.
- * Other preloads stay out, and so do `--conditions`, which may select sources that need a loader. V8's flags,
- * such as `--max-old-space-size`, apply to the whole process anyway, and a worker refuses them.
+ * Preloads other than Yarn's stay out, and so do `--conditions`, which may select sources that need a loader. V8's
+ * flags, such as `--max-old-space-size`, apply to the whole process anyway, and a worker refuses them.
  */
 const inheritedFlag = /^--(tls-m(in|ax)-v1\.\d|preserve-symlinks|enable-source-maps|no-warnings)$/;
 /** Under Yarn's Plug'n'Play, no package can be found without its hooks. */
