@@ -16,7 +16,7 @@ export async function awaitPhysicalCompaction(
   { revision, physical }: { readonly revision: number; readonly physical?: boolean },
   written: Promise<WriteResult>,
   machine: Pick<MvccStateMachine, 'deleteCompacted'>,
-  deadlines: Deadlines,
+  deadlines: Pick<Deadlines, 'race'>,
   control: CallControl,
   requestTimeoutMs: number,
 ): Promise<WriteResult> {
