@@ -105,20 +105,6 @@ it.skipIf(lacks('loopbackAddresses'))('reports every address of a host that has 
   });
 });
 
-it('sends what a client posts on its first answers before it handles the last ones', async () => {
-  const { port, member } = await connected();
-  const seen: unknown[] = [];
-  port.on('message', (answer) => {
-    if (answer === 0) port.postMessage('next');
-    if (answer === 99) seen.push(sent.mock.calls.length);
-  });
-  const sent = vi.spyOn(Connection.prototype, 'send');
-  onTestFinished(() => sent.mockRestore());
-  for (let n = 0; n < 100; n++) member.postMessage(n);
-  // The member's frame, and the client's.
-  await expect.poll(() => seen).toEqual([2]);
-});
-
 it('delivers all answers in order before it reports the close that follows them', async () => {
   const { port, member } = await connected();
   const answers = Array.from({ length: 20_000 }, (_, n) => n);

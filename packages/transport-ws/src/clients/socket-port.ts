@@ -20,8 +20,6 @@ const pacedBytesMax = 1 << 20;
 const roomBytes = 2 * pacedBytesMax;
 /** A connection that holds less than this is read even if its account holds too much. */
 const smallFrameBytes = 16 << 10;
-/** After so many answers, a client sends the calls that follow from them, so that the member works in parallel. */
-const firstAnswers = 32;
 /** The header of a client's ping or pong. */
 const controlFrameBytes = 6;
 /** The most waiting messages. Each watch has at most one, so only a client that has stopped reading gets there. */
@@ -68,8 +66,6 @@ export class SocketPort implements ClientPort {
   #onRoom: (() => void) | undefined;
   /** The bytes of the frame that is arriving, and of whole frames that wait for their account's turn. */
   readonly #received = { partial: 0, queued: 0 };
-  /** At a client, the frames that are not fully handled. */
-  readonly #frames: Iterator<number>[] = [];
   #why: string | undefined;
   /** Set after a malformed frame. Those behind it are dropped. */
   #refused = false;
@@ -236,20 +232,7 @@ export class SocketPort implements ClientPort {
     this.#received.queued += data.length;
     const steps = this.#handle(data);
     if (share !== undefined) share.handle(steps);
-    else if (this.#frames.push(steps) === 1) this.#handleAnswers(firstAnswers);
-  }
-
-  #handleAnswers(count: number): void {
-    for (let left = count; left > 0 && this.#frames.length > 0; left--)
-      if (this.#frames[0]!.next().done === true) this.#frames.shift();
-    if (this.#frames.length === 0) return;
-    setImmediate(() => {
-      this.#flush();
-      // All the rest, because a renewal's answer must not wait for many iterations of a busy application.
-      this.#handleAnswers(Infinity);
-    });
-    // The calls that follow from the rest leave in this iteration too.
-    setImmediate(() => this.#flush());
+    else while (steps.next().done !== true);
   }
 
   *#handle(data: Buffer): Generator<number, void> {
@@ -279,7 +262,6 @@ export class SocketPort implements ClientPort {
   }
 
   #closed(why: string): void {
-    this.#handleAnswers(Infinity);
     this.#why = why;
     this.#paced.clear();
     this.#outbox = [];
@@ -293,7 +275,14 @@ export class SocketPort implements ClientPort {
 /** Joins frames that have one message each, after a header of one byte. */
 function joinFrames(frames: readonly Buffer[]): Buffer {
   if (frames.length === 1) return frames[0]!;
-  const head = Buffer.alloc(5, array32);
-  head.writeUInt32BE(frames.length, 1);
-  return Buffer.concat([head, ...frames.map((frame) => frame.subarray(1))]);
+  let end = frames.reduce((sum, { length }) => sum + length - 1, 5);
+  const joined = Buffer.allocUnsafe(end);
+  // From the back, so that each frame overwrites the header of the next. A view of each would cost more than the copy.
+  for (const frame of frames.toReversed()) {
+    joined.set(frame, end - frame.length);
+    end -= frame.length - 1;
+  }
+  joined[0] = array32;
+  joined.writeUInt32BE(frames.length, 1);
+  return joined;
 }
