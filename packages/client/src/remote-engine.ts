@@ -305,8 +305,9 @@ export class RemoteEngine implements KvEngine {
       for (let attempt = 0; ; attempt++) {
         const link = await this.pool.link(what, left());
         const end = this.pool.awaiting(link);
+        const rest = left();
         try {
-          const answer = await this.#deadlines.race(what, left(), timeoutMs, () => ask(link.engine, left()));
+          const answer = await this.#deadlines.race(what, rest, timeoutMs, () => ask(link.engine, rest));
           if (answer !== null && answer !== undefined && 'revision' in answer) this.#shown(answer.revision);
           return answer;
         } catch (error) {
@@ -343,7 +344,10 @@ export class RemoteEngine implements KvEngine {
   #after<R extends ReadRequest>(request: R): R {
     if (request.consistency === 'linearizable') return request;
     const seen = Math.min(this.#revision, request.revision ?? Infinity);
-    return { ...request, minRevision: Math.max(request.minRevision ?? 0, seen) };
+    // The spread comes last: V8 creates a new hidden class whenever a literal adds to a leading spread.
+    const after = { minRevision: 0, ...request };
+    after.minRevision = Math.max(request.minRevision ?? 0, seen);
+    return after;
   }
 
   /** For an answer that reveals state but names no revision: the member's current revision covers it. */

@@ -104,7 +104,7 @@ class Connection {
     try {
       const [sent, cancellable] = [forPort(this.#port, request), signal !== undefined];
       const message = { kind: 'call', id, method, request: sent, timeoutMs, cancellable } as const;
-      this.#post(method === 'range' ? { ...message, packed: true } : message);
+      this.#post(method === 'range' ? { packed: true, ...message } : message);
     } catch (cause) {
       this.#take(id)?.reject(uncloneable(cause, write));
     }

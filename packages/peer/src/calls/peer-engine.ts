@@ -37,12 +37,12 @@ import { ReadGate, type Freshness } from './read-gate.js';
 import { resumingWatch } from './rejoin.js';
 import { handoverAnswer } from './trace-calls.js';
 
-/** Runs a read of the store, which must not throw, in its turn. Returns a function that withdraws it. */
+/** Runs a read of the store, which must not throw, in its turn. If it waits, returns a function that withdraws it. */
 export type ReadTurn = <T>(
   read: () => Promise<T>,
   resolve: (value: T) => void,
   reject: (error: unknown) => void,
-) => () => void;
+) => (() => void) | undefined;
 
 /**
  * Serves the calls of one peer. They wait for the first replica, and are refused while the current stage of the

@@ -77,11 +77,22 @@ class Lane {
           (value) => leave(resolve, value),
           (error: unknown) => leave(reject, error),
         );
+      if (this.#isClear(queue)) {
+        queue.free--;
+        this.#free--;
+        return void start();
+      }
       const item = { start };
       waiting.add(item);
       this.#offer(queue);
       return () => waiting.delete(item);
     };
+  }
+
+  /** Whether a new read would start at once, so that it need not be queued. */
+  #isClear({ port, free, waiting }: Queue): boolean {
+    const noneWaits = waiting.size === 0 && this.#ready.length === 0;
+    return noneWaits && free > 0 && this.#free > 0 && port.room?.() === undefined;
   }
 
   #offer(offered: Queue): void {
