@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { cells, groupsOf, supports, withClients, type ClusterCell } from '../cluster/cases.js';
 import { labelOf } from '../report/tables.js';
 import { median, type Row } from '../row.js';
@@ -6,14 +5,13 @@ import { inFolder, type Suite, type SuiteOptions } from '../suite.js';
 import { table } from '../table.js';
 import { coterie, coterieOf, coterieRemote, coterieRemoteOf } from '../systems/coterie.js';
 import type { RunningSystem, System } from '../systems/system.js';
-import { measureRow, type Pace } from './measure-row.js';
+import { measureRow, settled, type Pace } from './measure-row.js';
 
 const clientCounts = [1, 64, 1_000];
 const put = { case: 'put', members: 3, keys: 100_000, valueBytes: 256 };
 /** Rows end by time alone: a cluster that went on after the other would have the cores to itself. */
 const paceOf = (warmUpMs: number, ms: number): Pace => ({ warmUpMs, minMs: ms, maxMs: ms, minCheckpoints: 0 });
 const paces = { full: paceOf(8_000, 25_000), quick: paceOf(4_000, 10_000) };
-const restMs = 500;
 
 /** This build's, and the other's. */
 type Pair<T> = readonly [T, T];
@@ -32,35 +30,47 @@ export const compareSuite: Suite = {
   cases: [...new Set(cells.map((cell) => cell.case))],
   systems: [coterie.name, coterieRemote.name],
   async run(options) {
-    const { against, cases, clients, systems = new Set([coterie.name]) } = options;
+    const { against, systems = new Set([coterie.name]) } = options;
     const pairs: Pair<System>[] = [
       [coterie, against === undefined ? coterie : coterieOf(against)],
       [coterieRemote, against === undefined ? coterieRemote : coterieRemoteOf(against)],
     ];
+    const chosen = pairs.filter(([{ name }]) => systems.has(name));
     const rows: Row[] = [];
     const lines = [['case', 'system', ...Object.keys(figures), 'errors']];
-    for (const [own, other] of pairs.filter(([{ name }]) => systems.has(name))) {
-      const missing = other.unavailable();
-      if (missing !== undefined) throw new Error(missing);
-      const named = cells.filter((cell) => cases?.has(cell.case) && supports(own.name, cell));
-      const chosen = clients === undefined ? named : withClients(named, clients);
-      const groups = cases ? groupsOf(chosen) : (clients ?? clientCounts).map((clients) => [{ ...put, clients }]);
-      const pair = [own, { ...other, name: own === coterie ? 'other' : 'other-remote' }] as const;
-      for (const group of groups) {
-        const rounds: Pair<Row>[][] = [];
-        for (let n = 0; n < options.repeat; n++) rounds.push(await measureRound(pair, group, options));
-        for (const [at, cell] of group.entries()) {
-          const ofCell = rounds.map((round) => round[at]!);
-          const errors = ofCell.flat().reduce((sum, row) => sum + row.errors, 0);
-          rows.push(...ofCell.flat());
-          lines.push([labelOf(cell), own.name, ...Object.values(figures).map((of) => ratios(ofCell, of)), `${errors}`]);
+    try {
+      for (const pair of chosen)
+        for await (const { cell, rounds } of measureCells(pair, options)) {
+          const errors = rounds.flat().reduce((sum, row) => sum + row.errors, 0);
+          const columns = Object.values(figures).map((of) => ratios(rounds, of));
+          rows.push(...rounds.flat());
+          lines.push([labelOf(cell), pair[0].name, ...columns, `${errors}`]);
         }
-      }
+    } finally {
+      // A run takes up to an hour, so a failed round must not discard the finished rows.
+      if (rows.length > 0) options.print(table(lines));
     }
-    options.print(table(lines));
     return { rows };
   },
 };
+
+async function* measureCells(
+  [own, other]: Pair<System>,
+  options: SuiteOptions,
+): AsyncGenerator<{ cell: ClusterCell; rounds: Pair<Row>[] }> {
+  const { cases, clients } = options;
+  const missing = other.unavailable();
+  if (missing !== undefined) throw new Error(missing);
+  const named = cells.filter((cell) => cases?.has(cell.case) && supports(own.name, cell));
+  const chosen = clients === undefined ? named : withClients(named, clients);
+  const groups = cases ? groupsOf(chosen) : (clients ?? clientCounts).map((clients) => [{ ...put, clients }]);
+  const pair = [own, { ...other, name: own === coterie ? 'other' : 'other-remote' }] as const;
+  for (const group of groups) {
+    const rounds: Pair<Row>[][] = [];
+    for (let n = 0; n < options.repeat; n++) rounds.push(await measureRound(pair, group, options));
+    for (const [at, cell] of group.entries()) yield { cell, rounds: rounds.map((round) => round[at]!) };
+  }
+}
 
 /** The median, and the lowest and the highest. */
 function ratios(rounds: readonly Pair<Row>[], of: (row: Row) => number | undefined): string {
@@ -89,7 +99,9 @@ function measureRound(systems: Pair<System>, group: ClusterCell[], options: Suit
     whileRunning(systems[1], async (second) => {
       const rows: Pair<Row>[] = [];
       for (const cell of group) {
-        await sleep(restMs, undefined, { signal });
+        // The builds reach a checkpoint at different times, and the rest of one must not count against the next row.
+        const members = await Promise.all([first, second].map((each) => each.members?.() ?? each.loaders()));
+        await settled(members.flat(), signal, 1);
         const own = measureRow(systems[0], first, cell, pace, signal);
         rows.push(await Promise.all([own, measureRow(systems[1], second, cell, pace, signal)]));
       }

@@ -52,8 +52,8 @@ export async function measureRow(
 }
 
 /** Waits until a system has digested what was filled in. */
-export async function settled(workers: readonly Worker[], signal: AbortSignal): Promise<void> {
-  await digested(async () => (await progressOf(workers)).map(({ cpuMicros }) => cpuMicros), signal);
+export async function settled(workers: readonly Worker[], signal: AbortSignal, idleSeconds?: number): Promise<void> {
+  await digested(async () => (await progressOf(workers)).map(({ cpuMicros }) => cpuMicros), signal, idleSeconds);
 }
 
 function progressOf(workers: readonly Worker[]): Promise<Progress[]> {

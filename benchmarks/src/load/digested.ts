@@ -2,7 +2,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 
 /** Less processor time than this in a second is a process with nothing to do but its heartbeats. */
 const idleMicros = 50_000;
-const idleSeconds = 3;
 const secondsMax = 180;
 
 /**
@@ -13,6 +12,7 @@ const secondsMax = 180;
 export async function digested(
   spent: () => readonly number[] | Promise<readonly number[]>,
   signal?: AbortSignal,
+  idleSeconds = 3,
 ): Promise<void> {
   let idle = 0;
   let before = await spent();
