@@ -80,7 +80,8 @@ class Lane {
       if (this.#isClear(queue)) {
         queue.free--;
         this.#free--;
-        return void start();
+        start();
+        return undefined;
       }
       const item = { start };
       waiting.add(item);
