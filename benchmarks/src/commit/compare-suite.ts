@@ -47,7 +47,7 @@ export const compareSuite: Suite = {
           lines.push([labelOf(cell), pair[0].name, ...columns, `${errors}`]);
         }
     } finally {
-      // A run takes up to an hour, so a failed round must not discard the finished rows.
+      // A run takes up to an hour, so a failed round must not discard the finished ones.
       if (rows.length > 0) options.print(table(lines));
     }
     return { rows };
@@ -67,8 +67,11 @@ async function* measureCells(
   const pair = [own, { ...other, name: own === coterie ? 'other' : 'other-remote' }] as const;
   for (const group of groups) {
     const rounds: Pair<Row>[][] = [];
-    for (let n = 0; n < options.repeat; n++) rounds.push(await measureRound(pair, group, options));
-    for (const [at, cell] of group.entries()) yield { cell, rounds: rounds.map((round) => round[at]!) };
+    try {
+      for (let n = 0; n < options.repeat; n++) rounds.push(await measureRound(pair, group, options));
+    } finally {
+      if (rounds.length > 0) yield* group.map((cell, at) => ({ cell, rounds: rounds.map((round) => round[at]!) }));
+    }
   }
 }
 
