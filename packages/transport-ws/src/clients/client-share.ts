@@ -2,6 +2,8 @@ import { heapLimitBytes, setImmediate } from '@coterie/system';
 
 /** The work per event-loop iteration: each KiB of a frame counts as one step. */
 const stepsPerTurn = 1_024;
+/** Fewer steps are carried over to the next iteration, so that a single call does not pay for a timer. */
+const stepsCarried = 64;
 /** Starting a call takes up to 0.1 ms while its code is not optimized yet. */
 export const messageSteps = 4;
 /** The bytes of large responses after which no further read starts in the same iteration. */
@@ -88,7 +90,7 @@ export class ClientShare {
       if (step.done === true) this.#frames.shift();
       else this.#steps += step.value;
     }
-    if (this.#steps > 0) this.#endTurnSoon();
+    if (this.#steps >= stepsCarried) this.#endTurnSoon();
   }
 
   #endTurnSoon(): void {

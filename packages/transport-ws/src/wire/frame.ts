@@ -138,43 +138,44 @@ function unpack(reader: StrictReader): Message {
   const length = reader.array();
   const type = kinds[reader.uint()] ?? malformed('unknown kind of message');
   if (length !== lengths[type]) malformed(`${length} elements in a message of kind ${type}`);
-  const head = { group: reader.uint(), from: reader.uint(), to: reader.uint(), term: reader.uint() };
+  // Every commit and read decodes several messages, and an object spread costs more than the rest of the decoding.
+  const [group, from, to, term] = [reader.uint(), reader.uint(), reader.uint(), reader.uint()];
   switch (type) {
     case 'append': {
       const [prevIndex, prevTerm, commit] = [reader.uint(), reader.uint(), reader.uint()];
-      return { type, ...head, prevIndex, prevTerm, commit, entries: unpackEntries(reader) };
+      return { type, group, from, to, term, prevIndex, prevTerm, commit, entries: unpackEntries(reader) };
     }
     case 'appendResponse': {
-      const [index, reject] = [reader.uint(), reader.bool()];
-      const rejectHint = reader.nil() ? {} : { rejectHint: reader.uint() };
-      return { type, ...head, index, reject, ...rejectHint, ...(reader.nil() ? {} : { logTerm: reader.uint() }) };
+      const plain = { type, group, from, to, term, index: reader.uint(), reject: reader.bool() };
+      const hinted = reader.nil() ? plain : { ...plain, rejectHint: reader.uint() };
+      return reader.nil() ? hinted : { ...hinted, logTerm: reader.uint() };
     }
     case 'heartbeat':
-      return { type, ...head, commit: reader.uint(), context: reader.uint() };
+      return { type, group, from, to, term, commit: reader.uint(), context: reader.uint() };
     case 'heartbeatResponse': {
-      const context = reader.uint();
-      const promise = reader.nil() ? {} : { promiseMs: reader.uint() };
-      return { type, ...head, context, ...promise, ...(reader.nil() ? {} : { priority: reader.uint() }) };
+      const message = { type, group, from, to, term, context: reader.uint() };
+      if (!reader.nil()) Object.assign(message, { promiseMs: reader.uint() });
+      return reader.nil() ? message : Object.assign(message, { priority: reader.uint() });
     }
     case 'vote':
     case 'preVote': {
       const [lastIndex, lastTerm] = [reader.uint(), reader.uint()];
-      return { type, ...head, lastIndex, lastTerm, ...(reader.nil() ? {} : { transfer: reader.bool() }) };
+      return { type, group, from, to, term, lastIndex, lastTerm, ...(reader.nil() ? {} : { transfer: reader.bool() }) };
     }
     case 'voteResponse':
     case 'preVoteResponse':
-      return { type, ...head, reject: reader.bool() };
+      return { type, group, from, to, term, reject: reader.bool() };
     case 'propose':
-      return { type, ...head, entries: unpackEntries(reader) };
+      return { type, group, from, to, term, entries: unpackEntries(reader) };
     case 'readIndex':
     case 'readIndexResponse': {
       const context = reader.uint();
-      return { type, ...head, context, ...(reader.nil() ? {} : { index: reader.uint() }) };
+      return { type, group, from, to, term, context, ...(reader.nil() ? {} : { index: reader.uint() }) };
     }
     case 'transferLeader':
-      return { type, ...head, target: reader.uint() };
+      return { type, group, from, to, term, target: reader.uint() };
     case 'timeoutNow':
-      return { type, ...head };
+      return { type, group, from, to, term };
   }
 }
 
