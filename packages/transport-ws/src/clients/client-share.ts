@@ -69,8 +69,9 @@ export class ClientShare {
    * @returns whether it may receive more. One connection always may, or none could finish its frame.
    */
   receiving(port: object, bytes: number): boolean {
+    const before = this.#received.total;
     this.#received.set(port, bytes);
-    if (bytes === 0 && this.#waiting.size > 0) this.#endTurnSoon();
+    if (this.#received.total < before && this.#waiting.size > 0) this.#endTurnSoon();
     return this.#received.total < this.#receivedMax || this.#received.oldest === port;
   }
 
