@@ -213,6 +213,7 @@ describe('below feature level 5', () => {
   test('lost members can be removed, for good, and the level then rises', async () => {
     await using peers = new Peers();
     const held = await peers.ready('abcde', { ...listOf('abcde'), featureLevelMax: 4 });
+    await until('the level is 4', () => held.every((peer) => peer.status().featureLevel === 4));
     await Promise.all(held.map((peer) => peer.close()));
     const all = await peers.ready('abc', listOf('abcde'));
     const follower = all.find((peer) => peer.status().role !== 'leader')!;
@@ -231,6 +232,7 @@ describe('below feature level 5', () => {
   test('a lost member is replaced through cluster.join, once all others support the level', async () => {
     await using peers = new Peers();
     const held = await peers.ready('abcde', { ...listOf('abcde'), featureLevelMax: 4 });
+    await until('the level is 4', () => held.every((peer) => peer.status().featureLevel === 4));
     await Promise.all(held.map((peer) => peer.close()));
     const [a] = await peers.ready('abc', listOf('abcde'));
     const e = await peers.open('e', { ...through('a'), dataDir: peers.dir('new'), advertise: 'memory://new' });
