@@ -31,6 +31,12 @@ describe('the whole stack in virtual time', () => {
     expect((await runSeed(seed, world)).problems).toEqual([]);
   });
 
+  it('accepts that watches fail on a member that resumes a rebuild after a restart', async () => {
+    const { problems, counts } = await runSeed(507_125_344, { config: true, simulatedMs: 226_172 });
+    expect(problems).toEqual([]);
+    expect(counts['rebuild ended']).toBeGreaterThan(0);
+  });
+
   it('sends no damaged entry that it reads back, and brings those who lack it up to date', async () => {
     const families = ['damage', 'network', 'crashes'] as const;
     const options = { logMemoryBytes: 0, trailingEntries: 50 };

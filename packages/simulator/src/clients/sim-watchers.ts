@@ -267,7 +267,9 @@ export class SimWatchers {
  */
 function isOwnFailure(host: ClientHost, error: CoterieError, rebuilds: number): boolean {
   if (!(host instanceof SimMember)) return false;
-  if (error.code === 'ERR_CORRUPT' && (host.gaveUpId || host.rebuilds > rebuilds)) return true;
+  // A rebuild outlives the process that saw the fault. The `rebuild` check judges whether it had a reason.
+  const rebuilding = host.engine.status.state === 'rebuilding';
+  if (error.code === 'ERR_CORRUPT' && (rebuilding || host.gaveUpId || host.rebuilds > rebuilds)) return true;
   return host.machine.explains(error) || (error.code === 'ERR_REMOVED' && host.removed);
 }
 
