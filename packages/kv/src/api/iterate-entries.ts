@@ -28,14 +28,16 @@ interface Running {
  * Unlike a watch it does not end normally when it is stopped from outside: an end means that the last key was reached.
  *
  * @param request made when the iteration was asked for; a fault in it is thrown by the first `next`
+ * @param limit counted here, so that it also works with members of older releases
  */
 export function iterateEntries(
   context: IterateContext,
   request: () => IterateRequest,
   signal: AbortSignal | undefined,
+  limit = Infinity,
 ): AsyncGenerator<Entry<unknown, unknown>, undefined> {
   const running: Running = {};
-  const entries = generate(context, request, signal, running);
+  const entries = generate(context, request, signal, limit, running);
   endWith(entries, running);
   return entries;
 }
@@ -49,6 +51,7 @@ async function* generate(
   { engine, lifecycle, pacer, codec }: IterateContext,
   request: () => IterateRequest,
   signal: AbortSignal | undefined,
+  limit: number,
   running: Running,
 ): AsyncGenerator<Entry<unknown, unknown>, undefined> {
   const checked = request();
@@ -66,7 +69,7 @@ async function* generate(
     stream.close();
   };
   try {
-    for (;;) {
+    for (let left = limit; ;) {
       const page = await nextPage(stream, lifecycle, signal);
       if (page === undefined) return undefined;
       for (const raw of page) {
@@ -74,6 +77,7 @@ async function* generate(
         if (pause !== undefined) await pause;
         throwIfAborted(signal);
         yield codec.entry(raw);
+        if (--left === 0) return undefined;
       }
     }
   } finally {

@@ -2,7 +2,7 @@ import { invariant, invalid } from '@coterie/errors';
 import { checkRequest } from '../command/check-request.js';
 import type { WriteRequest, WriteResult } from '../command/operation.js';
 import type { CallControl, KvEngine, WatchRequest } from '../engine/engine.js';
-import { flag, integer, isPlainObject, kindOf, options } from './options/arguments.js';
+import { flag, integer, isPlainObject, kindOf, optionalInteger, options } from './options/arguments.js';
 import { callControl, signalOf } from './options/call-control.js';
 import type { CallOptions, EndlessOptions } from './options/call-options.js';
 import { keyCodec, storedKeysSymbol, valueCodec, withStoredKeys } from './encoding/codecs.js';
@@ -221,21 +221,27 @@ export class KvView implements Placed {
 
   iterate(
     range: unknown,
-    opts?: EndlessOptions & { revision?: number | undefined; reverse?: boolean | undefined },
+    opts?: EndlessOptions & {
+      revision?: number | undefined;
+      reverse?: boolean | undefined;
+      limit?: number | undefined;
+    },
   ): AsyncGenerator<Entry<unknown, unknown>, undefined> {
     const codec = this.#codec;
     let signal: AbortSignal | undefined;
+    let limit: number | undefined;
     let make: () => ReturnType<typeof request.iterateRequest>;
     try {
       const checked = request.iterateRequest(codec, range, opts);
       signal = signalOf(opts?.signal);
+      limit = optionalInteger(opts?.limit, 'limit', 1);
       make = () => checked;
     } catch (error) {
       make = () => {
         throw error;
       };
     }
-    return iterateEntries({ codec, ...this.#core }, make, signal);
+    return iterateEntries({ codec, ...this.#core }, make, signal, limit);
   }
 
   history(key: unknown, opts?: KeyHistoryOptions): ReturnType<typeof keyHistory> {

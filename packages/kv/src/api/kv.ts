@@ -112,13 +112,17 @@ export interface Kv<K = string, V = string> {
 
   /**
    * Streams the entries of a range of any size. All are read at one revision: `revision` if given, otherwise the
-   * current one at the first `next()`.
+   * current one at the first `next()`. It ends after `limit` entries, if given.
    *
    * Aborting `signal` rejects with `ERR_ABORTED`, so a partial result cannot be mistaken for a complete one.
    */
   iterate(
     range: Range<K>,
-    opts?: EndlessOptions & { revision?: number | undefined; reverse?: boolean | undefined },
+    opts?: EndlessOptions & {
+      revision?: number | undefined;
+      reverse?: boolean | undefined;
+      limit?: number | undefined;
+    },
   ): AsyncIterableIterator<Entry<K, V>>;
 
   /** Deletes a key or a range. If no key matches, the call succeeds without creating a revision. */

@@ -124,6 +124,13 @@ export const reads: SuiteTests = {
     assert.deepEqual(keysOf({ entries: seen }), ['k0003', 'k0002', 'k0001', 'k0000']);
     assert.deepEqual(await collect(kv.iterate({ all: true })), []);
   },
+  'iterate: ends after limit entries': async ({ kv }) => {
+    await Promise.all(['a', 'b', 'c'].map((key) => kv.put(key, '')));
+    const keys = async (limit: number, reverse = false): Promise<string> =>
+      (await collect(kv.iterate({ all: true }, { limit, reverse }))).map((entry) => entry.key).join('');
+    assert.deepEqual([await keys(1), await keys(2, true), await keys(3), await keys(4)], ['a', 'cb', 'abc', 'abc']);
+    await rejection(keys(0), 'ERR_INVALID_ARGUMENT');
+  },
   'iterate: breaking off, and a signal': async ({ kv }) => {
     await fill(kv, 5);
     for await (const entry of kv.iterate({ all: true })) {
