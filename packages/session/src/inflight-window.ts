@@ -2,6 +2,7 @@ import { invariant } from '@coterie/errors';
 import type { WriteTrace } from '@coterie/kv';
 import { commandTag, getU48, isUrgent, replicatedLimits, type WriteRequest } from '@coterie/kv/commands';
 import type { Call } from './call.js';
+import { CommandWindow } from './command-window.js';
 import { WindowPacer } from './window-pacer.js';
 
 /** The limits of one `submit` batch. The first command always fits. */
@@ -40,6 +41,7 @@ export class InflightWindow {
   #sentBytes = 0;
   readonly #sentBytesMax: number;
   readonly #pacer: WindowPacer;
+  #commands = new CommandWindow();
 
   /** @param sentBytesMax new commands wait while this many bytes are submitted and unsettled */
   constructor(sentBytesMax = Infinity) {
@@ -70,11 +72,26 @@ export class InflightWindow {
   /** Adapts the window to the cluster's speed. Call it once per sweep. */
   pace(nowMs: number): void {
     this.#pacer.observe(this, nowMs);
+    if (this.#pacer.isIdle(nowMs)) this.#commands = new CommandWindow();
+  }
+
+  /** @see CommandWindow.roundEnd */
+  get roundEnd(): number {
+    return this.#commands.roundEnd;
+  }
+
+  /** Apply has left the lowest command for a later entry. @returns whether that is the first time */
+  postponed(): boolean {
+    return this.#commands.postponed(this.#lowest, this.#next);
   }
 
   /** Whether a request should wait because the commands in flight settle slowly. Urgent ones never do. */
   holdsBack(request: WriteRequest | undefined): boolean {
-    return request !== undefined && !isUrgent(request) && this.#bytes >= this.#pacer.limitBytes;
+    if (request === undefined || isUrgent(request)) return false;
+    if (this.#bytes >= this.#pacer.limitBytes) return true;
+    // An unconditional write removes what it reads, so a burst of them is rarely slow, and needs no slow start.
+    const mayBeSlow = request.kind === 'txn' || 'ifRevision' in request || this.roundEnd < Infinity;
+    return mayBeSlow && this.count >= this.#commands.size;
   }
 
   at(sequence: number): InflightCommand {
@@ -89,6 +106,7 @@ export class InflightWindow {
     invariant(this.count < this.#ring.length, 'the window has room');
     this.#ring[this.#next % this.#ring.length] = command;
     this.#next++;
+    this.#commands.added(this.count);
     if (command.trace !== undefined) this.#tracedBelow = this.#next;
     this.#bytes += command.bytes.length;
   }
@@ -98,7 +116,7 @@ export class InflightWindow {
    * were lost, nothing but their resend can free it.
    */
   sendLimit(): number {
-    return this.#sentBytes < this.#sentBytesMax ? this.#next : this.#unsent;
+    return Math.min(this.roundEnd, this.#sentBytes < this.#sentBytesMax ? this.#next : this.#unsent);
   }
 
   /** The sendable commands from a sequence on, as many as fit into one batch. */
@@ -129,6 +147,7 @@ export class InflightWindow {
     this.sentBelow(this.#lowest + 1);
     this.#ring[this.#lowest % this.#ring.length] = undefined;
     this.#lowest++;
+    this.#commands.settled(this.#lowest, this.#next);
     this.#bytes -= command.bytes.length;
     this.#sentBytes -= command.bytes.length;
     invariant(this.#lowest < this.#unsent || this.#sentBytes === 0, 'only unsettled commands fill the send window');
@@ -170,6 +189,7 @@ export class InflightWindow {
     this.#unsent = 1;
     this.#next = 1;
     this.#tracedBelow = 0;
+    this.#commands = new CommandWindow();
     return commands;
   }
 }

@@ -206,17 +206,21 @@ export class Proposer implements SessionListener {
     const window = this.#window;
     if (session !== this.#session || this.#closed !== undefined) return;
     if (sequence < window.lowest || sequence >= window.next) return;
+    const { roundEnd } = window;
     // The log never skips a sequence. After a snapshot, `rebound` has settled the skipped ones.
     while (window.lowest < sequence) this.#settleLowest(this.#options.replica.sessions.outcome(session, window.lowest));
     this.#settleLowest(outcome);
     this.#progressed = true;
     this.#resends.settled(sequence);
+    if (window.roundEnd !== roundEnd) this.#resend(this.#options.clock.now());
   }
 
   gap(session: number, expected: number, rejected?: number): void {
     if (session !== this.#session || this.#closed !== undefined) return;
     const now = this.#options.clock.now();
-    if (this.#resends.gap(expected, now)) this.#resendSoon();
+    const isDue = this.#resends.gap(expected, now);
+    if (rejected === expected && expected === this.#window.lowest && this.#window.postponed()) this.#resend(now);
+    else if (isDue) this.#resendSoon();
     // If the expected command itself was refused, no resend is in transit, and a backoff could outlast a lease.
     else if (rejected !== expected) return;
     this.#resends.retryGap(now);
@@ -380,7 +384,7 @@ export class Proposer implements SessionListener {
   #submitFrom(first: number): boolean {
     const window = this.#window;
     let sequence = first;
-    invariant(window.sendLimit() >= window.unsent, 'a submitted command can always be resent');
+    invariant(window.count === 0 || window.sendLimit() > window.lowest, 'the lowest command can always be sent');
     while (sequence < window.sendLimit()) {
       const batch = window.batchFrom(sequence);
       if (!this.#submit(batch)) return sequence > first;

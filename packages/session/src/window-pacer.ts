@@ -38,10 +38,14 @@ export class WindowPacer {
     return this.#limitBytes;
   }
 
+  isIdle(nowMs: number): boolean {
+    return nowMs - this.#busyMs >= targetMs;
+  }
+
   /** Call it periodically, also shortly after the last command has settled. */
   observe({ lowest, next, bytes }: Commands, nowMs: number): void {
     if (bytes > 0) this.#busyMs = nowMs;
-    else if (nowMs - this.#busyMs >= targetMs) this.#limitBytes = this.#startBytes;
+    else if (this.isIdle(nowMs)) this.#limitBytes = this.#startBytes;
     const round = this.#round;
     // If `next` has decreased, the round's commands were dropped or renumbered.
     if (round !== undefined && next >= round.next) {
