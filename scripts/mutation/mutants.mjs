@@ -210,9 +210,9 @@ const state = [
   {
     name: 'deadline-lost-with-the-store',
     place: ['mvcc/apply/lease/lease-codec', 'writeLeases'],
-    broken: (writeLeases) => (generation, count, leases) =>
+    broken: (writeLeases) => (head, count, leases) =>
       writeLeases(
-        generation,
+        head,
         count,
         [...leases].map((lease) => ({ ...lease, deadlineMs: lease.heapMs })),
       ),

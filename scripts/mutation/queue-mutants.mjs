@@ -29,6 +29,14 @@ export const queueMutants = [
     world,
   },
   {
+    name: 'job-inferred-from-its-name',
+    place: ['mvcc/apply/lease/lease-table', 'LeaseTable.isJob'],
+    broken: () => () => true,
+    why: "an application's key with the name of a job comes back when its lease ends",
+    seed: 1,
+    world: { ...idle, simulatedMs: 15_000, paceMs: 40, leaseClients: 4 },
+  },
+  {
     name: 'job-delay-ignored',
     place: ['recipes/queues/queue-options', 'jobSettings'],
     broken: (jobSettings) => (opts, defaults) => ({ ...jobSettings(opts, defaults), delayMs: 0 }),

@@ -21,13 +21,15 @@ export const featureLevels = {
   expiry: 6,
   /** An add can give a new key a TTL. Reads of a command or an entry are limited (`scanBytes`). Jobs are queued. */
   counters: 7,
+  /** Leases record which keys are jobs, and no quota stops a job's return. Ranges are limited by `scanKeys`. */
+  jobRecords: 8,
 } as const;
 
 /** The level that a new cluster begins at. */
 export const firstFeatureLevel: number = featureLevels.base;
 
 /** The highest level that this build knows. */
-export const newestFeatureLevel: number = featureLevels.counters;
+export const newestFeatureLevel: number = featureLevels.jobRecords;
 
 /** The level from which on a request means something. Below it, it is bytes that nobody can read. */
 export function levelOf(request: WriteRequest | Operation): number {

@@ -32,6 +32,8 @@ export const replicatedLimits = {
   resultBytes: 16 * MiB,
   /** Bytes in the ranges of one command, and of one log entry, from feature level 7. Most values count an eighth. */
   scanBytes: 16 * MiB,
+  /** Keys that the ranges of one command visit, its own puts included, from feature level 8. */
+  scanKeys: 65_536,
   /** Deletes of one log entry, beyond which a command of it that reads a range is refused and sent again. */
   deletesPerEntry: 10_000,
   /** Sessions of the cluster. */

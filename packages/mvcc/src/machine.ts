@@ -25,7 +25,6 @@ import {
 import type { CallControl, EngineStream, IterateRequest, RawLease, WatchRequest } from '@coterie/kv';
 import type { MvccStateMachineOptions } from './machine-options.js';
 import { LeaseReads } from './read/lease-reads.js';
-import { attachedKeys } from './apply/lease/lease-record.js';
 import type { DueLease } from './apply/lease/lease-table.js';
 import { Scrub, type ScrubStep } from './integrity/scrub.js';
 import { refusingQuota } from './apply/quota/refusing-quota.js';
@@ -88,7 +87,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     this.#store = store;
     this.#defer = (run) => scheduler.defer(run);
     this.#state = new ReplicatedState(store, supportedLevel(options.featureLevel), options.hashEvery);
-    this.#commands = new EntryCommands((lease) => attachedKeys(this.#state.leases.find(lease)));
+    this.#commands = new EntryCommands(this.#state);
     this.#loading = new EntryPrefetch(store, this.#commands, this.#state);
     this.#reads = new Reads(store, this.#state, limits, scheduler);
     this.#waiters = new RevisionWaiters(clock, limits.revisionWaiters);

@@ -25,6 +25,7 @@ export { behind } from './images/deleted-runs.js';
 export { ModelOrderedStores } from './ordered/model-ordered-store.js';
 export { closeQuietly, openLevelStore, type OpenLevelStoreOptions } from './open-level-store.js';
 export type { FileStep, FileWalk, OrderedStore, OrderedStores } from './ordered/ordered-store.js';
+export { OrderedIndex } from './memory/ordered-index.js';
 export { recordChecksum } from './memory/record-checksum.js';
 export { checkRecord, decodeRecord, encodeRecord } from './memory/record-codec.js';
 export { blockHeadBytes, decodeItems, encodeBlock, encodeItem } from './snapshot/snapshot-format.js';

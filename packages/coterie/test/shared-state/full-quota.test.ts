@@ -64,6 +64,16 @@ it('a failed job that cannot be stored waits as a delayed one, and does not stop
   await expect.poll(() => queue.counts(), patient).toEqual({ waiting: 0, delayed: 1, active: 0, failed: 0 });
 });
 
+it.each([0, 100])('quotas on waiting/ and delayed/ refuse new jobs, but no retry; backoff %i', async (backoff) => {
+  const { peer } = await open();
+  const queue = createQueue<string>(peer, { name: 'q', attempts: 2, backoff });
+  await queue.addBulk(['bad', 'bad', 'bad', 'good'].map((data) => ({ data })));
+  for (const state of ['waiting', 'delayed']) await peer.quotas.set({ prefix: `~recipes/queue/q/${state}/`, bytes: 1 });
+  await expect(queue.add('more', { delayMs: backoff })).rejects.toMatchObject({ code: 'ERR_NO_SPACE' });
+  queue.process(({ data }) => data === 'bad' && Promise.reject(new Error('no')));
+  await expect.poll(() => queue.counts(), patient).toEqual({ waiting: 0, delayed: 0, active: 0, failed: 3 });
+});
+
 it('a lock is released by force, and its holder notices', async () => {
   const { peer, fill } = await open();
   const locks = createLocks(peer);

@@ -42,6 +42,7 @@ const texts: Readonly<Record<Refusal['code'], string>> = {
 /** A refusal stores only the value of its limit, which several limits share. */
 const limitNames: Readonly<Record<number, string>> = {
   [replicatedLimits.resultBytes]: 'resultBytes or scanBytes',
+  [replicatedLimits.scanKeys]: 'scanKeys',
   [replicatedLimits.revisionBytes]: 'revisionBytes',
   [replicatedLimits.revisionBytes / 2]: 'half of revisionBytes',
   [replicatedLimits.changesPerRevision]: 'changesPerRevision, txnRangeEntries or leaseKeys',

@@ -1,4 +1,4 @@
-import type { LeaseHandle, LeaseRequest } from '../command/operation.js';
+import type { LeaseHandle, LeaseRequest, RawEntry } from '../command/operation.js';
 import type { CommandOutcome, Refusal } from '../command/refusal.js';
 
 /** Ends a command wherever it stands. */
@@ -24,6 +24,8 @@ export class NaiveLeases {
   all: readonly NaiveLease[] = [];
   nowMs = 0;
   generation = 2 ** 32;
+  /** The entries that return to their queue when their lease ends. Entries are immutable, so copies share the set. */
+  jobs = new WeakSet<RawEntry>();
 
   copy(): NaiveLeases {
     return Object.assign(new NaiveLeases(), this);

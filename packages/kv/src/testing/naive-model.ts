@@ -72,6 +72,10 @@ export class NaiveModel {
       if (own && work.now.every(({ lease }) => lease !== id)) this.leases.end(id);
     }
     if (work.events.length === 0) return;
+    // A job that is rewritten, or moved within its queue, is still a job.
+    const former = work.events.flatMap(({ before }) => (before && this.leases.jobs.has(before) ? [before] : []));
+    for (const { after } of work.events)
+      if (after && former.some((job) => sameJob(job, after))) work.markJob(after.key);
     this.revision++;
     this.live = work.now;
     this.history.push({ revision: this.revision, events: work.events });
@@ -158,6 +162,13 @@ function shown(events: readonly NaiveEvent[], revision: number, { ranges, only, 
       if (after !== undefined) return { type: 'put', entry: after, ...seen };
       return { type: 'delete', key, modRevision: revision, ...seen, reason: reason ?? 'deleted' };
     });
+}
+
+/** Queue, state, order, id and losses of a job that can have a lease. */
+const leasedJob = /^(.*\/)(running|delayed)\/([0-9a-f]{24})\/([^/]+)\/([0-9])\.job$/s;
+
+function sameJob(a: RawEntry, b: RawEntry): boolean {
+  return a.key.replace(leasedJob, '$1$4') === b.key.replace(leasedJob, '$1$4');
 }
 
 function byKey(a: RawEntry, b: RawEntry): number {
@@ -253,16 +264,20 @@ class Work {
     }
   }
 
+  markJob(key: BinaryKey): void {
+    const entry = find(this.now, key)!;
+    if (entry.lease !== 0 && leasedJob.test(key)) this.leases.jobs.add(entry);
+  }
+
   /** @returns how many keys went with it */
   endLease(id: number, reason: DeleteReason): number {
     const gone = this.now.filter(({ lease }) => lease === id);
     for (const entry of gone) this.events.push({ key: entry.key, before: entry, after: undefined, reason });
     this.now = this.now.filter(({ lease }) => lease !== id);
     this.leases.end(id);
-    for (const { key, value } of gone) {
-      const job = /^(.*\/)(running|delayed)(\/[0-9a-f]{24}\/[^/]+\/)([0-9])\.job$/s.exec(key);
-      if (job === null) continue;
-      const waiting = `${job[1]}waiting${job[3]}${Math.min(9, Number(job[4]) + (job[2] === 'running' ? 1 : 0))}.job`;
+    for (const { key, value } of gone.filter((entry) => this.leases.jobs.has(entry))) {
+      const [, queue, state, order, job, losses] = leasedJob.exec(key)!;
+      const waiting = `${queue}waiting/${order}/${job}/${Math.min(9, Number(losses) + Number(state === 'running'))}.job`;
       if (find(this.now, waiting) === undefined && gone.every((each) => each.key !== waiting))
         this.#set(waiting, value, 0);
     }
@@ -331,6 +346,7 @@ class Work {
     if (ttlMs !== undefined) chosen = this.leases.grant(0, ttlMs, true).id;
     else if (typeof lease === 'number') this.#leasesBefore.get(lease);
     const before = this.#set(key, value, chosen);
+    if (put.enqueue) this.markJob(key);
     return prev && before !== undefined ? { kind: 'put', prev: before } : { kind: 'put' };
   }
 
@@ -372,7 +388,11 @@ class Work {
     if (claim !== undefined) {
       const { id } = this.#leasesBefore.get(claim.lease);
       const running = range.start.replace(/waiting\/$/, 'running/');
-      for (const { key, value } of gone) this.#set(running + key.slice(running.length), value, id);
+      for (const { key, value } of gone) {
+        const moved = running + key.slice(running.length);
+        this.#set(moved, value, id);
+        if (moved.replace(leasedJob, '$1$2/') === running) this.markJob(moved);
+      }
     }
     return { kind: 'delete', deleted: gone.length, ...(operation.prev ? { prev: gone } : {}) };
   }

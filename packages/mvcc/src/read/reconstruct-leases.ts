@@ -25,6 +25,7 @@ export async function reconstructLeases(request: WriteRequest, after: StoreView)
     // An add replaces a key's lease only if that was the key's own and had run out.
     usage: (id) => ({ ...emptyLease, own: !remaining.has(id) }),
     keysOf: () => [],
+    isJob: () => false,
     nextGeneration: (key, last) => (key === undefined ? undefined : own.get(key)) ?? last + 1,
   };
 }

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { checkRequest, encodeExpireLeases, jobKey, jobOrder, keptForm, keyAlone } from '@coterie/kv/commands';
 import {
   newestFeatureLevel,
@@ -123,6 +123,26 @@ test("a claim's prefetch allows for the deletes in its own queue only", () => {
   expect(limitAfter(claim('q'))).toBe(8);
   expect(limitAfter(remove('q1/waiting/x'), claim('q1/waiting/nested'), claim('q1'))).toBe(8 + 8 + 1 + 8);
   expect(limitAfter(claim('q1/waiting/nested'))).toBeGreaterThanOrEqual(8 + 8);
+});
+
+test.each([
+  [7, 1_008],
+  [8, 8],
+])('at level %i, a claim of 8 jobs beside the end of a lease loads %i', (level, limit) => {
+  const writer = new LogWriter();
+  writer.write({ kind: 'raiseLevel', level, members: [] }, { kind: 'grantLease', id: 1, ttlMs: 100 });
+  writer.write({ kind: 'put', key: 'lock', value: new Uint8Array(0), prev: false, lease: 1 });
+  const replica = new Replica().apply(...writer.log);
+  const prefetch = vi.spyOn(replica.store, 'prefetch');
+  const claim = {
+    kind: 'delete',
+    range: prefixRange('q/waiting/'),
+    prev: true,
+    claim: { limit: 8, lease: 2 },
+  } as const;
+  const end = { kind: 'revokeLease', id: 1, generation: 0 } as const;
+  replica.apply(writer.write(end, { kind: 'txn', compare: [], success: [claim], failure: [] }));
+  expect(prefetch.mock.lastCall![0].ranges).toMatchObject([{ limit }]);
 });
 
 test('below feature level 7, the end of a lease deletes a key that looks like a job', async () => {

@@ -1,5 +1,6 @@
 import type { CommittedEntry } from '@coterie/raft';
 import { expect, test } from 'vitest';
+import { LeaseTable } from '../../src/apply/lease/lease-table.js';
 import { EntryCommands } from '../../src/apply/state/entry-commands.js';
 
 function entry(index: number, term: number): CommittedEntry {
@@ -7,7 +8,7 @@ function entry(index: number, term: number): CommittedEntry {
 }
 
 test('entries that another leader has replaced do not take the places of those to come', () => {
-  const commands = new EntryCommands(() => []);
+  const commands = new EntryCommands({ featureLevel: 1, leases: new LeaseTable() });
   let last = 0;
   for (let term = 1; term <= 40; term++) {
     for (let at = 1; at <= 9; at++) expect(commands.foresee(entry(last + at, term)), `term ${term}`).toBeDefined();

@@ -51,6 +51,18 @@ test('every visit of a key counts for scanBytes, also in equal ranges', () => {
   expect(outcomes(filled(shortKeys), equal(33))).toEqual([tooLarge]);
 });
 
+test("a transaction's own puts, and those of its entry, count for scanKeys from level 8 on", () => {
+  const puts = times(32, (group) => txn(...times(64, (at) => put(`k${group}/${at}`) as Operation)));
+  const own = (ranges: number, level: number) => outcomes(filled([], level), txn(...puts, counts(ranges)));
+  const refused = { ...tooLarge, limit: replicatedLimits.scanKeys };
+  expect(own(32, featureLevels.jobRecords)).toMatchObject([{ succeeded: true }]);
+  expect(own(33, featureLevels.jobRecords)).toEqual([refused]);
+  expect(own(33, featureLevels.counters)).toMatchObject([{ succeeded: true }]);
+  const after = (...reads: KeyRequest[]) => outcomes(filled([], featureLevels.jobRecords), txn(...puts), ...reads);
+  expect(after(counts(33)).at(-1)).toEqual(refused);
+  expect(after(counts(20), counts(20), counts(1)).slice(2)).toMatchObject([{ succeeded: true }, 'gap']);
+});
+
 test('compared values count fully for scanBytes, and others an eighth', () => {
   const compare = [{ target: 'value', range: { start: 'a' }, sign: '!=', operand: new Uint8Array(0) }] as const;
   expect(outcomes(filled(largeValues), { ...txn(), compare })).toEqual([tooLarge]);

@@ -33,6 +33,7 @@ const turnEntries = 100;
 
 /** The prefixes of the recipes' leased keys. */
 const recipePrefixes = ['~recipes/', '~config-instances/'];
+const isRecipeKey = (key: string): boolean => recipePrefixes.some((area) => key.startsWith(area));
 
 /** Counted, so that a batch shows whether leases were tested. */
 export const leaseCounts = [
@@ -45,6 +46,7 @@ export const leaseCounts = [
   'lease expired with its keys',
   'lease revoked with its keys',
   'key gone with its lease',
+  'key named like a job gone with its lease',
 ] as const;
 
 /**
@@ -216,7 +218,7 @@ export class LeaseLedger {
 
   #checkDelete(revision: number, key: string, lease: number | undefined): void {
     // The recipes' own ledger checks deletes of their keys.
-    if (lease === undefined || recipePrefixes.some((area) => key.startsWith(area))) return;
+    if (lease === undefined || isRecipeKey(key)) return;
     const left = this.#deletes.get(key) ?? 0;
     if (left === 0) this.#report(`lease: ${key} of ${lease} at ${revision} passes for deleted, and nobody deleted it`);
     this.#deletes.set(key, left - 1);
@@ -241,6 +243,10 @@ export class LeaseLedger {
     const returned = events.filter(
       (event) => event.type === 'put' && parseJobKey(event.entry.key)?.state === 'waiting',
     );
+    if (gone.some(({ key }) => !isRecipeKey(key) && parseJobKey(key) !== undefined)) {
+      this.#counts.add('key named like a job gone with its lease');
+      if (returned.length > 0) wrong('returns a key that is not a job');
+    }
     if (gone.length + returned.length !== events.length || gone.length !== keys)
       wrong(`takes ${gone.length} of its ${keys} keys`);
     if (reason === 'revoked' && !this.#revoking.has(id)) wrong('was asked for by nobody');

@@ -5,7 +5,11 @@ import type { ClientHost } from './client-host.js';
 import type { SimWorld } from '../sim-world.js';
 import { NotedLeases } from './noted-leases.js';
 
-const keys = Array.from({ length: 12 }, (_, i) => `leased/${String(i).padStart(2, '0')}`);
+/** The last two have the names of jobs, and must end with their leases like the others. */
+const keys = [
+  ...Array.from({ length: 10 }, (_, i) => `leased/0${i}`),
+  ...['delayed', 'running'].map((state) => `leased/10/${state}/${'0'.repeat(24)}/page/0.job`),
+];
 /** In ms. All expire soon after the faults, so that a run ends without leases. */
 const timesToLive = [150, 400, 1000, 3000, 8000];
 /** Keys that expire together: more than one expiry command holds. */

@@ -1,6 +1,6 @@
 import { ByteWriter } from '@coterie/kv/commands';
 import type { FrozenPart } from '@coterie/store';
-import { writeLease, writeLeasesHead } from './lease-codec.js';
+import { type LeasesHead, writeLease, writeLeasesHead } from './lease-codec.js';
 import type { LeaseRecord } from './lease-record.js';
 
 /** The limits of one step, which takes at most a millisecond. */
@@ -19,16 +19,16 @@ export class FrozenLeases implements FrozenPart {
   #pages: readonly (readonly LeaseRecord[])[];
   readonly #out: ByteWriter;
   readonly #saved = new Map<LeaseRecord, Uint8Array>();
-  readonly #lastGeneration: number;
+  readonly #head: LeasesHead;
   #page = 0;
   #at = 0;
   #doneGeneration = 0;
 
-  constructor(generation: number, pages: readonly (readonly LeaseRecord[])[], keyBytes: number) {
+  constructor(head: LeasesHead, pages: readonly (readonly LeaseRecord[])[], keyBytes: number) {
     this.#pages = pages;
-    this.#lastGeneration = generation;
+    this.#head = head;
     const count = pages.reduce((sum, page) => sum + page.length, 0);
-    this.#out = writeLeasesHead(generation, count, keyBytes);
+    this.#out = writeLeasesHead(head, count, keyBytes);
   }
 
   get done(): boolean {
@@ -44,9 +44,9 @@ export class FrozenLeases implements FrozenPart {
   /** Call this before a lease changes. */
   changing(lease: LeaseRecord): void {
     const { generation } = lease;
-    if (generation <= this.#doneGeneration || generation > this.#lastGeneration || this.#saved.has(lease)) return;
+    if (generation <= this.#doneGeneration || generation > this.#head.generation || this.#saved.has(lease)) return;
     const out = new ByteWriter(64);
-    writeLease(out, lease);
+    writeLease(out, lease, this.#head);
     this.#saved.set(lease, out.finish());
   }
 
@@ -60,7 +60,7 @@ export class FrozenLeases implements FrozenPart {
         this.#at = 0;
       }
       const saved = this.#saved.get(lease);
-      if (saved === undefined) writeLease(this.#out, lease);
+      if (saved === undefined) writeLease(this.#out, lease, this.#head);
       else this.#out.raw(saved);
       this.#saved.delete(lease);
       this.#doneGeneration = lease.generation;

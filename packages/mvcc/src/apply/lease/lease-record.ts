@@ -1,5 +1,7 @@
 import type { BinaryKey, LeaseHandle } from '@coterie/kv/commands';
+import type { LeaseGrant } from '../txn/execution.js';
 import type { HeapItem } from './deadline-heap.js';
+import type { KeySet } from './key-set.js';
 
 /** A lease. `generation` is never reused, so a handle of an earlier lease with the same id does not match it. */
 export interface LeaseRecord extends HeapItem {
@@ -10,8 +12,9 @@ export interface LeaseRecord extends HeapItem {
   deadlineMs: number;
   /** Created by a put with a TTL. Such a lease ends when its last key is detached. */
   readonly own: boolean;
-  /** Most leases have one key, and a Set would double their memory. */
-  attached: BinaryKey | Set<BinaryKey> | undefined;
+  attached: KeySet;
+  /** The attached keys that return to their queue when the lease ends. */
+  jobs: KeySet;
   /** The size of its keys and values, as counted for the revision that deletes them. */
   bytes: number;
 }
@@ -22,6 +25,11 @@ export interface LeaseStatus extends LeaseHandle {
   readonly deadlineMs: number;
 }
 
+export function emptyLease({ id, generation, ttlMs, own }: LeaseGrant, deadlineMs: number): LeaseRecord {
+  const heapMs = deadlineMs;
+  return { id, generation, ttlMs, deadlineMs, own, attached: undefined, jobs: undefined, bytes: 0, heapMs, heapAt: -1 };
+}
+
 /** The keys of a lease, in the order in which they were attached. */
 export function attachedKeys(lease: LeaseRecord | undefined): Iterable<BinaryKey> {
   return typeof lease?.attached === 'string' ? [lease.attached] : (lease?.attached ?? []);
@@ -29,20 +37,4 @@ export function attachedKeys(lease: LeaseRecord | undefined): Iterable<BinaryKey
 
 export function keyCount({ attached }: LeaseRecord): number {
   return typeof attached === 'string' ? 1 : (attached?.size ?? 0);
-}
-
-/** Adds a key to a lease, unless the lease has it. */
-export function attachKey(lease: LeaseRecord, key: BinaryKey): void {
-  const { attached } = lease;
-  if (attached === undefined) lease.attached = key;
-  else if (typeof attached === 'string') lease.attached = new Set([attached, key]);
-  else attached.add(key);
-}
-
-/** @returns whether the lease had the key */
-export function detachKey(lease: LeaseRecord, key: BinaryKey): boolean {
-  const { attached } = lease;
-  if (typeof attached === 'object') return attached.delete(key);
-  if (attached === key) lease.attached = undefined;
-  return attached === key;
 }

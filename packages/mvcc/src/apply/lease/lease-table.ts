@@ -1,13 +1,14 @@
 import { invariant } from '@coterie/errors';
-import { type BinaryKey, compareKeys, corrupt, replicatedLimits } from '@coterie/kv/commands';
+import { type BinaryKey, compareKeys, corrupt, returnedKey } from '@coterie/kv/commands';
 import type { FrozenPart, RevisionEvents } from '@coterie/store';
 import type { LeaseGrant, LeaseUsage, LeaseView } from '../txn/execution.js';
 import { entryBytes } from '../txn/record.js';
 import { ExpiryQueue } from './expiry-queue.js';
 import { FrozenLeases } from './frozen-leases.js';
-import { readLeases, writeLeases } from './lease-codec.js';
+import { hasKey, withKey, withoutKey } from './key-set.js';
+import { type LeasesHead, readLeases, writeLeases } from './lease-codec.js';
 import { LeaseIndex } from './lease-index.js';
-import { attachedKeys, attachKey, detachKey, keyCount, type LeaseRecord, type LeaseStatus } from './lease-record.js';
+import { attachedKeys, emptyLease, keyCount, type LeaseRecord, type LeaseStatus } from './lease-record.js';
 
 /** Generated ids are above this, so that they do not collide with small ids that an application chooses. */
 export const pickedIdsAbove = 2 ** 32;
@@ -32,6 +33,7 @@ export class LeaseTable implements LeaseView {
   readonly #leases = new LeaseIndex();
   readonly #queue = new ExpiryQueue();
   #generation = pickedIdsAbove;
+  #recordsJobs = false;
   #ownCount = 0;
   #keyBytes = 0;
   /** Encodings in progress: of a checkpoint, and of backups. */
@@ -41,7 +43,8 @@ export class LeaseTable implements LeaseView {
   static decode(bytes: Uint8Array): LeaseTable {
     const table = new LeaseTable();
     if (bytes.length === 0) return table;
-    const { generation, leases } = readLeases(bytes);
+    const { generation, recordsJobs, leases } = readLeases(bytes);
+    table.#recordsJobs = recordsJobs;
     table.#generation = generation;
     for (const lease of leases) {
       if (table.#leases.get(lease.id) !== undefined) throw corrupt(`lease ${lease.id} stands here twice`);
@@ -52,21 +55,25 @@ export class LeaseTable implements LeaseView {
   }
 
   encode(): Uint8Array {
-    return writeLeases(this.#generation, this.#leases.size, this.#leases.values());
+    return writeLeases(this.#head(), this.#leases.size, this.#leases.values());
   }
 
   /** As `encode`, with every generation raised by `gap`, those of future leases included. */
   encodeShifted(gap: number): Uint8Array {
     const leases = [...this.#leases.values()].map((lease) => ({ ...lease, generation: lease.generation + gap }));
-    return writeLeases(this.#generation + gap, leases.length, leases);
+    return writeLeases(this.#head(gap), leases.length, leases);
   }
 
   /** Like `encode`, but in slices for a large table, which may change meanwhile. */
   freeze(): Uint8Array | FrozenPart {
     if (this.#leases.size <= encodedAtOnceMax) return this.encode();
-    const frozen = new FrozenLeases(this.#generation, this.#leases.copy(), this.#keyBytes);
+    const frozen = new FrozenLeases(this.#head(), this.#leases.copy(), this.#keyBytes);
     this.#frozen = [...this.#frozen.filter(({ done }) => !done), frozen];
     return frozen;
+  }
+
+  #head(gap = 0): LeasesHead {
+    return { generation: this.#generation + gap, recordsJobs: this.#recordsJobs };
   }
 
   /** Must be called before every change of a lease. */
@@ -110,6 +117,10 @@ export class LeaseTable implements LeaseView {
     return [...attachedKeys(this.#leases.get(id))].sort(compareKeys);
   }
 
+  isJob(id: number, key: BinaryKey): boolean {
+    return hasKey(this.#leases.get(id)?.jobs, key);
+  }
+
   nextGeneration(_key: BinaryKey | undefined, after: number): number {
     let next = Math.max(after, this.#generation) + 1;
     while (this.#leases.get(next) !== undefined) next++;
@@ -125,22 +136,23 @@ export class LeaseTable implements LeaseView {
 
   // ------------------------------------------------------------------------------------------------------------- apply
 
-  grant({ id, generation, ttlMs, own }: LeaseGrant, nowMs: number): void {
+  /**
+   * Call this at the rise to feature level 8. Until then every key with a job's name is marked, so the rise loses none.
+   *
+   * @param hadJobs whether the previous level had queues. Otherwise those keys are the application's own
+   */
+  beginRecordingJobs(hadJobs: boolean): void {
+    // Encodings in progress have the first format, which omits the marks.
+    if (!hadJobs) for (const lease of this.#leases.values()) lease.jobs = undefined;
+    this.#recordsJobs = true;
+  }
+
+  grant(grant: LeaseGrant, nowMs: number): void {
+    const { id, generation, ttlMs } = grant;
     const unused = this.#leases.get(id) === undefined;
     invariant(unused && generation > this.#generation, 'a lease is granted once', { id, generation });
     this.#generation = generation;
-    const deadlineMs = nowMs + ttlMs;
-    this.#add({
-      id,
-      generation,
-      ttlMs,
-      deadlineMs,
-      own,
-      attached: undefined,
-      bytes: 0,
-      heapMs: deadlineMs,
-      heapAt: -1,
-    });
+    this.#add(emptyLease(grant, nowMs + ttlMs));
   }
 
   renew(id: number, nowMs: number): void {
@@ -166,11 +178,16 @@ export class LeaseTable implements LeaseView {
     if (lease.own) this.#ownCount--;
   }
 
-  /** Attaches and detaches the keys of a revision. */
-  committed({ events }: RevisionEvents): void {
+  /**
+   * Attaches and detaches the keys of a revision. It checks no limit: `LeaseUse` has accepted the revision as a whole,
+   * and a lease may exceed a limit between two of its events.
+   *
+   * @param jobs the jobs among the attached keys, if the table records them
+   */
+  committed({ events }: RevisionEvents, jobs?: ReadonlySet<BinaryKey>): void {
     for (const { key, before, after } of events) {
       if (before !== undefined && before.lease !== 0) this.#detach(before.lease, key, entryBytes(key, before));
-      if (after !== undefined && after.lease !== 0) this.#attach(after.lease, key, entryBytes(key, after));
+      if (after !== undefined && after.lease !== 0) this.#attach(after.lease, key, entryBytes(key, after), jobs);
     }
     // A second pass, because a put that keeps a key's own lease detaches the key and attaches it again.
     for (const { before } of events) {
@@ -194,22 +211,24 @@ export class LeaseTable implements LeaseView {
     if (lease.own) this.#ownCount++;
   }
 
-  #attach(id: number, key: BinaryKey, bytes: number): void {
+  #attach(id: number, key: BinaryKey, bytes: number, jobs: ReadonlySet<BinaryKey> | undefined): void {
     const lease = this.#leases.get(id);
     invariant(lease !== undefined, 'a key comes to a lease that is there', { id });
     this.#changing(lease);
-    attachKey(lease, key);
+    lease.attached = withKey(lease.attached, key);
+    const isJob = this.#recordsJobs ? jobs?.has(key) === true : returnedKey(key) !== undefined;
+    if (isJob) lease.jobs = withKey(lease.jobs, key);
     this.#keyBytes += key.length;
     lease.bytes += bytes;
-    invariant(keyCount(lease) <= replicatedLimits.leaseKeys, 'a lease has no more keys than a revision can delete');
   }
 
   #detach(id: number, key: BinaryKey, bytes: number): void {
     const lease = this.#leases.get(id);
     invariant(lease !== undefined, 'a key leaves a lease that exists', { id });
     this.#changing(lease);
-    const detached = detachKey(lease, key);
-    invariant(detached, 'a key leaves a lease that has it', { id });
+    invariant(hasKey(lease.attached, key), 'a key leaves a lease that has it', { id });
+    lease.attached = withoutKey(lease.attached, key);
+    lease.jobs = withoutKey(lease.jobs, key);
     this.#keyBytes -= key.length;
     lease.bytes -= bytes;
   }

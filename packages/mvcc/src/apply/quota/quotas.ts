@@ -67,7 +67,7 @@ export class Quotas {
     if (found !== format) throw corrupt(`format ${found} of the quotas`);
     quotas.#liveBytes = from.uint();
     quotas.#storeBytes = from.uint();
-    for (let count = from.uint(replicatedLimits.quotas); count > 0; count--) {
+    for (let count = from.uint(); count > 0; count--) {
       const prefix = from.text(replicatedLimits.keyBytes);
       const quota = { prefix, bytes: from.uint(), used: from.uint(), uncounted: undefined };
       quotas.#prefixes.set(prefix, from.u8() === 0 ? quota : { ...quota, uncounted: readUncounted(from, prefix) });

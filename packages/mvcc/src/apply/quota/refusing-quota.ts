@@ -1,5 +1,12 @@
 import { CoterieError } from '@coterie/errors';
-import { type BinaryKey, isSetting, onlyKey, type Operation, type WriteRequest } from '@coterie/kv/commands';
+import {
+  type BinaryKey,
+  isSetting,
+  onlyKey,
+  type Operation,
+  returnedKey,
+  type WriteRequest,
+} from '@coterie/kv/commands';
 import type { KeyEvent, KeyRecord } from '@coterie/store';
 import { counterBytes } from '../txn/counter.js';
 import { recordOverheadBytes } from '../txn/record.js';
@@ -45,6 +52,8 @@ function exceededBy(operations: readonly Operation[], quotas: Quotas, state: Key
     if (key === undefined) return undefined;
     const before = state.peek(key);
     if (before === 'on-disk') return undefined;
+    // The key may be a job that moves, which apply charges to its old key.
+    if (before !== undefined && returnedKey(key) !== undefined) return undefined;
     const after = operation.kind === 'put' ? { ...absent, value: operation.value } : undefined;
     events.push({ key, before, after });
   }

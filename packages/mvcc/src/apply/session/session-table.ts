@@ -50,7 +50,7 @@ export class SessionTable implements SessionLookup {
     const from = new ByteReader(bytes);
     const found = from.u8();
     if (found !== format) throw corrupt(`format ${found} of a session table`);
-    for (let count = from.uint(replicatedLimits.sessions); count > 0; count--) {
+    for (let count = from.uint(); count > 0; count--) {
       const session = readSession(from);
       if (table.has(session.id) || table.find(session.nonce) !== undefined)
         throw corrupt('a session stands here twice');
@@ -217,7 +217,7 @@ function readSession(from: ByteReader): Session {
   };
   if (session.nonce.length !== nonceLength) throw corrupt('a nonce is too short');
   if (!Number.isFinite(session.contactMs)) throw corrupt(`log time ${session.contactMs}`);
-  const count = from.uint(replicatedLimits.openOperations);
+  const count = from.uint();
   for (let more = count; more > 0; more--) session.outcomes.push(readOutcome(from));
   if (session.outcomes.count !== count) throw corrupt('a session keeps more than it may');
   return session;

@@ -40,6 +40,8 @@ export function applySetting(request: SettingRequest, state: ReplicatedState): C
 function count(prefix: BinaryKey, range: KeyRange, state: ReplicatedState): void {
   const allowed = replicatedLimits.quotaCountEntries;
   const found = state.scan(range, allowed + 1);
+  // One count is far below the limit, so this cannot refuse it.
+  state.countVisits(found.length);
   state.quotas.count(prefix, found.slice(0, allowed), found.length <= allowed);
 }
 

@@ -12,14 +12,16 @@ import {
 import type { CommittedEntry } from '@coterie/raft';
 import type { SessionListener } from '@coterie/session';
 import type { RevisionEvents } from '@coterie/store';
-import type { LeaseChange } from '../txn/execution.js';
+import type { Exceeded, Growth } from '../quota/quotas.js';
+import type { Execution, LeaseChange } from '../txn/execution.js';
 import { execute } from '../txn/executor.js';
+import { withJobsUnmoved } from '../txn/job-moves.js';
 import { endOfLease } from '../txn/lease-commands.js';
 import { lookupBytesMax, readsRanges } from '../txn/read-set.js';
 import { applySetting } from './apply-setting.js';
 import type { EntryCommand, ReadEntry } from './entry-commands.js';
 import type { ReplicatedState } from './replicated-state.js';
-import { noScanLimit, type ScanLimit } from './scan-limit.js';
+import { noScanLimit, type ScanLimit, visitBytes } from './scan-limit.js';
 
 /** Tags that are mixed into the hash chain, so that equal numbers with different meanings hash differently. */
 const tag = { open: 1, apply: 2, end: 3, unreadable: 4, grant: 5, renew: 6, endLease: 7, set: 8, raise: 9 } as const;
@@ -45,7 +47,8 @@ export function applyEntry(
   return applied;
 }
 
-class EntryApply {
+/** One entry while it is applied. */
+export class EntryApply {
   readonly changes: RevisionEvents[] = [];
   readonly sessionEvents: ((listener: SessionListener) => void)[] = [];
   compactRevision: number | undefined;
@@ -71,7 +74,7 @@ class EntryApply {
 
   /** What the entry has read, as the bytes of log that take about as long to replay. */
   get replayBytes(): number {
-    return this.#scanLimit.bytes + this.#lookupBytes.txn / 4;
+    return Math.max(this.#scanLimit.bytes, this.#state.visits * visitBytes) + this.#lookupBytes.txn / 4;
   }
 
   command(command: EntryCommand): void {
@@ -165,8 +168,9 @@ class EntryApply {
     // The results of an entry are all in memory until it ends.
     const full = this.#state.readBytes > replicatedLimits.resultBytes / 2 && this.#readsLimited;
     if (full && request.kind === 'txn') return true;
+    const scanned = this.#at >= this.#scanLimit.command || this.#state.visits > replicatedLimits.scanKeys;
     // Deletes per entry are bounded, so that the reads of its later commands can be prefetched.
-    return (full || this.#deletedTooMany || this.#at >= this.#scanLimit.command) && readsRanges(request);
+    return (full || scanned || this.#deletedTooMany) && readsRanges(request);
   }
 
   get #readsLimited(): boolean {
@@ -198,20 +202,19 @@ class EntryApply {
     const state = this.#state;
     const limit = this.#exceeded;
     if (limit !== undefined) return { kind: 'refused', code: 'ERR_TOO_LARGE', limit };
+    state.beginCommand(request.kind === 'txn' ? lookupBytesMax(request) : Infinity);
     if (isSetting(request)) {
       state.chain.mix(tag.set);
       return applySetting(request, state);
     }
-    state.limitLookups(request.kind === 'txn' ? lookupBytesMax(request) : Infinity);
-    const { outcome, change, compact, leases } = execute(request, state);
+    const { outcome, change, compact, leases, jobs } = execute(request, state);
     this.#lookupBytes[request.kind === 'txn' ? 'txn' : 'other'] += state.lookupBytes;
-    state.limitLookups();
     const growth = change === undefined ? undefined : state.quotas.measure(change);
     // The proposer checked quotas on an older state, so apply decides. A refused command changes nothing.
-    const exceeded = growth !== undefined && this.#quotasCount ? state.quotas.exceeded(growth) : undefined;
+    const exceeded = change && growth && this.#exceededQuota(change, growth);
     if (exceeded !== undefined) return { kind: 'refused', code: 'ERR_NO_SPACE', limit: exceeded.bytes };
     for (const lease of leases ?? []) this.#begin(lease);
-    if (change !== undefined) this.#commit(change, growth);
+    if (change !== undefined) this.#commit(change, growth, jobs);
     for (const lease of leases ?? []) if (lease.kind === 'end') this.#end(lease.id);
     if (compact !== undefined) {
       state.compact(compact);
@@ -220,12 +223,15 @@ class EntryApply {
     return outcome;
   }
 
-  get #quotasCount(): boolean {
-    return this.#state.featureLevel >= featureLevels.quotas;
+  #exceededQuota(change: RevisionEvents, growth: Growth): Exceeded | undefined {
+    const { featureLevel, quotas, leases } = this.#state;
+    const exceeded = featureLevel < featureLevels.quotas ? undefined : quotas.exceeded(growth);
+    if (exceeded === undefined || featureLevel < featureLevels.jobRecords) return exceeded;
+    return quotas.exceeded(quotas.measure(withJobsUnmoved(change, leases)));
   }
 
-  #commit(change: RevisionEvents, growth = this.#state.quotas.measure(change)): void {
-    this.#state.commit(change, growth);
+  #commit(change: RevisionEvents, growth = this.#state.quotas.measure(change), jobs?: Execution['jobs']): void {
+    this.#state.commit(change, growth, jobs);
     this.changes.push(change);
     for (const { after, reason } of change.events) {
       if (after !== undefined) continue;
@@ -268,7 +274,7 @@ class EntryApply {
     const { leases, logTimeMs } = this.#state;
     if (this.#leaseDeletes > replicatedLimits.leaseDeletesPerEntry || !leases.due(lease, logTimeMs)) return;
     if (this.#lookedUpTooMuch('other') && leases.usage(lease.id)!.bytes > smallLeaseBytes) return;
-    this.#state.limitLookups();
+    this.#state.beginCommand();
     const change = endOfLease(this.#state, lease.id, 'expired');
     this.#lookupBytes.other += this.#state.lookupBytes;
     if (change !== undefined) this.#commit(change);

@@ -1,9 +1,13 @@
 import { CoterieError } from '@coterie/errors';
 import type { CommittedEntry } from '@coterie/raft';
-import { type BinaryKey, type Command, decodeCommand, decodeSequencedHead } from '@coterie/kv/commands';
+import { type Command, decodeCommand, decodeSequencedHead } from '@coterie/kv/commands';
 import type { Wanted } from '@coterie/store';
+import { attachedKeys } from '../lease/lease-record.js';
 import { ReadSet, type WantedReads } from '../txn/read-set.js';
+import type { ReplicatedState } from './replicated-state.js';
 import type { ScanLimit } from './scan-limit.js';
+
+type State = Pick<ReplicatedState, 'featureLevel' | 'leases'>;
 
 /** An undecodable write whose session and sequence are still readable. */
 export interface UnreadableWrite {
@@ -38,17 +42,16 @@ const foreseenMax = 64;
 /** The decoded commands of entries between their `prepare` and their `apply`, so that nothing is decoded twice. */
 export class EntryCommands {
   #prepared = new Map<CommittedEntry, ReadEntry>();
-  readonly #keysOfLease: KeysOfLease;
+  readonly #state: State;
 
-  /** @param keysOfLease the keys that a lease has at present */
-  constructor(keysOfLease: KeysOfLease) {
-    this.#keysOfLease = keysOfLease;
+  constructor(state: State) {
+    this.#state = state;
   }
 
   of(entry: CommittedEntry): ReadEntry {
     let read = this.#prepared.get(entry);
     if (read === undefined) {
-      read = readEntry(entry, this.#keysOfLease);
+      read = readEntry(entry, this.#state);
       if (this.#prepared.size >= preparedMax) this.clear();
       this.#prepared.set(entry, read);
     }
@@ -61,7 +64,7 @@ export class EntryCommands {
    */
   foresee(entry: CommittedEntry): ReadEntry | undefined {
     if (this.#prepared.size >= foreseenMax) return undefined;
-    const read = readEntry(entry, this.#keysOfLease);
+    const read = readEntry(entry, this.#state);
     if (read.commands.some(endsLeases)) return undefined;
     this.#prepared.set(entry, read);
     return read;
@@ -109,17 +112,16 @@ function endsLeases(command: EntryCommand): boolean {
   return command?.kind === 'expireLeases' || (command?.kind === 'write' && command.request.kind === 'revokeLease');
 }
 
-type KeysOfLease = (id: number) => Iterable<BinaryKey>;
-
-function readEntry(entry: CommittedEntry, keysOfLease: KeysOfLease): ReadEntry {
-  const readSet = new ReadSet();
+/** The state matters only if the entry ends leases. It must then be the state right before the entry. */
+function readEntry(entry: CommittedEntry, { leases, featureLevel }: State): ReadEntry {
+  const readSet = new ReadSet(featureLevel);
   const commands = entry.commands.map((bytes, at) => {
     const command = readCommand(bytes);
     if (command?.kind === 'expireLeases') {
-      for (const { id } of command.leases) readSet.endsLeases(keysOfLease(id));
+      for (const { id } of command.leases) readSet.endsLeases(attachedKeys(leases.find(id)));
     } else if (command?.kind === 'write') {
       readSet.add(command.request, at);
-      if (command.request.kind === 'revokeLease') readSet.endsLeases(keysOfLease(command.request.id));
+      if (command.request.kind === 'revokeLease') readSet.endsLeases(attachedKeys(leases.find(command.request.id)));
     }
     return command;
   });

@@ -1,6 +1,6 @@
 import { CoterieError, invariant } from '@coterie/errors';
 import type { CommittedEntry } from '@coterie/raft';
-import { type BinaryKey, featureLevels, type KeyRange } from '@coterie/kv/commands';
+import { type BinaryKey, featureLevels, type KeyRange, replicatedLimits } from '@coterie/kv/commands';
 import { LeaseTable } from '../lease/lease-table.js';
 import { type Growth, Quotas } from '../quota/quotas.js';
 import { SessionTable } from '../session/session-table.js';
@@ -14,6 +14,7 @@ import {
   type StoreState,
 } from '@coterie/store';
 import { tooLarge, type TxnState } from '../txn/execution.js';
+import { leasedJobs } from '../txn/job-moves.js';
 import { HashChain, type StateHash } from './hash-chain.js';
 import { forNewHistory } from './new-history.js';
 import { RevisionTimes, withoutTimes } from './revision-times.js';
@@ -33,7 +34,10 @@ const hashesMax = 16;
 export class ReplicatedState implements TxnState {
   /** What `countRead` has reported for the entry that is being applied. */
   readBytes = 0;
-  /** The size of the values that were looked up since `limitLookups`. Always 0 below feature level 7. */
+  /** The keys that the ranges of this entry have visited. Always 0 below feature level 8. */
+  visits = 0;
+  #visitsMax = Infinity;
+  /** The size of the values that were looked up since `beginCommand`. Always 0 below feature level 7. */
   lookupBytes = 0;
   #lookupBytesMax = Infinity;
   /** The unchanged records that this entry has looked up. Each counts once, and is read once whatever is cached. */
@@ -201,6 +205,7 @@ export class ReplicatedState implements TxnState {
   /** Starts the next entry. Its commands follow, then {@link endEntry}. */
   beginEntry(entry: CommittedEntry): void {
     this.readBytes = 0;
+    this.visits = 0;
     this.#begin(entry.index, entry.term);
     // The timestamp came over the network, so it may be earlier than log time, or not finite.
     if (entry.stampMs > this.#logTimeMs && Number.isFinite(entry.stampMs)) this.#logTimeMs = entry.stampMs;
@@ -221,8 +226,9 @@ export class ReplicatedState implements TxnState {
 
   // ------------------------------------------------------------------------------------- what a command reads and does
 
-  /** Starts a new count of `lookupBytes`. A lookup beyond `bytesMax` refuses its command. */
-  limitLookups(bytesMax = Infinity): void {
+  /** Starts to count the reads of a command. A lookup beyond `bytesMax` refuses it. */
+  beginCommand(bytesMax = Infinity): void {
+    this.#visitsMax = this.visits + replicatedLimits.scanKeys;
     this.lookupBytes = 0;
     this.#lookupBytesMax = bytesMax;
   }
@@ -250,14 +256,22 @@ export class ReplicatedState implements TxnState {
     this.readBytes += bytes;
   }
 
-  /** Commits the changes of the next revision, with their measured quota growth. */
-  commit(change: RevisionEvents, growth: Growth): void {
+  countVisits(keys: number): void {
+    if (this.#featureLevel >= featureLevels.jobRecords) this.visits += keys;
+    if (this.visits > this.#visitsMax) throw tooLarge(replicatedLimits.scanKeys);
+  }
+
+  /** Commits the changes of the next revision, with their measured quota growth and the jobs that they make. */
+  commit(change: RevisionEvents, growth: Growth, madeJobs?: ReadonlySet<BinaryKey>): void {
     invariant(change.revision === this.#revision + 1, 'revisions have no gap', {
       revision: this.#revision,
       change: change.revision,
     });
     this.#store.commit(change);
-    this.#leases.committed(change);
+    const recordsJobs = this.#featureLevel >= featureLevels.jobRecords;
+    const jobs = recordsJobs ? leasedJobs(change, madeJobs, this.#leases) : undefined;
+    this.#leases.committed(change, jobs);
+    if (jobs !== undefined) this.#chain.mix(jobs.size);
     this.#revision = change.revision;
     this.#quotas.add(growth);
     for (const event of change.events) {
@@ -289,6 +303,8 @@ export class ReplicatedState implements TxnState {
   raiseLevel(level: number): void {
     this.#checkLevel(level);
     if (!this.#keepsTimes) this.#times = new RevisionTimes();
+    if (level >= featureLevels.jobRecords)
+      this.#leases.beginRecordingJobs(this.#featureLevel >= featureLevels.counters);
     this.#featureLevel = level;
     this.#chain.mixNumber(level);
   }

@@ -17,7 +17,7 @@ export const noScanLimit: ScanLimit = { command: Infinity, bytes: 0 };
 /** Values that are not compared need not stay in memory, but apply waits while they are read from disk. */
 const valueShare = 1 / 8;
 /** A range that the entry has read before takes no more memory, only time: for each key, and for compared values. */
-const visitBytes = 256;
+export const visitBytes = 256;
 const repeatedShare = 1 / 4;
 
 /**

@@ -14,6 +14,7 @@ export function holds(comparison: Comparison, state: TxnState): boolean {
   if (key !== undefined) return recordHolds(comparison, state.lookup(key));
   const limit = compareLimit(comparison);
   const records = state.scan(comparison.range, limit);
+  state.countVisits?.(records.length);
   if (records.length === 0) return recordHolds(comparison, undefined);
   for (const found of records) {
     const record = comparison.target === 'value' ? found.record : (found.head ?? found.record);

@@ -22,6 +22,8 @@ export interface LeaseView {
   usage(id: number): LeaseUsage | undefined;
   /** The keys of a lease in order. */
   keysOf(id: number): readonly BinaryKey[];
+  /** Whether a key of a lease returns to its queue when the lease ends. */
+  isJob(id: number, key: BinaryKey): boolean;
   /**
    * The first generation above `after` and all earlier generations that is also free as an id.
    *
@@ -55,6 +57,8 @@ export interface TxnState {
   scan(range: KeyRange, limit: number): readonly KeyedRecord[];
   /** Reports the size of entries that a command returns, or finds for a range delete, even if it is then refused. */
   countRead?(bytes: number): void;
+  /** Reports keys that a range has visited. @throws Refused once the command has visited more than `scanKeys` */
+  countVisits?(keys: number): void;
 }
 
 /** The effects of a command. The state is unchanged until the caller commits `change`. */
@@ -65,6 +69,8 @@ export interface Execution {
   /** The new compact revision. */
   readonly compact?: number;
   readonly leases?: readonly LeaseChange[];
+  /** The keys that enqueuing puts and claims write. */
+  readonly jobs?: ReadonlySet<BinaryKey> | undefined;
 }
 
 /** Aborts the execution of a command. None of it is applied. */

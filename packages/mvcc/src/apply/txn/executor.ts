@@ -123,7 +123,7 @@ function executeTxn(request: TxnOperation, state: TxnState): Execution {
   const change = run.finish();
   const revision = change?.revision ?? state.revision;
   const outcome = { kind: 'txn', revision, succeeded: decision.succeeded, results } as const;
-  return { outcome, change, ...granted(run.leases) };
+  return { outcome, change, jobs: run.jobs, ...granted(run.leases) };
 }
 
 /** As in etcd, a compacted or future revision is refused. The compact revision itself stays readable. */

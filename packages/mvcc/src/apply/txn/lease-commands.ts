@@ -105,7 +105,7 @@ export function endOfLease(state: TxnState, id: number, reason: DeleteReason): R
 function returnedJobs(deletes: readonly KeyEvent[], state: TxnState): Iterable<KeyEvent> {
   const puts = new Map<string, KeyEvent>();
   for (const deleted of deletes) {
-    const key = returnedKey(deleted.key);
+    const key = state.leases.isJob(deleted.before!.lease, deleted.key) ? returnedKey(deleted.key) : undefined;
     // Only plain puts can make two jobs with one key. The first then stays, because a revision changes a key once.
     if (key === undefined || puts.has(key) || state.lookup(key) !== undefined) continue;
     const after = nextRecord(key, deleted.before!.value, undefined, state.revision + 1, 0);

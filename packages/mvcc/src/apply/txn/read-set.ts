@@ -1,9 +1,11 @@
 import {
   type BinaryKey,
   type DeleteOperation,
+  featureLevels,
   inRange,
   isClaimable,
   type KeyRange,
+  newestFeatureLevel,
   onlyKey,
   type Operation,
   prefixRange,
@@ -66,9 +68,16 @@ export class ReadSet {
   #claimed = 0;
   /** The key deletes that may be within such a range. */
   #waitingDeletes = 0;
+  /** The keys that ending leases have, and those that the entry attaches to any lease: in all, and in such a range. */
+  readonly #leased = { all: 0, waiting: 0 };
   #leasesEnd = false;
   #command = 0;
   #first = true;
+
+  constructor(featureLevel: number = newestFeatureLevel) {
+    // These levels assume the worst, and must go on doing so, because a range's limit counts for `scanBytes`.
+    if (featureLevel < featureLevels.jobRecords) this.#countLeased(Infinity, true);
+  }
 
   add(request: WriteRequest, command = 0): void {
     this.#command = command;
@@ -85,7 +94,15 @@ export class ReadSet {
   /** Adds the known keys of ending leases. An earlier command in the entry may attach more. */
   endsLeases(keys: Iterable<BinaryKey>): void {
     this.#leasesEnd = true;
-    for (const key of keys) this.#keys.push(key);
+    for (const key of keys) {
+      this.#keys.push(key);
+      this.#countLeased(1, key.includes(waitingFolder));
+    }
+  }
+
+  #countLeased(keys: number, mayBeWaiting: boolean): void {
+    this.#leased.all += keys;
+    if (mayBeWaiting) this.#leased.waiting += keys;
   }
 
   finish(): WantedReads {
@@ -97,8 +114,12 @@ export class ReadSet {
     let surplus = isPlainQueue(range)
       ? this.#waitingDeletes + (this.#claims.get(range.start) ?? 0)
       : this.#deletedIn(range);
-    // Above this limit, a command that reads a range is refused and resent.
-    if (this.#leasesEnd) surplus += replicatedLimits.leaseDeletesPerEntry;
+    if (this.#leasesEnd) {
+      // The claims of one queue attach keys to another if that is within its running jobs.
+      const apart = isPlainQueue(range) && !range.start.includes('/running/');
+      // Above this limit, a command that reads a range is refused and resent.
+      surplus += Math.min(this.#leased[apart ? 'waiting' : 'all'], replicatedLimits.leaseDeletesPerEntry);
+    }
     const ranges = this.#rangeDeletes;
     for (const deleted of ranges) {
       if (surplus >= surplusMax) return surplusMax;
@@ -130,6 +151,7 @@ export class ReadSet {
   }
 
   #operation(operation: Operation): void {
+    if ('lease' in operation || 'ttlMs' in operation) this.#countLeased(1, operation.key.includes(waitingFolder));
     switch (operation.kind) {
       case 'put':
         // The key of a new job is not known before apply. It is missing, which LevelDB's filters tell from memory.
@@ -158,6 +180,7 @@ export class ReadSet {
   #delete({ range, prev, claim }: DeleteOperation): void {
     if (claim !== undefined) {
       this.#read(range, claim.limit, { values: 'returned' });
+      this.#countLeased(claim.limit, !isPlainQueue(range));
       if (isPlainQueue(range)) {
         this.#claims.set(range.start, (this.#claims.get(range.start) ?? 0) + claim.limit);
         this.#claimed += claim.limit;

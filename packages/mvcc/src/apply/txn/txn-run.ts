@@ -10,6 +10,7 @@ import {
   onlyKey,
   type Operation,
   type OperationResult,
+  parseJobKey,
   type RangeOperation,
   type RawEntry,
   replicatedLimits,
@@ -62,6 +63,8 @@ export class TxnRun {
   readonly #state: TxnState;
   readonly #writes: WriteSet;
   readonly leases: LeaseUse;
+  /** See `Execution.jobs`. */
+  jobs: Set<BinaryKey> | undefined;
   #resultBytes = 0;
 
   constructor(state: TxnState) {
@@ -110,6 +113,8 @@ export class TxnRun {
     for (const { key, record } of jobs) {
       const running = claimedKey(range, key);
       this.#put(running, record.value, this.#writes.lookup(running), lease);
+      // The name of any other key would return it to another queue, where the caller may have no access.
+      if (`${parseJobKey(running)?.queue}waiting/` === range.start) (this.jobs ??= new Set()).add(running);
     }
   }
 
@@ -120,6 +125,7 @@ export class TxnRun {
         const key = enqueue ? numberedKey(operation.key, this.#state.revision + 1, this.#writes.size) : operation.key;
         const before = this.#writes.lookup(key);
         this.#put(key, value, before, this.leases.choose(operation, before));
+        if (enqueue) (this.jobs ??= new Set()).add(key);
         return prev && before !== undefined ? { kind: 'put', prev: this.#entry(key, before) } : { kind: 'put' };
       }
       case 'delete':

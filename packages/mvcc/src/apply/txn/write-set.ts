@@ -1,5 +1,5 @@
-import { type BinaryKey, compareKeys, inRange, type KeyRange, replicatedLimits } from '@coterie/kv/commands';
-import type { KeyEvent, KeyedRecord, KeyRecord, RevisionEvents } from '@coterie/store';
+import { type BinaryKey, compareKeys, type KeyRange, replicatedLimits } from '@coterie/kv/commands';
+import { type KeyEvent, type KeyedRecord, type KeyRecord, OrderedIndex, type RevisionEvents } from '@coterie/store';
 import { Refused, tooLarge, type TxnState } from './execution.js';
 import { entryBytes } from './record.js';
 
@@ -12,6 +12,8 @@ import { entryBytes } from './record.js';
 export class WriteSet {
   readonly #state: TxnState;
   readonly #changes = new Map<BinaryKey, KeyEvent>();
+  /** The changed keys in order, from the first scan that needs them. Most transactions have none. */
+  #ordered: OrderedIndex | undefined;
   #bytes = 0;
 
   constructor(state: TxnState) {
@@ -37,16 +39,18 @@ export class WriteSet {
   }
 
   scan(range: KeyRange, limit: number): readonly KeyedRecord[] {
-    if (this.#changes.size === 0) return this.#state.scan(range, limit);
     const own: KeyedRecord[] = [];
-    let deleted = 0;
-    for (const { key, after } of this.#changes.values()) {
-      if (!inRange(key, range)) continue;
+    let [created, deleted] = [0, 0];
+    for (const key of this.#changedIn(range)) {
+      const { before, after } = this.#changes.get(key)!;
+      if (before === undefined) created++;
       if (after === undefined) deleted++;
-      else own.push({ key, record: after });
+      else if (own.push({ key, record: after }) === limit) break;
     }
-    const merged = this.#state.scan(range, limit + deleted).filter(({ key }) => !this.#changes.has(key));
-    merged.push(...own);
+    const stored = this.#state.scan(range, limit + deleted);
+    this.#state.countVisits?.(stored.length + created);
+    if (own.length + deleted === 0) return stored;
+    const merged = stored.filter(({ key }) => !this.#changes.has(key)).concat(own);
     merged.sort((a, b) => compareKeys(a.key, b.key));
     return merged.length > limit ? merged.slice(0, limit) : merged;
   }
@@ -69,9 +73,18 @@ export class WriteSet {
     return { revision: this.#state.revision + 1, events: [...this.#changes.values()] };
   }
 
+  #changedIn({ start, end }: KeyRange): Iterable<BinaryKey> {
+    if (this.#ordered === undefined && this.changed) {
+      this.#ordered = new OrderedIndex();
+      for (const key of this.#changes.keys()) this.#ordered.add(key);
+    }
+    return this.#ordered?.ascending(start, end) ?? [];
+  }
+
   #add(event: KeyEvent): void {
     if (this.#changes.has(event.key)) throw new Refused({ kind: 'refused', code: 'ERR_DUPLICATE_KEY' });
     this.#changes.set(event.key, event);
+    this.#ordered?.add(event.key);
     if (this.#changes.size > replicatedLimits.changesPerRevision) throw tooLarge(replicatedLimits.changesPerRevision);
     this.#bytes += eventBytes(event);
     if (this.#bytes > replicatedLimits.revisionBytes) throw tooLarge(replicatedLimits.revisionBytes);
