@@ -52,10 +52,11 @@ function linkModules(from, to) {
  * @param {number} level its newest feature level
  */
 function writeData(folder, level) {
-  for (const program of ['write-data.mjs', 'content.mjs', 'recipe-state.mjs', 'feature-state.mjs'])
+  for (const program of ['write-data.mjs', 'content.mjs', 'recipe-state.mjs', 'feature-state.mjs', 'queue-state.mjs'])
     fs.copyFileSync(path.join(checkout, 'packages/coterie/test/released', program), path.join(folder, program));
   const data = path.join(folder, 'data');
-  for (const kind of ['store', 'solo', 'killed', 'cluster', 'recipes', ...(level >= 6 ? ['grown'] : [])]) {
+  const newer = [...(level >= 6 ? ['grown'] : []), ...(level >= 7 ? ['queues'] : [])];
+  for (const kind of ['store', 'solo', 'killed', 'cluster', 'recipes', ...newer]) {
     const { status, signal } = spawnSync(process.execPath, ['write-data.mjs', kind, data], {
       cwd: folder,
       stdio: 'inherit',

@@ -22,6 +22,9 @@ export const releasesWithClients = releases.slice(1);
 /** The releases that have run-time membership, configuration, topics and `ttl()`: 0.3.0 and later. */
 export const releasesWithJoins = releases.slice(2);
 
+/** The releases that have job queues and `history()`: 0.4.0 and later. */
+export const releasesWithQueues = releases.slice(3);
+
 /** @param {string} release */
 function madeAt(release) {
   return Date.parse(JSON.parse(fs.readFileSync(fixture(release, 'manifest.json'), 'utf8')).committed);

@@ -6,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { clientOf, collect, eventually, gatedMember } from '../../../client/test/proxied-cluster.js';
 import { openPeer as openCurrent } from '../../src/index.js';
 import type * as current from '../../src/index.js';
-import { installRelease, releasesWithClients, releasesWithJoins } from './released-build.mjs';
+import { installRelease, releasesWithClients, releasesWithJoins, releasesWithQueues } from './released-build.mjs';
 
 type Build = typeof current;
 
@@ -43,7 +43,8 @@ describe.each(releasesWithClients)('release %s', (release) => {
     await eventually(() => expect([seen, undisturbed]).toEqual([expected, expected]));
   });
 
-  test('as a member is named as too old for history, which works after its upgrade', async () => {
+  const withoutHistory = test.skipIf(releasesWithQueues.includes(release));
+  withoutHistory('as a member is named as too old for history, which works after its upgrade', async () => {
     let open = builds.get(release)!.openPeer;
     const a = await gatedMember(undefined, (options) => open(options));
     const client = await clientOf([a]);

@@ -1,5 +1,5 @@
 // Runs on the released build, which its folder holds: writes one kind of data directory and, beside it, what was read
-// of it last. `node write-data.mjs store|solo|killed|cluster|recipes|grown FOLDER`
+// of it last. `node write-data.mjs store|solo|killed|cluster|recipes|grown|queues FOLDER`
 import { openStore } from '@coterie/mvcc';
 import * as coterie from 'coterie';
 import { once } from 'node:events';
@@ -8,6 +8,7 @@ import net from 'node:net';
 import path from 'node:path';
 import { describe, fill, goOn } from './content.mjs';
 import { writeFeatures } from './feature-state.mjs';
+import { leaveJobs } from './queue-state.mjs';
 import { holdRecipes } from './recipe-state.mjs';
 
 const { openPeer } = coterie;
@@ -127,6 +128,20 @@ const kinds = {
     await writeFeatures(coterie, a);
     await a.backup(fs.createWriteStream(at('grown.backup')));
     keep('grown', await describe(a));
+    die();
+  },
+  /** A peer and a store, killed with one queue in a checkpoint and one only in the log. The backup has both. */
+  async queues() {
+    const source = await openPeer({ name: 'source', cluster: { id: 'released', solo: true } });
+    await Promise.all(
+      [source, await solo('queues'), await openStore({ dir: at('queues-store') })].map(async (kv) => {
+        await leaveJobs(coterie, kv, 'checkpointed');
+        await kv.compact(2, { physical: true });
+        await leaveJobs(coterie, kv, 'logged');
+      }),
+    );
+    // From another peer, because a backup writes a checkpoint.
+    await source.backup(fs.createWriteStream(at('queues.backup')));
     die();
   },
 };

@@ -1,0 +1,54 @@
+import { newestFeatureLevel } from '@coterie/kv/commands';
+import { openStore } from '@coterie/mvcc';
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { createQueue, openPeer, restoreBackup, type Kv } from '../../src/index.js';
+import { unpack } from './archive.mjs';
+import { fixture, releasesWithQueues } from './released-build.mjs';
+
+const cluster = { id: 'released', solo: true } as const;
+
+/** Runs the jobs that `leaveJobs` left. */
+async function drain(kv: Kv, name: string): Promise<void> {
+  const queue = createQueue<string>(kv, { name });
+  expect(await queue.counts()).toEqual({ waiting: 1, delayed: 3, active: 1, failed: 1 });
+  expect(await queue.failed()).toMatchObject([{ id: 'failed', data: 'failed', error: 'Error: refused' }]);
+  expect(await queue.add('again', { id: 'delayed' })).toMatchObject({ added: false });
+  expect(await queue.retry('failed')).toBe(true);
+
+  const runs: string[] = [];
+  const worker = queue.process(({ data, attempt }) => runs.push(`${data} ${attempt}`));
+  const left = { waiting: 0, delayed: 1, active: 0, failed: 0 };
+  await vi.waitFor(async () => expect(await queue.counts()).toEqual(left), 40_000);
+  await worker.close();
+  expect(runs.sort()).toEqual(['delayed 1', 'failed 1', 'retried 2', 'running 1', 'waiting 1']);
+  expect(await queue.cancel('tomorrow')).toBe(true);
+}
+
+const drainAll = (kv: Kv): Promise<unknown> => Promise.all([drain(kv, 'checkpointed'), drain(kv, 'logged')]);
+
+describe.concurrent.each(releasesWithQueues)('waiting, delayed, running and failed jobs of %s', (release) => {
+  const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-queues-'));
+  beforeAll(() => unpack(fixture(release, 'data.br'), folder));
+  afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
+
+  test('run on a peer that was killed', async () => {
+    await using peer = await openPeer({ name: 'queues', dataDir: path.join(folder, 'queues'), cluster });
+    await drainAll(peer);
+    expect(peer.status().featureLevel).toBe(newestFeatureLevel);
+  });
+
+  test('run on a store that was killed', async () => {
+    await using store = await openStore({ dir: path.join(folder, 'queues-store') });
+    await drainAll(store);
+  });
+
+  test('run after a restore', async () => {
+    const options = { name: 'x', dataDir: path.join(folder, 'restored'), cluster };
+    await restoreBackup(fs.createReadStream(path.join(folder, 'queues.backup')), options);
+    await using peer = await openPeer(options);
+    await drainAll(peer);
+  });
+});
