@@ -78,7 +78,9 @@ class ClientHandle extends KvHandle implements ClusterClient {
   }
 
   async transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void> {
-    await this.hold.during(this.#engine.management.transferLeadership(transferRequest(opts), callControl(opts)));
+    await this.hold.during(
+      this.#engine.management.transferLeadership(transferRequest(opts), callControl(opts, 'transferLeadership')),
+    );
   }
 
   // `async`, so that options which are wrong reject as in every call.

@@ -14,7 +14,8 @@
  *   kv.txn({ compare: [cmp.version(key, '==', 0)], success: [op.put(key, 'first')] });
  * ```
  */
-export { checkMethods, choice, isBytes, isPlainObject, isSignal, kindOf, options } from './api/options/arguments.js';
+export { checkMethods, choice, isBytes, isPlainObject, isSignal, kindOf } from './api/options/arguments.js';
+export { options } from './api/options/option-table.js';
 export { callControl, signalOf, throwIfAborted } from './api/options/call-control.js';
 export type { CallOptions, Closable, EndlessOptions } from './api/options/call-options.js';
 export { clear, type Cleared, type ClearOptions } from './api/clear.js';

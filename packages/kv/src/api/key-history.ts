@@ -3,7 +3,7 @@ import type { VersionsPage, VersionsRequest } from '../engine/engine.js';
 import type { KeyHistoryOptions } from './coterie-kv.js';
 import type { IterateContext } from './iterate-entries.js';
 import { optionalInteger } from './options/arguments.js';
-import { callControl, throwIfAborted } from './options/call-control.js';
+import { controlOf, throwIfAborted } from './options/call-control.js';
 import { getRequest } from './requests.js';
 import { decodeEvent } from './watch/kv-watch.js';
 import type { WatchEvent } from './watch/watch.js';
@@ -13,7 +13,7 @@ type Events = AsyncGenerator<WatchEvent<unknown, unknown>, void>;
 /** Implements `CoterieKv.history`. The key is copied now, but invalid arguments are thrown by the first `next`. */
 export function keyHistory(context: IterateContext, key: unknown, opts: KeyHistoryOptions | undefined): Events {
   try {
-    const read = getRequest(context.codec, key, opts);
+    const read = getRequest(context.codec, key, opts, 'history');
     const limit = optionalInteger(opts?.limit, 'limit', 1) ?? Number.MAX_SAFE_INTEGER;
     return readPages(context, () => ({ ...read, limit }), opts);
   } catch (error) {
@@ -28,7 +28,7 @@ async function* readPages(context: IterateContext, first: () => VersionsRequest,
   const read = async (request: VersionsRequest): Promise<VersionsPage> => {
     lifecycle.assertOpen();
     if (engine.versions === undefined) throw new CoterieError('ERR_PROTOCOL', { message: 'the engine has no history' });
-    return engine.versions(request, callControl(opts));
+    return engine.versions(request, controlOf(opts));
   };
   const request = first();
   let { limit } = request;

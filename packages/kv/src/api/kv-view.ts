@@ -2,8 +2,9 @@ import { invariant, invalid } from '@coterie/errors';
 import { checkRequest } from '../command/check-request.js';
 import type { WriteRequest, WriteResult } from '../command/operation.js';
 import type { CallControl, KvEngine, WatchRequest } from '../engine/engine.js';
-import { flag, integer, isPlainObject, kindOf, optionalInteger, options } from './options/arguments.js';
-import { callControl, signalOf } from './options/call-control.js';
+import { flag, integer, isPlainObject, kindOf, optionalInteger } from './options/arguments.js';
+import { options } from './options/option-table.js';
+import { callControl, controlOf, signalOf } from './options/call-control.js';
 import type { CallOptions, EndlessOptions } from './options/call-options.js';
 import { keyCodec, storedKeysSymbol, valueCodec, withStoredKeys } from './encoding/codecs.js';
 import type { KeyEncoding, ValueEncoding } from './encoding/encoding.js';
@@ -107,7 +108,7 @@ export class KvView implements Placed {
       lifecycle.assertOpen();
       checked = make();
       checkRequest(checked, this.#codec.limits);
-      control = callControl(opts);
+      control = controlOf(opts);
     } catch (error) {
       throw notSent(error);
     }
@@ -138,7 +139,7 @@ export class KvView implements Placed {
     n: number,
     opts?: CallOptions & { min?: number | undefined; max?: number | undefined; ttlMs?: number | undefined },
   ): Promise<AddResult> {
-    return result.addResult(await this.#write(() => addOperation(this.#codec, key, n, opts), opts));
+    return result.addResult(await this.#write(() => addOperation(this.#codec, key, n, options(opts, 'add')), opts));
   }
 
   async compact(revision: number, opts?: CallOptions & { physical?: boolean | undefined }): Promise<void> {
@@ -148,6 +149,7 @@ export class KvView implements Placed {
   async txn(spec: unknown, opts?: CallOptions): Promise<result.DecodedTxn> {
     let plan: TxnPlan | undefined;
     const done = await this.#write(() => {
+      options(opts, 'txn');
       const planned = new TxnCompiler(this.#codec).compile(txnParts(spec));
       plan = planned.plan;
       return planned.operation;
@@ -168,7 +170,7 @@ export class KvView implements Placed {
     const call = beforeSending((): UpdateCall => {
       lifecycle.assertOpen();
       const choice = updateChoice(fn, opts, codec.limits.updateAttempts);
-      return { key: codec.key(key, 'key'), fn, ...choice, control: callControl(opts) };
+      return { key: codec.key(key, 'key'), fn, ...choice, control: controlOf(opts) };
     });
     return updateKey({ engine, codec, pacer, random }, call);
   }
@@ -177,8 +179,8 @@ export class KvView implements Placed {
     const { engine, lifecycle } = this.#core;
     lifecycle.assertOpen();
     const codec = this.#codec;
-    const checked = request.getRequest(codec, key, opts);
-    const control = callControl(opts);
+    const checked = request.getRequest(codec, key, opts, 'get');
+    const control = controlOf(opts);
     const { entry } = await engine.get(checked, control);
     return entry === undefined ? undefined : codec.entry(entry);
   }
@@ -188,14 +190,14 @@ export class KvView implements Placed {
     lifecycle.assertOpen();
     const codec = this.#codec;
     const checked = request.getManyRequest(codec, keys, opts);
-    const found = await readKeys(engine, checked.keys, checked.read, deadline(callControl(opts), pacer));
+    const found = await readKeys(engine, checked.keys, checked.read, deadline(controlOf(opts), pacer));
     return pacer.map(found, (entry) => (entry === undefined ? undefined : codec.entry(entry)));
   }
 
   async ttl(key: unknown, opts?: CallOptions): Promise<number | undefined> {
     const { engine, lifecycle, pacer } = this.#core;
     lifecycle.assertOpen();
-    return readTtl(engine, this.#codec.key(key, 'key'), deadline(callControl(opts), pacer));
+    return readTtl(engine, this.#codec.key(key, 'key'), deadline(callControl(opts, 'ttl'), pacer));
   }
 
   async expire(key: unknown, opts: ExpireOptions): Promise<boolean> {
@@ -215,7 +217,7 @@ export class KvView implements Placed {
     lifecycle.assertOpen();
     const codec = this.#codec;
     const checked = request.rangeRequest(codec, range, opts);
-    const control = callControl(opts);
+    const control = controlOf(opts);
     return result.rangeResult(codec, await engine.range(checked, control), checked.keysOnly, pacer);
   }
 
@@ -265,7 +267,7 @@ export class KvView implements Placed {
     const { lifecycle, leases } = this.#core;
     const { id, ttlMs, keepAlive, control } = beforeSending(() => {
       lifecycle.assertOpen();
-      return { ...request.grantOf(opts), control: callControl(opts) };
+      return { ...request.grantOf(opts), control: controlOf(opts) };
     });
     return leases.grant(this.#codec, id, ttlMs, keepAlive, control);
   }
@@ -274,14 +276,14 @@ export class KvView implements Placed {
     const { lifecycle, leases } = this.#core;
     lifecycle.assertOpen();
     const checked = integer(id, 'id', 1);
-    const keepAlive = flag(options(opts)?.keepAlive, 'keepAlive');
-    return leases.attach(this.#codec, checked, keepAlive, callControl(opts));
+    const keepAlive = flag(options(opts, 'attachLease')?.keepAlive, 'keepAlive');
+    return leases.attach(this.#codec, checked, keepAlive, controlOf(opts));
   }
 
   async leases(opts?: CallOptions): Promise<readonly LeaseInfo[]> {
     const { engine, lifecycle, pacer } = this.#core;
     lifecycle.assertOpen();
-    return listLeases(engine, pacer, callControl(opts));
+    return listLeases(engine, pacer, callControl(opts, 'leases'));
   }
 
   namespace(prefix: unknown): KvView {

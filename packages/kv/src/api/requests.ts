@@ -2,7 +2,8 @@ import { invalid } from '@coterie/errors';
 import type { BinaryKey } from '../command/binary-key.js';
 import type { WriteRequest } from '../command/operation.js';
 import type { GetRequest, IterateRequest, RangeRequest, ReadRequest, WatchRequest } from '../engine/engine.js';
-import { choice, flag, integer, isPlainObject, kindOf, optionalInteger, options } from './options/arguments.js';
+import { choice, flag, integer, isPlainObject, kindOf, optionalInteger } from './options/arguments.js';
+import { options } from './options/option-table.js';
 import { mergeRanges } from '../command/key-range.js';
 import type { GetOptions, PutOptions, RangeOptions } from './kv.js';
 import { checkLeaseRequest } from '../command/check-lease.js';
@@ -24,7 +25,7 @@ export function putRequest(
 ): WriteRequest {
   const binary = codec.key(key, 'key');
   const bytes = codec.value(value, 'value');
-  const opts = options(given);
+  const opts = options(given, 'put');
   if (opts === undefined) return { kind: 'put', key: binary, value: bytes, prev: false };
   const lease = leaseChoice(opts);
   const prev = flag(opts.prev, 'prev');
@@ -36,7 +37,7 @@ export function putRequest(
 
 /** How a lease is to be made. */
 export function grantOf(given: NewLeaseOptions): { id: number; ttlMs: number; keepAlive: boolean } {
-  const opts = options(given);
+  const opts = options(given, 'lease');
   const ttlMs = integer(opts?.ttlMs, 'ttlMs', 1);
   const id = optionalInteger(opts?.id, 'id', 1) ?? 0;
   const keepAlive = opts?.keepAlive === undefined || flag(opts.keepAlive, 'keepAlive');
@@ -51,17 +52,16 @@ export function deleteRequest(
 ): WriteRequest {
   const ranged = isPlainObject(what);
   const range = codec.target(what, ranged ? 'range' : 'key');
-  const opts = options(given);
+  const opts = options(given, ranged ? 'delete of a range' : 'delete');
   const prev = flag(opts?.prev, 'prev');
   const ifRevision = optionalInteger(opts?.ifRevision, 'ifRevision', 0);
   if (ifRevision === undefined) return { kind: 'delete', range, prev };
-  if (ranged) throw invalid('ifRevision', 'applies to a single key and cannot be used with a range');
   return { kind: 'delete', range, prev, ifRevision };
 }
 
 export function compactRequest(revision: number, given: { physical?: boolean | undefined } | undefined): WriteRequest {
   const checked = integer(revision, 'revision', 1);
-  const physical = flag(options(given)?.physical, 'physical');
+  const physical = flag(options(given, 'compact')?.physical, 'physical');
   return physical ? { kind: 'compact', revision: checked, physical } : { kind: 'compact', revision: checked };
 }
 
@@ -77,11 +77,16 @@ function readRequest(opts: GetOptions | undefined): ReadRequest {
   };
 }
 
-export function getRequest(codec: ViewCodec, key: unknown, given: GetOptions | undefined): GetRequest {
+export function getRequest(
+  codec: ViewCodec,
+  key: unknown,
+  given: GetOptions | undefined,
+  call: 'get' | 'history',
+): GetRequest {
   const binary = codec.key(key, 'key');
   if (given === undefined) return { consistency: 'linearizable', key: binary };
   // The spread comes last: V8 creates a new hidden class whenever a literal adds to a leading spread.
-  return { key: binary, ...readRequest(options(given)) };
+  return { key: binary, ...readRequest(options(given, call)) };
 }
 
 export function getManyRequest(
@@ -96,12 +101,12 @@ export function getManyRequest(
   const bytes = binary.reduce((sum, key) => sum + key.length, 0);
   const { commandBytes } = codec.limits;
   if (bytes > commandBytes) throw tooLarge(`keys has ${bytes} bytes`, 'commandBytes', commandBytes);
-  return { keys: binary, read: readRequest(options(given)) };
+  return { keys: binary, read: readRequest(options(given, 'getMany')) };
 }
 
 export function rangeRequest(codec: ViewCodec, range: unknown, given: RangeOptions | undefined): RangeRequest {
   const keys = codec.range(range, 'range');
-  const opts = options(given);
+  const opts = options(given, 'range');
   return {
     range: keys,
     ...readRequest(opts),
@@ -118,7 +123,7 @@ export function iterateRequest(
   given: { revision?: number | undefined; reverse?: boolean | undefined } | undefined,
 ): IterateRequest {
   const keys = codec.range(range, 'range');
-  const opts = options(given);
+  const opts = options(given, 'iterate');
   const reverse = flag(opts?.reverse, 'reverse');
   const revision = optionalInteger(opts?.revision, 'revision', 1);
   return revision === undefined ? { range: keys, reverse } : { range: keys, reverse, revision };
@@ -139,7 +144,7 @@ function watchTargets(codec: ViewCodec, what: unknown): WatchRequest['ranges'] {
 
 export function watchRequest(codec: ViewCodec, what: unknown, given: WatchOptions | undefined): WatchRequest {
   const ranges = watchTargets(codec, what);
-  const opts = options(given);
+  const opts = options(given, 'watch');
   const from = optionalInteger(opts?.fromRevision, 'fromRevision', 0);
   const initial = flag(opts?.initial, 'initial');
   if (initial && from !== undefined)

@@ -36,7 +36,7 @@ export async function backUp(
   to: ByteSink,
   opts: BackupOptions | undefined,
 ): Promise<BackupReport> {
-  const control: CallControl = callControl(opts);
+  const control: CallControl = callControl(opts, 'backup');
   const stream = open({
     consistency: choice(opts?.consistency, ['linearizable', 'serializable', 'lease'], 'consistency') ?? 'linearizable',
   });

@@ -94,7 +94,7 @@ export class PeerHandle extends KvHandle implements Peer {
   }
 
   async *statusChanges(opts?: EndlessOptions): AsyncIterableIterator<PeerStatus> {
-    const signal = signalOf(options(opts)?.signal);
+    const signal = signalOf(options(opts, 'statusChanges')?.signal);
     const stream = this.#parts.engine.statuses(null);
     const stop = (): void => stream.close();
     const unlisten = signal === undefined ? undefined : onceAborted(signal, stop);
@@ -112,7 +112,7 @@ export class PeerHandle extends KvHandle implements Peer {
 
   async transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void> {
     const request = transferRequest(opts);
-    const control = callControl(opts);
+    const control = callControl(opts, 'transferLeadership');
     await this.hold.during(this.#parts.engine.transferLeadership(request, control));
   }
 

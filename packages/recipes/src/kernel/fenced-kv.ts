@@ -2,6 +2,7 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import {
   expireKey,
+  isPlainObject,
   notSent,
   op,
   options,
@@ -70,7 +71,7 @@ class Fenced {
     opts: CallOptions | undefined,
     depth: 1 | 2,
   ): Promise<DecodedTxn> {
-    const { signal, timeoutMs } = options(opts) ?? {};
+    const { signal, timeoutMs } = opts ?? {};
     this.#holding.assertHeld();
     let done: DecodedTxn;
     try {
@@ -85,13 +86,13 @@ class Fenced {
   }
 
   async put(key: unknown, value: unknown, opts?: PutOptions): Promise<unknown> {
-    const { ifRevision, lease, ttlMs, prev } = options(opts) ?? {};
+    const { ifRevision, lease, ttlMs, prev } = writeOptions(opts, 'put') ?? {};
     const put = this.#kv.op.put(key, value, { lease, ttlMs, prev });
     return this.#changed(key, ifRevision, put, opts);
   }
 
   async delete(what: unknown, opts?: CallOptions & { prev?: boolean; ifRevision?: number }): Promise<unknown> {
-    const { ifRevision, prev } = options(opts) ?? {};
+    const { ifRevision, prev } = writeOptions(opts, isPlainObject(what) ? 'delete of a range' : 'delete') ?? {};
     return this.#changed(what, ifRevision, this.#kv.op.delete(what, { prev }), opts);
   }
 
@@ -116,7 +117,7 @@ class Fenced {
   }
 
   async add(key: unknown, n: number, opts?: CallOptions & OpAddOptions): Promise<unknown> {
-    const { min, max, ttlMs } = options(opts) ?? {};
+    const { min, max, ttlMs } = writeOptions(opts, 'add') ?? {};
     const texts = this.#kv.withEncoding({ value: 'utf8' });
     const parts = { success: [this.#kv.op.add(key, n, { min, max, ttlMs })], failure: [texts.op.get(key)] };
     const { succeeded, revision, results } = await this.#write(parts, opts, 2);
@@ -126,7 +127,7 @@ class Fenced {
   }
 
   async txn(spec: TxnSpec<readonly AnyOp[], readonly AnyOp[]>, opts?: CallOptions): Promise<unknown> {
-    return this.#write(spec, opts, 1);
+    return this.#write(spec, writeOptions(opts, 'txn'), 1);
   }
 
   async update(key: unknown, fn: UpdateFn, opts?: UpdateOptions): Promise<unknown> {
@@ -197,6 +198,15 @@ class Fenced {
     return fencedKv(this.#kv.withEncoding(encoding), this.#holding);
   }
 }
+
+/** Validates the names of a write's options. An error has the outcome 'not-applied'. */
+const writeOptions: typeof options = (opts, call) => {
+  try {
+    return options(opts, call);
+  } catch (error) {
+    throw notSent(error);
+  }
+};
 
 /** Renames an invalid argument as the caller knows it: `key` instead of `success[0].success[0].key`. */
 function withCallerArgument(error: unknown, depth: number): unknown {

@@ -32,22 +32,6 @@ export function isSignal(value: unknown): value is AbortSignal {
   );
 }
 
-/** The option names of all calls. One set suffices to catch misspellings. */
-const optionNames: ReadonlySet<string> = new Set([
-  ...['signal', 'timeoutMs', 'consistency', 'revision', 'minRevision', 'limit', 'reverse', 'keysOnly', 'countOnly'],
-  ...['lease', 'ttlMs', 'prev', 'ifRevision', 'min', 'max', 'maxAttempts', 'physical', 'to', 'id', 'keepAlive'],
-  ...['fromRevision', 'only', 'initial', 'progress', 'overflow'],
-]);
-
-/** Validates the optional options object of a call. */
-export function options<T extends object>(opts: T | undefined, argument = 'options'): T | undefined {
-  if (opts === undefined) return undefined;
-  if (!isPlainObject(opts)) throw invalid(argument, `must be a plain object, not ${kindOf(opts)}`);
-  // A misspelt condition must not turn into an unconditional write.
-  for (const name in opts) if (!optionNames.has(name)) throw invalid(`${argument}.${name}`, 'is not an option');
-  return opts;
-}
-
 /** Validates an optional boolean. Default false. */
 export function flag(value: boolean | undefined, argument: string): boolean {
   if (value === undefined) return false;

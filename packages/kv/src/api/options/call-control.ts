@@ -1,6 +1,7 @@
 import { CoterieError, invalid } from '@coterie/errors';
 import type { CallControl } from '../../engine/engine.js';
-import { isSignal, kindOf, options } from './arguments.js';
+import { isSignal, kindOf } from './arguments.js';
+import { options, type CallName } from './option-table.js';
 import type { CallOptions } from './call-options.js';
 
 const plain: CallControl = Object.freeze({});
@@ -22,12 +23,16 @@ export function signalOf(signal: AbortSignal | undefined): AbortSignal | undefin
 }
 
 /**
- * Converts a call's signal and timeout for the engine.
+ * Validates the names of a call's options, and converts its signal and timeout for the engine.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_ABORTED or ERR_TIMEOUT; the call must not be sent then
  */
-export function callControl(given: CallOptions | undefined): CallControl {
-  const opts = options(given);
+export function callControl(given: CallOptions | undefined, call?: CallName): CallControl {
+  return controlOf(options(given, call));
+}
+
+/** Like `callControl`, for options whose names are already validated. */
+export function controlOf(opts: CallOptions | undefined): CallControl {
   if (opts === undefined) return plain;
   const { timeoutMs } = opts;
   const signal = signalOf(opts.signal);

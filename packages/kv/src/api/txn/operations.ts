@@ -1,7 +1,8 @@
 import { CoterieError, invalid } from '@coterie/errors';
 import type { CompareSign, Comparison, JobClaim, Operation } from '../../command/operation.js';
 import { replicatedLimits } from '../../limits.js';
-import { flag, integer, isBytes, isPlainObject, kindOf, optionalInteger, options } from '../options/arguments.js';
+import { flag, integer, isBytes, isPlainObject, kindOf, optionalInteger } from '../options/arguments.js';
+import { options } from '../options/option-table.js';
 import { isDetached } from '../encoding/codecs.js';
 import type { KeyLike } from '../encoding/encoding.js';
 import { leaseChoice } from '../lease/lease.js';
@@ -88,7 +89,7 @@ function keptOptions<T extends object>(opts: T | undefined): T | undefined {
 function putSpec(view: ViewCodec | undefined, key: unknown, value: unknown, given?: OpPutOptions): OpSpec {
   const [ownKey, ownValue, opts] = [kept(key), kept(value), keptOptions(given)];
   return make('put', view, (codec) => {
-    const lease = leaseChoice(options(opts));
+    const lease = leaseChoice(options(opts, 'op.put'));
     return {
       kind: 'put',
       key: codec.key(ownKey, 'key'),
@@ -99,9 +100,17 @@ function putSpec(view: ViewCodec | undefined, key: unknown, value: unknown, give
   });
 }
 
-function getSpec(view: ViewCodec | undefined, key: unknown): OpSpec {
+/** For an operation that has no options. As a callback of `map`, it receives an index in their place. */
+function checkNoOptions(given: unknown, call: 'op.get' | 'op.txn'): void {
+  if (isPlainObject(given)) options(given, call);
+}
+
+function getSpec(view: ViewCodec | undefined, key: unknown, given: unknown): OpSpec {
   const ownKey = kept(key);
-  return make('get', view, (codec) => ({ kind: 'get', key: codec.key(ownKey, 'key') }));
+  return make('get', view, (codec) => {
+    checkNoOptions(given, 'op.get');
+    return { kind: 'get', key: codec.key(ownKey, 'key') };
+  });
 }
 
 function rangeSpec(view: ViewCodec | undefined, range: unknown, given?: OpRangeOptions): OpSpec {
@@ -109,7 +118,7 @@ function rangeSpec(view: ViewCodec | undefined, range: unknown, given?: OpRangeO
   return make('range', view, (codec) => ({
     kind: 'range',
     range: codec.range(ownRange, 'range'),
-    limit: optionalInteger(options(opts)?.limit, 'limit', 1) ?? 0,
+    limit: optionalInteger(options(opts, 'op.range')?.limit, 'limit', 1) ?? 0,
     reverse: flag(opts?.reverse, 'reverse'),
     keysOnly: flag(opts?.keysOnly, 'keysOnly'),
     countOnly: flag(opts?.countOnly, 'countOnly'),
@@ -121,7 +130,7 @@ function deleteSpec(view: ViewCodec | undefined, what: unknown, given?: { prev?:
   return make('delete', view, (codec) => ({
     kind: 'delete',
     range: codec.target(target, isPlainObject(target) ? 'range' : 'key'),
-    prev: flag(options(opts)?.prev, 'prev'),
+    prev: flag(options(opts, isPlainObject(target) ? 'op.delete of a range' : 'op.delete')?.prev, 'prev'),
   }));
 }
 
@@ -134,10 +143,10 @@ export function addOperation(
 ): Extract<Operation, { kind: 'add' }> {
   const binary = codec.key(key, 'key');
   const delta = integer(n, 'n');
-  if (options(opts) === undefined) return { kind: 'add', key: binary, delta };
-  const min = optionalInteger(opts!.min, 'min');
-  const max = optionalInteger(opts!.max, 'max');
-  const ttlMs = optionalInteger(opts!.ttlMs, 'ttlMs', 1);
+  if (opts === undefined) return { kind: 'add', key: binary, delta };
+  const min = optionalInteger(opts.min, 'min');
+  const max = optionalInteger(opts.max, 'max');
+  const ttlMs = optionalInteger(opts.ttlMs, 'ttlMs', 1);
   if (min !== undefined && max !== undefined && min > max) throw invalid('min', `is ${min}, above max ${max}`);
   return {
     kind: 'add',
@@ -151,7 +160,7 @@ export function addOperation(
 
 function addSpec(view: ViewCodec | undefined, key: unknown, n: number, given?: OpAddOptions): OpSpec {
   const [ownKey, opts] = [kept(key), keptOptions(given)];
-  return make('add', view, (codec) => addOperation(codec, ownKey, n, opts));
+  return make('add', view, (codec) => addOperation(codec, ownKey, n, options(opts, 'op.add')));
 }
 
 /** Longer lists are rejected without being read. `checkRequest` applies the exact limit later. */
@@ -179,8 +188,9 @@ export function txnParts(spec: unknown): TxnParts {
   };
 }
 
-function txnSpec(spec: unknown): TxnOpSpec {
+function txnSpec(spec: unknown, given?: unknown): TxnOpSpec {
   try {
+    checkNoOptions(given, 'op.txn');
     return { [brand]: 'txn', parts: txnParts(spec) };
   } catch (error) {
     return { [brand]: 'txn', parts: error as CoterieError };
@@ -226,7 +236,7 @@ function compareValue(view: ViewCodec | undefined, what: unknown, sign: CompareS
 function operationsOf(view: ViewCodec | undefined): unknown {
   return {
     put: (key: unknown, value: unknown, opts?: OpPutOptions) => putSpec(view, key, value, opts),
-    get: (key: unknown) => getSpec(view, key),
+    get: (key: unknown, opts?: unknown) => getSpec(view, key, opts),
     range: (range: unknown, opts?: OpRangeOptions) => rangeSpec(view, range, opts),
     delete: (what: unknown, opts?: { prev?: boolean }) => deleteSpec(view, what, opts),
     add: (key: unknown, n: number, opts?: OpAddOptions) => addSpec(view, key, n, opts),

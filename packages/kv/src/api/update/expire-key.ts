@@ -4,8 +4,9 @@ import { replicatedLimits } from '../../limits.js';
 import type { Entry } from '../entry.js';
 import type { ExpireOptions } from '../extended-kv.js';
 import type { AnyKv, Kv } from '../kv.js';
-import { integer, options } from '../options/arguments.js';
-import { callControl } from '../options/call-control.js';
+import { integer } from '../options/arguments.js';
+import { options } from '../options/option-table.js';
+import { controlOf } from '../options/call-control.js';
 import { beforeSending, notSent } from '../outcome.js';
 import { Pacer } from '../runtime/pacing.js';
 import { systemClock, systemRandom, systemScheduler } from '../runtime/system-time.js';
@@ -39,7 +40,7 @@ export async function expireWith(
   opts: ExpireOptions,
   { pacer, random, attempts }: ExpireRetries,
 ): Promise<boolean> {
-  const { ttlMs, control } = beforeSending(() => ({ ttlMs: checkedTtl(opts), control: callControl(opts) }));
+  const { ttlMs, control } = beforeSending(() => ({ ttlMs: checkedTtl(opts), control: controlOf(opts) }));
   const left = deadline(control, pacer);
   const raw = kv.withEncoding({ value: 'bytes' }) as Kv<unknown, Uint8Array>;
   let seen: Entry<unknown, Uint8Array> | undefined;
@@ -70,7 +71,7 @@ export async function expireWith(
 
 /** @returns undefined for no expiry */
 function checkedTtl(opts: ExpireOptions): number | undefined {
-  const given = options(opts)?.ttlMs;
+  const given = options(opts, 'expire')?.ttlMs;
   if (given === undefined) throw invalid('ttlMs', 'is required: pass Infinity to remove the expiry');
   if (given === Infinity) return undefined;
   const ttlMs = integer(given, 'ttlMs', 1);

@@ -1,6 +1,7 @@
 import { CoterieError, invalid } from '@coterie/errors';
 import { backoffDelay } from '@coterie/system';
-import { kindOf, optionalInteger, options } from '../options/arguments.js';
+import { kindOf, optionalInteger } from '../options/arguments.js';
+import { options } from '../options/option-table.js';
 import type { Entry } from '../entry.js';
 import type { Updated, UpdateOptions } from '../kv.js';
 import { leaseChoice } from '../lease/lease.js';
@@ -43,7 +44,7 @@ export interface UpdateChoice {
 export function updateChoice(fn: unknown, opts: UpdateOptions | undefined, attempts: number): UpdateChoice {
   return beforeSending(() => {
     if (typeof fn !== 'function') throw invalid('fn', `must be a function, not ${kindOf(fn)}`);
-    const lease = leaseChoice(options(opts));
+    const lease = leaseChoice(options(opts, 'update'));
     return { attempts: optionalInteger(opts?.maxAttempts, 'maxAttempts', 1) ?? attempts, lease };
   });
 }

@@ -1,0 +1,87 @@
+import { invalid } from '@coterie/errors';
+import { isPlainObject, kindOf } from './arguments.js';
+
+interface Row {
+  readonly takes: readonly string[];
+  /** Options of other calls that restrict a write. Ignoring one would destroy data that the caller wants to keep. */
+  readonly refuses?: readonly (keyof typeof remedies)[];
+}
+
+const remedies = {
+  ifRevision: 'use cmp.modRevision in a transaction',
+  limit: 'read the keys with range, then delete those',
+};
+
+const control = ['signal', 'timeoutMs'];
+const read = [...control, 'consistency', 'revision', 'minRevision'];
+const page = ['limit', 'reverse', 'keysOnly', 'countOnly'];
+
+const table = {
+  get: { takes: read },
+  getMany: { takes: read },
+  range: { takes: [...read, ...page] },
+  history: { takes: [...read, 'limit'] },
+  ttl: { takes: control },
+  iterate: { takes: ['signal', 'revision', 'reverse', 'limit'] },
+  watch: { takes: ['signal', 'fromRevision', 'prev', 'only', 'initial', 'progress', 'overflow'] },
+  put: { takes: [...control, 'lease', 'ttlMs', 'prev', 'ifRevision'] },
+  delete: { takes: [...control, 'prev', 'ifRevision'] },
+  'delete of a range': { takes: [...control, 'prev'], refuses: ['ifRevision', 'limit'] },
+  add: { takes: [...control, 'min', 'max', 'ttlMs'], refuses: ['ifRevision'] },
+  update: { takes: [...control, 'lease', 'ttlMs', 'maxAttempts'], refuses: ['ifRevision'] },
+  expire: { takes: [...control, 'ttlMs'], refuses: ['ifRevision'] },
+  txn: { takes: control, refuses: ['ifRevision'] },
+  compact: { takes: [...control, 'physical'], refuses: ['ifRevision'] },
+  'op.get': { takes: [] },
+  'op.range': { takes: page },
+  'op.put': { takes: ['lease', 'ttlMs', 'prev'], refuses: ['ifRevision'] },
+  'op.delete': { takes: ['prev'], refuses: ['ifRevision'] },
+  'op.delete of a range': { takes: ['prev'], refuses: ['ifRevision', 'limit'] },
+  'op.add': { takes: ['min', 'max', 'ttlMs'], refuses: ['ifRevision'] },
+  'op.txn': { takes: [], refuses: ['ifRevision'] },
+  lease: { takes: [...control, 'ttlMs', 'id', 'keepAlive'] },
+  attachLease: { takes: [...control, 'keepAlive'] },
+  leases: { takes: control },
+  'lease.renew': { takes: control },
+  'lease.keys': { takes: control },
+  'lease.revoke': { takes: control, refuses: ['ifRevision'] },
+  backup: { takes: [...control, 'consistency'] },
+  statusChanges: { takes: ['signal'] },
+  transferLeadership: { takes: [...control, 'to'] },
+  'a management call': { takes: control },
+} satisfies Record<string, Row>;
+
+/** A call or operation, as messages name it. */
+export type CallName = keyof typeof table;
+
+/** The calls that have warned, for every known option. */
+const warned: ReadonlyMap<string, Set<CallName>> = new Map(
+  Object.values<Row>(table).flatMap(({ takes }) => takes.map((name) => [name, new Set()])),
+);
+
+/**
+ * Validates the names in the optional options object of a call. Most options of other calls only cause a warning,
+ * because programs may pass one object to several calls.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
+export function options<T extends object>(opts: T | undefined, call: CallName = 'a management call'): T | undefined {
+  if (opts === undefined) return undefined;
+  if (!isPlainObject(opts)) throw invalid('options', `must be a plain object, not ${kindOf(opts)}`);
+  const { takes }: Row = table[call];
+  for (const name in opts) if (!takes.includes(name) && opts[name] !== undefined) refuseOrWarn(call, name);
+  return opts;
+}
+
+function refuseOrWarn(call: CallName, name: string): void {
+  const calls = warned.get(name);
+  // A misspelt condition must not turn into an unconditional write.
+  if (calls === undefined) throw invalid(`options.${name}`, 'is not an option');
+  if (calls.has(call)) return;
+  const { takes, refuses }: Row = table[call];
+  const refused = refuses?.find((each) => each === name);
+  if (refused !== undefined) throw invalid(name, `is not supported by ${call}: ${remedies[refused]}`);
+  calls.add(call);
+  const text = `${call} ignores the option ${name}; it takes ${takes.join(', ') || 'no options'}`;
+  process.emitWarning(text, 'CoterieWarning', 'COTERIE_IGNORED_OPTION');
+}
