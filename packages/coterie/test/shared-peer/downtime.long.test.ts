@@ -19,6 +19,23 @@ function setClocks(wallMs: number, uptimeMs = wallMs): void {
   vi.spyOn(os, 'uptime').mockImplementation(() => (performance.now() + uptimeMs) / 1_000);
 }
 
+interface Machine {
+  readonly host: string;
+  readonly bootId?: string;
+}
+const linux: Machine = { host: 'a', bootId: '1' };
+const other: Machine = { host: 'a' };
+const { readFileSync } = fs;
+
+function setMachine({ host, bootId }: Machine): void {
+  vi.spyOn(os, 'hostname').mockReturnValue(host);
+  vi.spyOn(fs, 'readFileSync').mockImplementation((file, options) => {
+    if (!String(file).endsWith('/boot_id')) return readFileSync(file, options);
+    if (bootId === undefined) throw new Error('no such file');
+    return bootId;
+  });
+}
+
 afterEach(() => void vi.restoreAllMocks());
 
 /** Puts a key with a TTL of ten hours, at an uptime of five hours. */
@@ -45,35 +62,40 @@ describe('the downtime of a shared peer', () => {
     expect(await Promise.all([kv.get('k'), kv.get('later')])).toMatchObject([undefined, { value: 'v' }]);
   });
 
-  it.each([
-    ['counts', 3, 8, 7],
-    ['ignores a forward jump of the system clock', 9, 6, 9],
-    ['ignores a backward jump of the system clock', -9, 6, 10],
-    ['counts from the boot after a reboot', 8, 2, 8],
-  ])('%s', async (_, wall, uptime, left) => {
+  it.each<[string, Machine, Machine, number, number, number]>([
+    ['counts within one boot', linux, linux, 3, 8, 7],
+    ['counts in another container of the machine', linux, { ...linux, host: 'b' }, 3, 8, 7],
+    ['ignores a forward jump of the system clock', linux, linux, 9, 6, 9],
+    ['ignores a backward jump of the system clock', linux, linux, -9, 6, 10],
+    ['does not count if the uptime is smaller', linux, linux, 8, 2, 10],
+    ['does not count after a reboot', linux, { ...linux, bootId: '2' }, 8, 2, 10],
+    ['does not count on another machine with the same name and boot time', linux, { ...linux, bootId: '2' }, 3, 8, 10],
+    ['does not count if only the first host has a boot id', linux, other, 3, 8, 10],
+    ['does not count if only the second host has a boot id', other, linux, 3, 8, 10],
+    ['without a boot id, counts within one boot', other, other, 3, 8, 7],
+    ['without a boot id, allows for an uptime in whole seconds', other, other, 3, 8 - 1 / 3_600, 7],
+    ['without a boot id, does not count on another host', other, { host: 'b' }, 3, 8, 10],
+    ['without a boot id, does not count with a later boot time', other, other, 8, 6, 10],
+    ['without a boot id, does not count with an earlier boot time', other, other, 3, 9, 10],
+  ])('%s', async (_, first, second, wall, uptime, left) => {
+    setMachine(first);
     const options = await prepared();
+    setMachine(second);
     setClocks(wall * hourMs, uptime * hourMs);
     expect([await hoursLeft(options), await hoursLeft(options)]).toEqual([left, left]);
   });
 
-  it('adds the time since a reboot to the time for which the host ran', async () => {
-    const options = await prepared();
-    // As if the host had started two hours before its last write.
-    const file = `${String(options.dataDir)}/ANCHOR`;
-    const anchor = JSON.parse(fs.readFileSync(file, 'utf8')) as Record<string, number>;
-    for (const clock of ['logTimeMs', 'wallMs', 'uptimeMs']) anchor[clock] = anchor[clock]! - 2 * hourMs;
-    fs.writeFileSync(file, JSON.stringify(anchor));
-    setClocks(8 * hourMs, 2 * hourMs);
-    expect(await hoursLeft(options)).toBe(8);
-  });
-
-  it.runIf(process.platform === 'linux')('counts from the boot if the new uptime exceeds the old one', async () => {
+  it.each([
+    ['counts with a boot id', linux, 7],
+    ['does not count without a boot id', other, 10],
+  ])('after a host of release 0.4.0, %s', async (_, machine, left) => {
+    setMachine(machine);
     const options = await prepared();
     const file = `${String(options.dataDir)}/ANCHOR`;
-    const anchor = JSON.parse(fs.readFileSync(file, 'utf8')) as object;
-    fs.writeFileSync(file, JSON.stringify({ ...anchor, bootId: 'an earlier boot' }));
-    setClocks(8 * hourMs, 6 * hourMs);
-    expect(await hoursLeft(options)).toBe(4);
+    const released = ['owner', 'logTimeMs', 'wallMs', 'uptimeMs', 'bootId'];
+    fs.writeFileSync(file, JSON.stringify(JSON.parse(fs.readFileSync(file, 'utf8')), released));
+    setClocks(3 * hourMs, 8 * hourMs);
+    expect(await hoursLeft(options)).toBe(left);
   });
 
   it('may last a year', async () => {

@@ -7,7 +7,10 @@ import { wallNow } from '@coterie/system';
  */
 const driftMsMax = 50;
 
-/** Three clocks at one moment. */
+/** How far two readings of one boot time may differ. On macOS and the BSDs, `uv_uptime` counts whole seconds. */
+const bootTimeErrorMsMax = 2_000;
+
+/** Three clocks at one moment. Release 0.4.0 reads the same file, so fields keep their meaning. */
 interface Anchor {
   /** The member and the term in which it led. Log time may have paused in any later term. */
   readonly owner: string;
@@ -15,9 +18,11 @@ interface Anchor {
   readonly wallMs: number;
   readonly uptimeMs: number;
   readonly bootId?: string | undefined;
+  /** Only without a boot id. Release 0.4.0 does not write it. */
+  readonly hostname?: string | undefined;
 }
 
-/** Only Linux has one. Without it, a reboot shows only in a smaller uptime. */
+/** Only Linux has one. */
 function readBootId(): string | undefined {
   try {
     return fs.readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
@@ -26,11 +31,17 @@ function readBootId(): string | undefined {
   }
 }
 
+function sameBoot(a: Anchor, b: Anchor): boolean {
+  if (a.bootId !== undefined || b.bootId !== undefined) return a.bootId === b.bootId;
+  return a.hostname === b.hostname && Math.abs(a.wallMs - a.uptimeMs - (b.wallMs - b.uptimeMs)) <= bootTimeErrorMsMax;
+}
+
 /**
  * The file `ANCHOR`, with which a shared peer that is its cluster's only member counts the time between two hosts.
  *
- * It counts a lower bound, so nothing expires early: the uptime limits a jump of the wall clock, and after a reboot
- * only the time since the boot counts. The file is never synced, because losing it only delays expiry.
+ * It counts a lower bound, so nothing expires early: the uptime limits a jump of the wall clock. That is true only
+ * within one boot. Another boot may be that of another machine, which was running all along with a different clock.
+ * The file is never synced, because losing it only delays expiry.
  */
 export class TimeAnchor {
   readonly #path: string;
@@ -45,13 +56,11 @@ export class TimeAnchor {
   resume(member: string, term: number, logTimeMs: number): number {
     let resumedMs = logTimeMs;
     try {
-      const [wallMs, uptimeMs] = [wallNow(), os.uptime() * 1_000];
+      const now = this.#now(`${member} ${term}`, logTimeMs);
       const last = JSON.parse(fs.readFileSync(this.#path, 'utf8')) as Anchor;
-      const ranMs = Math.max(0, logTimeMs - last.logTimeMs);
-      const newBoot = last.bootId !== undefined && this.#bootId !== undefined && last.bootId !== this.#bootId;
-      const upMs = newBoot || uptimeMs < last.uptimeMs ? ranMs + uptimeMs : uptimeMs - last.uptimeMs;
-      const leastMs = Math.floor(last.logTimeMs + Math.min(wallMs - last.wallMs, upMs) - driftMsMax);
-      if (last.owner === `${member} ${term - 1}` && Number.isSafeInteger(leastMs))
+      const elapsedMs = Math.min(now.wallMs - last.wallMs, now.uptimeMs - last.uptimeMs);
+      const leastMs = Math.floor(last.logTimeMs + elapsedMs - driftMsMax);
+      if (last.owner === `${member} ${term - 1}` && sameBoot(last, now) && Number.isSafeInteger(leastMs))
         resumedMs = Math.max(logTimeMs, leastMs);
     } catch {
       // The file is missing or torn.
@@ -70,9 +79,14 @@ export class TimeAnchor {
       this.#write(last.owner, logTimeMs);
   }
 
+  #now(owner: string, logTimeMs: number): Anchor {
+    const machine = this.#bootId === undefined ? { hostname: os.hostname() } : { bootId: this.#bootId };
+    return { owner, logTimeMs, wallMs: wallNow(), uptimeMs: os.uptime() * 1_000, ...machine };
+  }
+
   #write(owner: string, logTimeMs: number): void {
     try {
-      this.#written = { owner, logTimeMs, wallMs: wallNow(), uptimeMs: os.uptime() * 1_000, bootId: this.#bootId };
+      this.#written = this.#now(owner, logTimeMs);
       fs.writeFileSync(this.#path, JSON.stringify(this.#written), { mode: 0o600 });
     } catch {
       // A full disk leaves the file empty.
