@@ -1,6 +1,7 @@
 import js from '@eslint/js';
 import tseslint from 'typescript-eslint';
 import { deterministic, deterministicEdge, throughPorts } from './scripts/lint/determinism.mjs';
+import { exclusiveListen } from './scripts/lint/exclusive-listen.mjs';
 import { importFromOwner } from './scripts/lint/import-from-owner.mjs';
 import { noImportCycles } from './scripts/lint/no-import-cycles.mjs';
 import { packageBorders } from './scripts/lint/package-borders.mjs';
@@ -100,6 +101,7 @@ export default tseslint.config(
           'package-borders': packageBorders,
           'import-from-owner': importFromOwner,
           'no-import-cycles': noImportCycles,
+          'exclusive-listen': exclusiveListen,
         },
       },
     },
@@ -112,6 +114,7 @@ export default tseslint.config(
   },
   { files: ['{packages/*,examples,benchmarks}/src/**/*.ts'], rules: { 'coterie/no-import-cycles': 'error' } },
   { files: ['packages/*/src/**/*.ts'], ignores: ['packages/coterie/src/cli/**'], rules: { 'no-console': 'error' } },
+  { files: ['{packages/*/src,examples/src/custom-transport}/**/*.ts'], rules: { 'coterie/exclusive-listen': 'error' } },
   { files: ['packages/*/src/**/*.ts'], ignores: portImplementations, rules: throughPorts },
   // The state machine: its apply is deterministic, its snapshots and its close are promises.
   { files: ['packages/mvcc/src/machine.ts'], rules: deterministicEdge },

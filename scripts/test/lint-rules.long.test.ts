@@ -265,6 +265,8 @@ describe('rules that need types', () => {
     ],
     ['@typescript-eslint/no-explicit-any', `export function f(x: any): string { return String(x); }`],
     ['@typescript-eslint/only-throw-error', `export function f(): void { throw 'x'; }`],
+    ['coterie/exclusive-listen', `import net from 'node:net'; net.createServer().listen(1);`],
+    ['coterie/exclusive-listen', `import http from 'node:http'; http.createServer().listen({ exclusive: false });`],
   ])('%s: %s', async (rule, code) => {
     expect(await rulesBroken(typed, 'packages/errors/src/assert.ts', code)).toContain(rule);
   });

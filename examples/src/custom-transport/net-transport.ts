@@ -28,7 +28,7 @@ export class NetTransport implements raft.Transport {
     if (this.#closing !== undefined) throw new CoterieError('ERR_CLOSED', { message: 'the transport is closed' });
     const { id, address } = handler.self;
     this.#id = id;
-    await once(this.#server.listen(placeOf(address)), 'listening').catch((cause: unknown) => {
+    await once(this.#server.listen({ ...placeOf(address), exclusive: true }), 'listening').catch((cause: unknown) => {
       throw new CoterieError('ERR_LISTEN', { message: `cannot listen on ${address}`, cause });
     });
     this.#handler = handler;

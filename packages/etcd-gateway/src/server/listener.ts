@@ -57,7 +57,7 @@ export class Listener {
         const message = `the etcd gateway cannot listen on ${host}:${port}: ${cause.message}`;
         reject(new CoterieError('ERR_LISTEN', { message, cause }));
       });
-      server.listen(port, host, resolve);
+      server.listen({ port, host, exclusive: true }, resolve);
     });
     server.on('error', (error) =>
       this.#logger.warn({ error: error.message }, 'the etcd gateway cannot accept a connection'),

@@ -180,7 +180,7 @@ export const rejects = (promise: Promise<unknown>): Promise<boolean> =>
 
 /** Listens on a port of loopback, by default on any free one. */
 export async function occupyPort(port = 0): Promise<{ readonly port: number; release(): Promise<unknown> }> {
-  const server = createServer().listen(port, '127.0.0.1');
+  const server = createServer().listen({ port, host: '127.0.0.1', exclusive: true });
   await once(server, 'listening');
   return { port: (server.address() as AddressInfo).port, release: () => once(server.close(), 'close') };
 }

@@ -90,7 +90,7 @@ export class HttpListener {
   static async open(origin: string, address: Address, tls?: ListenerTls): Promise<HttpListener> {
     const listener = new HttpListener(tls);
     try {
-      await once(listener.#server.listen(address), 'listening');
+      await once(listener.#server.listen({ ...address, exclusive: true }), 'listening');
     } catch (cause) {
       const message = `${origin} cannot listen on ${hostAndPort(address)}: ${(cause as Error).message}`;
       throw new CoterieError('ERR_LISTEN', { message, cause });
