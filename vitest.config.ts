@@ -22,6 +22,8 @@ const shared = [
   'packages/{client,session}/test/**/*.test.ts',
   'packages/simulator/test/**/!(sim-cli|sim-jobs).test.ts',
 ];
+// It lowers the replicated limits for its process.
+const generatedApply = 'packages/mvcc/test/generated-apply/*.test.ts';
 const exhaustive = [
   'packages/wal/test/log/{crash,damage}.test.ts',
   'packages/raft/test/core/{random-cluster,trace}.test.ts',
@@ -41,7 +43,11 @@ export default defineConfig({
     projects: [
       // Nothing of these outlives its test, so the next file goes on in the process that has their modules. A helper
       // module is evaluated once per process, so a hook at its top level would apply to the first file only.
-      { extends: true, test: { name: 'shared', include: shared, exclude: [...slow, ...installed], isolate: false } },
+      {
+        extends: true,
+        test: { name: 'shared', include: shared, exclude: [...slow, ...installed, generatedApply], isolate: false },
+      },
+      { extends: true, test: { name: 'apply', include: [generatedApply] } },
       // These kill processes, mock modules and use worker threads: one process a file.
       { extends: true, test: { name: 'alone', include: all, exclude: [...slow, ...installed, ...shared] } },
       // Searches that are alike on every platform. `npm test` has no time for them, but CI runs all of them.

@@ -26,7 +26,7 @@ const program =
   };
 
 const vitest = program('node_modules/vitest/vitest.mjs', 'run');
-const quick = ['--project=shared', '--project=alone'];
+const quick = ['--project=shared', '--project=alone', '--project=apply'];
 
 /** @type {Record<string, (args: string[]) => Promise<number>>} */
 const tasks = {

@@ -1,0 +1,55 @@
+import './small-limits.js';
+import { setImmediate } from 'node:timers/promises';
+import { newestFeatureLevel } from '@coterie/kv/commands';
+import { expect, test } from 'vitest';
+import { drawPlan, type Plan } from './plan.js';
+import { loadReleasedMachine } from './replicas.js';
+import { Coverage, runPlan } from './run-plan.js';
+import { shrink } from './shrink.js';
+
+const commands = Number(process.env['COTERIE_APPLY_COMMANDS'] ?? 12_000);
+const firstSeed = Number(process.env['COTERIE_APPLY_SEED'] ?? 1);
+
+/** Besides every limit, a run must have covered each of these. */
+const required = [
+  ...['put', 'delete', 'add', 'txn', 'compact', 'grantLease', 'revokeLease', 'renewLeases', 'attachLease'],
+  ...['setQuota', 'removeQuota', 'countQuota', 'raiseLevel', 'raiseRevision', 'expireLeases'],
+  ...['openSession', 'touch', 'skip', 'endSession', 'closeSession', 'unreadable', 'garbage', 'postponed'],
+  ...Array.from({ length: newestFeatureLevel }, (_, at) => `level ${at + 1}`),
+  ...[`rise to level ${newestFeatureLevel}`, 'equal to 0.4.0', 'stops 0.4.0'],
+  ...['leaseKeys and back', 'ttlKeys and back', 'a quota and back'],
+  ...['a job returns', 'a job returns past a quota', 'a key with the name of a job ends'],
+];
+
+const Released = loadReleasedMachine();
+const failureOf = (plan: Plan, coverage?: Coverage) =>
+  runPlan(plan, Released, coverage).then(
+    () => undefined,
+    (error: unknown) => error as Error,
+  );
+const ruleOf = (error: Error | undefined) => error?.message.split(/[\n({]/)[0];
+
+test(
+  `apply keeps its rules for ${commands} random commands at small limits`,
+  { timeout: 60_000 + 3 * commands },
+  async () => {
+    const coverage = new Coverage();
+    for (let seed = firstSeed; coverage.commands < commands; seed++) {
+      const rule = ruleOf(await failureOf(drawPlan(seed), coverage));
+      await setImmediate();
+      if (rule === undefined) continue;
+      const plan = await shrink(drawPlan(seed), async (smaller) => ruleOf(await failureOf(smaller)) === rule);
+      const lines = [
+        `COTERIE_APPLY_SEED=${seed}, level ${plan.level}: ${rule}`,
+        ...plan.entries.map((each) => JSON.stringify(each)),
+      ];
+      throw new Error(lines.join('\n'), { cause: await failureOf(plan) });
+    }
+    if ('COTERIE_APPLY_COMMANDS' in process.env) console.log(Object.fromEntries([...coverage.counts].sort()));
+    expect([...coverage.unreached], 'limits that were never reached').toEqual([]);
+    expect(
+      required.filter((event) => !coverage.counts.has(event)),
+      'cases that never occurred',
+    ).toEqual([]);
+  },
+);
