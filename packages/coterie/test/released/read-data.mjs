@@ -7,7 +7,8 @@ import fs from 'node:fs';
 import { describe } from './content.mjs';
 
 const [kind, dir = '', name = ''] = process.argv.slice(2);
-if (kind === 'restore') await restoreStore(fs.createReadStream(name), { dir });
+// From 0.4.0 on, the default jump depends on the backup's age.
+if (kind === 'restore') await restoreStore(fs.createReadStream(name), { dir, bumpRevisions: 1_000_000_000 });
 const kv =
   kind === 'solo'
     ? await openPeer({ name, dataDir: dir, cluster: { id: 'released', solo: true } })
