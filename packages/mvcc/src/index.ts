@@ -85,6 +85,7 @@ export { CoterieError, type ErrorCode, type ErrorFields, type Outcome } from '@c
 // ---- what a replicated peer is assembled from
 export type { Condemned } from './data-dir/damage-marker.js';
 export { DataDir } from './data-dir/data-dir.js';
+export { readLocalLog } from './local/open-replica.js';
 export { directoryError } from './data-dir/directory-error.js';
 export { isNoteDue, type TimeNote } from './data-dir/time-note.js';
 export { diskPorts, memoryPorts, type DataDirPorts } from './data-dir/data-dir-ports.js';

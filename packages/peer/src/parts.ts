@@ -28,6 +28,7 @@ export type { DiscoveryParts } from './discovery/discovery.js';
 export { DnsSource, type DnsResolver } from './discovery/dns-source.js';
 export { ServiceSource } from './discovery/service-source.js';
 export type { DiscoverySource, Listing } from './discovery/source.js';
+export { backUpOffline, type OfflineBackupReport } from './offline/offline-backup.js';
 export { recoverClusterAt } from './offline/recover-cluster.js';
 export { inspectStorage } from './offline/recover-storage.js';
 export { restoreBackupAt } from './offline/restore-backup.js';

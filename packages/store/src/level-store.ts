@@ -98,6 +98,7 @@ export class LevelStore implements Store {
   }
 
   entryApplied(_index: number, bytes: number): void {
+    if (this.#host?.dryRun === true) return;
     const { backlog, layers, compactedBytes } = this.#current;
     backlog.applied(bytes);
     // The second condition bounds compacted history files in a store with few writes.

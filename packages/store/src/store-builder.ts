@@ -9,26 +9,43 @@ import { checkpointKey, storedKey } from './memory/stored-keys.js';
 import { SyncedBatches } from './ordered/synced-batches.js';
 import type { KeyedRecord, StoreState } from './types.js';
 
+interface Place {
+  readonly directory: StoreDirectory;
+  readonly ordered: OrderedStores;
+  readonly number: number;
+  readonly successor: boolean;
+}
+
 /**
- * Builds a store without history in an empty directory. The record of the checkpoint goes last and `CURRENT` after it:
- * what a crash leaves before is no store.
+ * Builds a store without history. The record of the checkpoint goes last: what a crash leaves before is no store.
+ *
+ * In an empty directory, the result becomes current. A successor is built beside the current store instead. Like a
+ * received snapshot, it replaces that at the next open if the log starts after it, and is removed otherwise.
  */
 export class StoreBuilder {
-  readonly #directory: StoreDirectory;
+  readonly #place: Place;
   readonly #store: OrderedStore;
   readonly #batches: SyncedBatches;
+  #closed: Promise<undefined> | undefined;
 
-  private constructor(directory: StoreDirectory, store: OrderedStore) {
-    this.#directory = directory;
+  private constructor(place: Place, store: OrderedStore) {
+    this.#place = place;
     this.#store = store;
     this.#batches = new SyncedBatches(store);
   }
 
   /** @throws CoterieError ERR_STORAGE */
-  static async begin(files: FileSystem, ordered: OrderedStores, path: string): Promise<StoreBuilder> {
+  static async begin(
+    files: FileSystem,
+    ordered: OrderedStores,
+    path: string,
+    successor = false,
+  ): Promise<StoreBuilder> {
     const directory = new StoreDirectory(files, path);
-    files.mkdir(directory.storePath(1));
-    return new StoreBuilder(directory, await ordered.open(directory.orderedPath(1)));
+    const number = successor ? Math.max(0, ...directory.numbers()) + 1 : 1;
+    files.mkdir(directory.storePath(number));
+    const store = await ordered.open(directory.orderedPath(number));
+    return new StoreBuilder({ directory, ordered, number, successor }, store);
   }
 
   /** One call at a time. */
@@ -36,18 +53,24 @@ export class StoreBuilder {
     for (const { key, record } of items) await this.#batches.put(storedKey(key), encodeRecord(record));
   }
 
-  /** Durable and current when it resolves. */
+  /** Durable when it resolves. */
   async finish(state: StoreState): Promise<void> {
     await this.#batches.flush();
     await this.#batches.put(checkpointKey, encodeCheckpoint({ state, history: emptyManifest }));
     await this.#batches.flush();
     await this.close();
-    this.#directory.makeCurrent(1);
+    if (!this.#place.successor) this.#place.directory.makeCurrent(this.#place.number);
   }
 
-  /** Once, unless it was finished. */
+  /** Idempotent. */
   async close(): Promise<void> {
     this.#batches.discard();
-    await completion<undefined>((done) => this.#store.close(done));
+    await (this.#closed ??= completion<undefined>((done) => this.#store.close(done)));
+  }
+
+  /** Frees the space of a successor that will not be used. */
+  async discard?(): Promise<void> {
+    await this.close();
+    await this.#place.directory.remove(this.#place.number, this.#place.ordered);
   }
 }

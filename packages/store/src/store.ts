@@ -8,6 +8,8 @@ import type { StoreView, VersionPage, Wanted } from './types.js';
 
 /** The state machine's callbacks. */
 export interface StoreHost {
+  /** If set, applied entries stay in memory: they start no checkpoint, and write no history. */
+  readonly dryRun?: boolean;
   /** The state to freeze into a checkpoint, as of the last applied entry. Called between two applies. */
   freeze(): FrozenState;
   /** The checkpoint of this state is durable. */

@@ -42,7 +42,7 @@ export const recover: Command = ({ options }) => {
 };
 
 /** Any problem with the directory itself has exit code 1, whatever its error code. */
-async function withDataDir(options: Options, run: (dataDir: string) => Promise<number>): Promise<number> {
+export async function withDataDir(options: Options, run: (dataDir: string) => Promise<number>): Promise<number> {
   const dataDir = options['data-dir'] ?? '';
   if (dataDir === '') throw invalid('--data-dir', 'is missing: pass the data directory of a stopped peer');
   try {

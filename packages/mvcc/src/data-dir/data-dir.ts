@@ -215,6 +215,12 @@ export class DataDir {
     return readTimeNote(this.#ports.files, this.#path(timeName), owner);
   }
 
+  /** The files and folders that a reader of the data needs. */
+  dataNames?(): readonly string[] {
+    const names = [identityName, condemnedName, storeName, ...this.logs()];
+    return names.filter((name) => this.#ports.files.exists(this.#path(name)));
+  }
+
   logs(): readonly string[] {
     const { files, dir } = this.#ports;
     return files.exists(dir) ? files.readdir(dir).filter((name) => logPattern.test(name)) : [];
@@ -262,13 +268,13 @@ export class DataDir {
   }
 
   /**
-   * Starts building a new store.
+   * Starts building a new store, or a successor of the current one: see {@link StoreBuilder}.
    *
    * @throws CoterieError ERR_STORAGE
    */
-  buildStore(): Promise<StoreBuilder> {
+  buildStore(successor = false): Promise<StoreBuilder> {
     const { files, ordered } = this.#ports;
-    return StoreBuilder.begin(files, ordered, this.#path(storeName));
+    return StoreBuilder.begin(files, ordered, this.#path(storeName), successor);
   }
 
   /** Announces the release, so that the next open in this process waits for it. */

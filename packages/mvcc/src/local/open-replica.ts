@@ -1,10 +1,11 @@
 import { CoterieError } from '@coterie/errors';
-import type { Clock, Random, TurnScheduler } from '@coterie/raft';
+import type { Clock, CommittedEntry, Entry, LoadedLog, Random, TurnScheduler } from '@coterie/raft';
 import type { DataDir } from '../data-dir/data-dir.js';
 import type { MvccLimits } from '@coterie/kv/commands';
 import { MvccStateMachine } from '../machine.js';
 import type { Store } from '@coterie/store';
 import type { LogToReplay, Wal } from '@coterie/wal';
+import { decodeLocalEntry } from './local-entry.js';
 import { freshLocalIdentity, localLogOwner, type LocalIdentity } from './local-identity.js';
 import { replayLog } from './local-log.js';
 
@@ -66,6 +67,24 @@ export async function openReplica(
     await store?.close();
     await wal.close();
     throw error;
+  }
+}
+
+/**
+ * Loads the log of a closed single-process store, for offline tools. Undefined for any other directory.
+ *
+ * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
+ */
+export async function readLocalLog(
+  dir: DataDir,
+): Promise<{ id: string; loaded: LoadedLog; decode: (entry: Entry) => CommittedEntry } | undefined> {
+  const id = dir.look()?.['store'];
+  if (typeof id !== 'string') return undefined;
+  const wal = dir.openLog(localLogName, localLogOwner({ format: 1, store: id }), false);
+  try {
+    return { id, loaded: wal.load(), decode: decodeLocalEntry };
+  } finally {
+    await wal.close();
   }
 }
 

@@ -1,5 +1,5 @@
 import { DataDir, diskPorts, memoryPorts, type Condemned, type DataDirPorts, type TimeNote } from '@coterie/mvcc';
-import type { Store } from '@coterie/store';
+import type { Store, StoreBuilder } from '@coterie/store';
 import { logMetadata, logName, parseIdentity, type Identity } from './identity.js';
 import type { MemberLog, PeerStorage } from './storage.js';
 import { sameLock } from '@coterie/transport-ws/local';
@@ -75,6 +75,10 @@ export class PortStorage implements PeerStorage {
 
   openStore(minAppliedIndex: number): Promise<Store> {
     return this.#dir.openStore(minAppliedIndex);
+  }
+
+  buildSuccessor?(): Promise<StoreBuilder> {
+    return this.#dir.buildStore(true);
   }
 
   noteTime(note: TimeNote, identity?: Identity): void {

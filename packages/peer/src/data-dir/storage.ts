@@ -1,6 +1,6 @@
 import type { Condemned, TimeNote } from '@coterie/mvcc';
 import type { LogStorage } from '@coterie/raft';
-import type { Store } from '@coterie/store';
+import type { Store, StoreBuilder } from '@coterie/store';
 import type { LogToResume } from '@coterie/wal';
 import type { Identity } from './identity.js';
 import type { TimeAnchor } from './time-anchor.js';
@@ -49,6 +49,8 @@ export interface PeerStorage {
   eraseLog(identity: Identity): void;
   /** @param minAppliedIndex the start of the log. An older store cannot catch up from it. */
   openStore(minAppliedIndex: number): Promise<Store>;
+  /** Starts a store that replaces the current one once the log starts after that. Only a forced recovery needs it. */
+  buildSuccessor?(): Promise<StoreBuilder>;
   /** The damage marker, if the store is damaged or has diverged. It must then be rebuilt before any read. */
   condemned(): Condemned | undefined;
   /** Durably marks the store as unusable. @throws CoterieError ERR_STORAGE */

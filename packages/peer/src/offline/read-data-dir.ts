@@ -43,8 +43,6 @@ export interface DataDirContents {
   readonly identity: Identity;
   readonly loaded: LoadedLog;
   readonly cluster: ClusterState;
-  /** The revision of the checkpoint. */
-  readonly revision: number;
   readonly report: DataDirReport;
 }
 
@@ -78,7 +76,7 @@ export async function readDataDir(
       const checkpoint = machine.applied();
       const cluster = clusterAtEnd(loaded, machine.cluster(), checkpoint.index);
       const report = reportOf(identity, loaded, cluster, checkpoint.index);
-      return { identity, loaded, cluster, revision: machine.revision, report };
+      return { identity, loaded, cluster, report };
     } finally {
       await machine.close();
     }

@@ -3,7 +3,6 @@ import { checkedBump } from '@coterie/mvcc';
 import { diskStorage } from '../data-dir/port-storage.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import type { SystemPorts } from '../replica/replica.js';
-import { finishRecovery } from './finish-recovery.js';
 import { systemPorts, type DataDirReport } from './read-data-dir.js';
 import { inspectStorage, recoverStorage, type RecoveryReport } from './recover-storage.js';
 
@@ -42,16 +41,17 @@ export async function inspectDataDir(options: { readonly dataDir: string }): Pro
  *
  * Every entry in the survivor's log becomes committed. Acknowledged writes that never reached it are lost, so choose
  * the survivor with {@link inspectDataDir}. Empty every other data directory of the old cluster before you restart its
- * peer. `docs/recovery.md` has the steps.
+ * peer. `docs/recovery.md` has the steps. If it fails, the directory is still that of the old member.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_DATA_DIR_IN_USE, ERR_REMOVED, ERR_CORRUPT, ERR_STORAGE
+ * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_DATA_DIR_IN_USE, ERR_REMOVED, ERR_FEATURE_LEVEL, ERR_CORRUPT,
+ *   ERR_STORAGE
  */
 export async function recoverCluster(options: RecoverOptions): Promise<RecoveredCluster> {
   const dataDir = checkedDir(options);
   return recoverClusterAt(() => diskStorage(dataDir), systemPorts(), options);
 }
 
-/** Like {@link recoverCluster}, on the given ports. `storage` is called each time the directory is opened. */
+/** Like {@link recoverCluster}, on the given ports. */
 export async function recoverClusterAt(
   storage: () => PeerStorage,
   ports: SystemPorts,
@@ -60,8 +60,7 @@ export async function recoverClusterAt(
   const { allowLearner = false, bumpRevisions } = options;
   if (typeof allowLearner !== 'boolean') throw invalid('allowLearner', 'is not a boolean');
   checkedBump(bumpRevisions);
-  const report = await recoverStorage(storage(), ports.random, { allowLearner, bumpRevisions }, ports);
-  return { ...report, revision: await finishRecovery(storage(), ports, report.bumpRevisions) };
+  return recoverStorage(storage(), ports.random, { allowLearner, bumpRevisions }, ports);
 }
 
 function checkedDir(options: { readonly dataDir: string }): string {

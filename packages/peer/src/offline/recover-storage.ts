@@ -1,21 +1,14 @@
-import { CoterieError } from '@coterie/errors';
-import { decodeCommand, encodeRaiseRevision } from '@coterie/kv/commands';
-import { revisionJump } from '@coterie/mvcc';
-import {
-  decodeEntryBatch,
-  everybodyIn,
-  forcedBatch,
-  type AppendBatch,
-  type Entry,
-  type LoadedLog,
-  type Random,
-} from '@coterie/raft';
+import { CoterieError, hasCode, invariant } from '@coterie/errors';
+import { drawGenerationGap, readBackup, revisionJump, type MvccStateMachine } from '@coterie/mvcc';
+import { decodeEntryBatch, everybodyIn, forcedBatch, type AppendBatch, type Random } from '@coterie/raft';
 import { drawRestoredUid } from '@coterie/session';
+import type { StoreBuilder, StoreState } from '@coterie/store';
 import { logName, type Identity } from '../data-dir/identity.js';
 import { append, withLog } from '../data-dir/member-log.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import type { SystemPorts } from '../replica/replica.js';
 import { readDataDir, systemPorts, whileLocked, type DataDirContents, type DataDirReport } from './read-data-dir.js';
+import { backupOf, EntryFailure, withReplayed } from './replay.js';
 
 /** The operator's choices for a forced recovery. */
 export interface RecoveryChoices {
@@ -24,11 +17,10 @@ export interface RecoveryChoices {
   readonly bumpRevisions?: number | undefined;
 }
 
-/** Entries are copied in batches of about this size, because the log limits its backlog. */
-const copyBytes = 1 << 20;
-
 /** The most replaced clusters that an identity remembers. Each run of a recovery adds one. */
 const replacedMax = 16;
+
+const offlineHint = "; nothing was changed, and 'coterie backup --offline' saves the data before that entry";
 
 /** The result of a forced recovery. */
 export interface RecoveryReport {
@@ -57,8 +49,8 @@ export async function inspectStorage(storage: PeerStorage, ports?: SystemPorts):
 /**
  * Turns this directory's member into a single-member cluster.
  *
- * The new log is written and synced beside the old one. One atomic replacement of the identity then activates the new
- * log and uid. A crash leaves either the old member or the new one.
+ * The new store and log are written and synced beside the old ones. As the last step, one atomic replacement of the
+ * identity activates both, and the new uid. An error leaves the old member, and a crash the old or the new one.
  *
  * @throws CoterieError as {@link inspectStorage}; ERR_REMOVED if the cluster had removed this member;
  *   ERR_INVALID_ARGUMENT for a learner without `allowLearner`, or a jump beyond the highest revision
@@ -68,28 +60,37 @@ export async function recoverStorage(
   random: Random,
   { allowLearner, bumpRevisions: given }: RecoveryChoices,
   ports: SystemPorts = systemPorts(),
-): Promise<RecoveryReport> {
+): Promise<RecoveryReport & { readonly revision: number }> {
   return whileLocked(storage, async (identity) => {
     const found = await readDataDir(storage, identity, ports);
     refuseUnlessMember(found, allowLearner);
     const nowMs = ports.wall.wallMs();
-    const bumpRevisions = revisionJump(revisionBound(found), given, nowMs - (lastWriteWallMs(found) ?? nowMs));
-    // The lost members may have issued revisions that the survivor never saw, for example as fencing tokens.
-    const batch = forcedBatch(found.loaded, identity.memberId!, [encodeRaiseRevision(bumpRevisions)]);
-    // With a new uid, no vote or entry from a member of the old cluster is accepted.
-    const uid = anotherUid(identity.uid!, random);
-    // The old members must not be dialed. An empty book still shows that the founders' list no longer applies.
-    const book = identity.book === undefined ? {} : { book: { version: 0, members: [], retired: [] } };
-    const replaces = [...(identity.replaces ?? []), identity.uid!].slice(-replacedMax);
-    const next = { ...identity, ...book, uid, replaces, log: (identity.log ?? 1) + 1 };
-    await writeLog(storage, next, found, batch);
-    storage.saveIdentity(next);
-    // The new cluster continues this history, so its log time still applies.
+    const forced = forcedBatch(found.loaded, identity.memberId!);
+    const loaded = { ...found.loaded, entries: [...found.loaded.entries, ...forced.entries] };
+    const next = nextIdentity(identity, random);
     const note = storage.notedTime(identity);
-    if (note !== undefined) storage.noteTime(note, next);
-    const { index, term } = batch.entries[0];
-
-    return { before: found.report, uid: next.uid, index, term, formerLog: logName(identity), bumpRevisions };
+    let builder: StoreBuilder | undefined;
+    let switching = false;
+    try {
+      const result = await withReplayed({ dir: storage, loaded }, ports, async (machine) => {
+        // The lost members may have issued revisions that the survivor never saw, for example as fencing tokens.
+        const bumpRevisions = revisionJump(machine.revision, given, nowMs - (lastWriteWallMs(found) ?? nowMs));
+        machine.beginHistory(drawGenerationGap(random), bumpRevisions);
+        invariant(storage.buildSuccessor !== undefined, 'the storage of a recovery can build a store');
+        builder = await storage.buildSuccessor();
+        await writeStore(builder, machine);
+        await writeLog(storage, next, machine, forced);
+        return { ...machine.applied(), revision: machine.revision, bumpRevisions };
+      });
+      switching = true;
+      storage.saveIdentity(next);
+      // The new cluster continues this history, so its log time still applies.
+      if (note !== undefined) storage.noteTime(note, next);
+      return { ...result, before: found.report, uid: next.uid!, formerLog: logName(identity) };
+    } catch (error) {
+      if (builder !== undefined) await undo(storage, builder, next, switching ? identity : undefined);
+      throw error instanceof EntryFailure ? explained(error) : error;
+    }
   });
 }
 
@@ -107,51 +108,59 @@ function refuseUnlessMember({ identity, cluster, report }: DataDirContents, allo
   });
 }
 
-function anotherUid(uid: number, random: Random): number {
-  const drawn = drawRestoredUid(random);
-  return drawn === uid ? drawn + 1 : drawn;
+function explained({ message, cause }: EntryFailure): CoterieError {
+  if (hasCode(cause, 'ERR_FEATURE_LEVEL')) {
+    const { level, supported } = cause;
+    return new CoterieError(cause.code, { message: message + offlineHint, level, supported, cause });
+  }
+  return new CoterieError('ERR_CORRUPT', { message: message + offlineHint, cause });
 }
 
+function nextIdentity(identity: Identity, random: Random): Identity {
+  // With a new uid, no vote or entry from a member of the old cluster is accepted.
+  const drawn = drawRestoredUid(random);
+  const uid = drawn === identity.uid ? drawn + 1 : drawn;
+  // The old members must not be dialed. An empty book still shows that the founders' list no longer applies.
+  const book = identity.book === undefined ? {} : { book: { version: 0, members: [], retired: [] } };
+  const replaces = [...(identity.replaces ?? []), identity.uid!].slice(-replacedMax);
+  return { ...identity, ...book, uid, replaces, log: (identity.log ?? 1) + 1 };
+}
+
+/** Copies the state by way of a backup, whose reader checks the keys against the state's content sum. */
+async function writeStore(builder: StoreBuilder, machine: MvccStateMachine): Promise<void> {
+  let state: StoreState | undefined;
+  for await (const part of readBackup(backupOf(machine, { source: 'peer', clusterId: '', uid: '', wallMs: 0 }))) {
+    if (part.kind === 'state') state = part.state;
+    else if (part.kind === 'keys') await builder.add(part.items);
+  }
+  await builder.finish({ ...state!, compactRevision: machine.revision });
+}
+
+/** The log starts after the recovered state, so joining peers receive that as a snapshot, at any feature level. */
 async function writeLog(
   storage: PeerStorage,
-  identity: Identity,
-  { loaded, cluster }: DataDirContents,
-  end: AppendBatch,
-) {
-  storage.eraseLog(identity);
-  await withLog(storage, identity, async (log) => {
-    let seq = 0;
-    if (loaded.start.index > 0) {
-      // The mark sets the start of the log. Its configuration is used only without a checkpoint, and one exists,
-      // because only a checkpoint releases entries.
-      const snapshot = { ...loaded.start, conf: loaded.conf ?? cluster.conf, size: 0 };
-      await append(log, { seq: seq++, snapshot, entries: [], mustSync: false });
-    }
-    for (const entries of portions(loaded)) await append(log, { seq: seq++, entries, mustSync: false });
-    await append(log, { ...end, seq });
-  });
+  next: Identity,
+  machine: MvccStateMachine,
+  forced: AppendBatch,
+): Promise<void> {
+  const snapshot = { ...machine.applied(), conf: machine.cluster()!.conf, size: 0 };
+  storage.eraseLog(next);
+  await withLog(storage, next, (log) => append(log, { ...forced, snapshot, entries: [] }));
 }
 
-function* portions({ entries }: LoadedLog): Iterable<readonly Entry[]> {
-  let from = 0;
-  let bytes = 0;
-  for (let i = 0; i < entries.length; i++) {
-    bytes += entries[i]!.data.length;
-    if (bytes < copyBytes && i + 1 < entries.length) continue;
-    yield entries.slice(from, i + 1);
-    from = i + 1;
-    bytes = 0;
+/**
+ * Frees the space of a failed recovery, whose cause may be a full disk.
+ *
+ * @param old given if saving the new identity failed. That is in place already if only its last sync failed
+ */
+async function undo(storage: PeerStorage, builder: StoreBuilder, next: Identity, old?: Identity): Promise<void> {
+  try {
+    if (old !== undefined) storage.saveIdentity(old);
+    await builder.discard?.();
+    storage.eraseLog(next);
+  } catch {
+    // Either identity has a complete log and store. The original error is the one to report.
   }
-}
-
-/** An upper bound of the revision after the whole log is applied. Finding the exact one would change the store. */
-function revisionBound({ loaded, revision, report }: DataDirContents): number {
-  let bound = revision;
-  for (const { index, kind, data } of loaded.entries) {
-    if (kind !== 'normal' || index <= report.checkpointIndex) continue;
-    for (const command of decodeEntryBatch(data).commands) bound += revisionsOf(command);
-  }
-  return bound;
 }
 
 /** When the log's last write was made, in ms since the Unix epoch. Undefined if the log has none. */
@@ -163,17 +172,4 @@ function lastWriteWallMs({ loaded: { entries } }: DataDirContents): number | und
     if (wallMs > 0) return wallMs;
   }
   return undefined;
-}
-
-function revisionsOf(bytes: Uint8Array): number {
-  try {
-    const command = decodeCommand(bytes);
-    if (command.kind === 'raiseRevision') return command.by;
-    if (command.kind === 'expireLeases') return command.leases.length;
-    return command.kind === 'write' ? 1 : 0;
-  } catch (error) {
-    // Apply skips a command that it cannot decode.
-    if (error instanceof CoterieError) return 0;
-    throw error;
-  }
 }

@@ -40,6 +40,12 @@ class Machine {
     });
   }
 
+  recover(choices = { allowLearner: false }): ReturnType<typeof recoverStorage> {
+    const { clock, turns } = this.time.process(() => false);
+    const { random } = this;
+    return recoverStorage(this.storage(), random, choices, { clock, turns, random, wall: { wallMs: () => 0 } });
+  }
+
   /** Runs the world until the promise settles; undefined when nothing more happens: the process died in it. */
   async settle<T>(work: Promise<T>): Promise<{ readonly value: T } | { readonly error: unknown } | undefined> {
     let settled: { readonly value: T } | { readonly error: unknown } | undefined;
@@ -87,12 +93,10 @@ const change = (index: number, given: ConfChange): Entry => {
   return { term: 5, index, kind: 'conf', data: encodeConfChange(given, new Uint8Array(0)) };
 };
 
-const force = { allowLearner: false };
-
 test('a crash at any disk call leaves the old member or the recovered one', async () => {
   const whole = await new Machine().prepare(tail);
   const before = whole.disk.counters.calls;
-  await whole.done(recoverStorage(whole.storage(), whole.random, force));
+  await whole.done(whole.recover());
   const calls = whole.disk.counters.calls - before;
   expect(calls).toBeGreaterThan(50);
   let old = 0;
@@ -100,7 +104,7 @@ test('a crash at any disk call leaves the old member or the recovered one', asyn
   for (let call = 1; call <= calls; call++) {
     const machine = await new Machine().prepare(tail);
     machine.disk.stopAtCall(call);
-    await machine.settle(recoverStorage(machine.storage(), machine.random, force));
+    await machine.settle(machine.recover());
     machine.disk.crash();
     machine.ordered.crash(() => machine.random.chance(0.5));
     const found = await machine.done(inspectStorage(machine.storage()));
@@ -110,26 +114,29 @@ test('a crash at any disk call leaves the old member or the recovered one', asyn
       expect(found.members).toHaveLength(3);
     } else {
       recovered++;
-      expect(found).toMatchObject({ lastTerm: 6, lastIndex: 45, commitIndex: 45 });
+      expect(found).toMatchObject({ lastTerm: 6, lastIndex: 44, commitIndex: 44, checkpointIndex: 44 });
       expect(found.members.map(({ name, voter }) => [name, voter])).toEqual([['a', true]]);
     }
     // Whatever was left behind does not stand in the way of the next attempt.
-    const { index } = await machine.done(recoverStorage(machine.storage(), machine.random, force));
+    const { index } = await machine.done(machine.recover());
     expect(index).toBe(found.lastIndex + 1);
   }
   expect(old).toBeGreaterThan(40);
   expect(recovered).toBeGreaterThan(0);
 }, 60_000);
 
-test('every entry of the log is committed, entry for entry', async () => {
+test('every entry of the log is committed, and the old log is kept', async () => {
   const machine = await new Machine().prepare(tail);
-  await machine.done(recoverStorage(machine.storage(), machine.random, force));
+  await machine.done(machine.recover());
   const storage = machine.storage();
   const log = storage.openLog(storage.inspect()!);
   const loaded = log.load();
-  expect(loaded.entries.slice(3, -2)).toEqual(tail);
-  expect(loaded.hardState).toEqual({ term: 6, vote: 1, commit: 45 });
+  expect(loaded).toMatchObject({ start: { index: 44, term: 6 }, entries: [] });
+  expect(loaded.hardState).toEqual({ term: 6, vote: 1, commit: 44 });
   await machine.done(log.close());
+  const former = storage.openLog(identity);
+  expect(former.load().entries.slice(3)).toEqual(tail);
+  await machine.done(former.close());
 });
 
 test('a log that begins behind a checkpoint is recovered with it', async () => {
@@ -156,7 +163,7 @@ test('a log that begins behind a checkpoint is recovered with it', async () => {
   log.release({ index: 1, term: 1 });
   await machine.done(log.close());
   await machine.done(storage.release());
-  const report = await machine.done(recoverStorage(machine.storage(), machine.random, force));
+  const report = await machine.done(machine.recover());
   expect(report).toMatchObject({ index: 4, term: 6 });
   expect((await machine.done(inspectStorage(machine.storage()))).members.map(({ name }) => name)).toEqual(['a']);
 });
@@ -171,14 +178,14 @@ test('a joint configuration in the middle of its change is left behind', async (
       ],
     }),
   ]);
-  await machine.done(recoverStorage(machine.storage(), machine.random, force));
+  await machine.done(machine.recover());
   const { members } = await machine.done(inspectStorage(machine.storage()));
   expect(members.map(({ name, voter }) => [name, voter])).toEqual([['a', true]]);
 });
 
 test('one that the cluster removed is refused', async () => {
   const machine = await new Machine().prepare([change(4, { transition: 'auto', steps: [{ op: 'remove', id: 1 }] })]);
-  const work = machine.done(recoverStorage(machine.storage(), machine.random, { allowLearner: true }));
+  const work = machine.done(machine.recover({ allowLearner: true }));
   await expect(work).rejects.toMatchObject({ code: 'ERR_REMOVED' });
 });
 
@@ -186,9 +193,9 @@ test('a learner is recovered only when that is allowed', async () => {
   const machine = await new Machine().prepare([
     change(4, { transition: 'auto', steps: [{ op: 'addLearner', id: 1 }] }),
   ]);
-  const refused = machine.done(recoverStorage(machine.storage(), machine.random, force));
+  const refused = machine.done(machine.recover());
   await expect(refused).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument: 'allowLearner' });
-  await machine.done(recoverStorage(machine.storage(), machine.random, { allowLearner: true }));
+  await machine.done(machine.recover({ allowLearner: true }));
   const { members } = await machine.done(inspectStorage(machine.storage()));
   expect(members.map(({ name, voter }) => [name, voter])).toEqual([['a', true]]);
 });
@@ -199,6 +206,6 @@ test('a directory that never became a member has nothing to recover', async () =
   await machine.done(storage.open());
   storage.saveIdentity({ format: 1, clusterId: 'x', name: 'a', incarnation: 'a' });
   await machine.done(storage.release());
-  const refused = machine.done(recoverStorage(machine.storage(), machine.random, force));
+  const refused = machine.done(machine.recover());
   await expect(refused).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument: 'dataDir' });
 });

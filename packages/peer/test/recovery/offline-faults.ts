@@ -2,6 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { openStore } from '@coterie/mvcc';
 import { Writable } from 'node:stream';
 import { expect } from 'vitest';
+import { inspectStorage } from '../../src/offline/recover-storage.js';
 import { OfflineMachine, type Fault } from './offline-machine.js';
 
 const keys = 12;
@@ -16,13 +17,24 @@ export const faults: readonly Fault[] = [
   { read: 'short' },
 ];
 
-/** Injects the fault at every `step`th disk call of a forced recovery. Running it again must keep every key. */
-export async function sweepRecovery(fault: Fault, step = 1): Promise<void> {
+/**
+ * Injects the fault at every `step`th disk call of a forced recovery. An error must leave the old member, and a crash
+ * the old or the completely recovered one. Running it again must keep every key.
+ */
+export async function sweepRecovery(fault: Fault, step = 1, withCheckpoint = false): Promise<void> {
+  let before: Awaited<ReturnType<typeof stateOf>>;
   await sweep(fault, step, {
-    prepare: (machine) => machine.survivor(keys),
+    async prepare(machine) {
+      await machine.survivor(keys);
+      if (withCheckpoint) await machine.checkpointed(keys);
+      before = await stateOf(machine);
+    },
     run: (machine) => machine.recover(),
     async check(machine, succeeded) {
-      if (!succeeded) await machine.done(machine.recover());
+      if (!succeeded && (!('dies' in fault) || (await stateOf(machine)).report.uid === before.report.uid)) {
+        expect(await stateOf(machine)).toEqual(before);
+        await machine.done(machine.recover());
+      }
       machine.die('power');
       const { keys: found, revision, compactRevision } = await machine.contents();
       expect({ found, compactRevision }).toEqual({ found: keys, compactRevision: revision });
@@ -31,7 +43,28 @@ export async function sweepRecovery(fault: Fault, step = 1): Promise<void> {
   });
 }
 
-/** The same for a restore. It must leave the whole backup, or a directory that does not open and can be restored. */
+/** A fault of the disk must fail an offline backup. It must never pass for an entry that does not apply. */
+export async function sweepBackup(fault: Fault, step = 1): Promise<void> {
+  let result: Awaited<ReturnType<OfflineMachine['backUp']>>;
+  await sweep(fault, step, {
+    prepare: async (machine) => (await machine.survivor(keys)).checkpointed(keys),
+    run: async (machine) => (result = await machine.backUp()),
+    async check(machine, succeeded) {
+      if (!succeeded) result = await machine.done(machine.backUp());
+      expect(result.omittedEntries).toBe(0);
+      const other = new OfflineMachine();
+      const restored = await other.done(other.restore(result.backup));
+      expect(restored).toMatchObject({ keys, backup: { revision: 1 + 2 * keys } });
+    },
+  });
+}
+
+/** The member's identity, log and checkpoint. */
+export async function stateOf(machine: OfflineMachine) {
+  return { report: await machine.done(inspectStorage(machine.storage())), contents: await machine.contents() };
+}
+
+/** A restore must leave the whole backup, or a directory that does not open and can be restored. */
 export async function sweepRestore(fault: Fault, step = 1): Promise<void> {
   const backup = await backupBytes();
   await sweep(fault, step, {

@@ -10,6 +10,7 @@ import type { Identity } from '../../src/data-dir/identity.js';
 import { append, withLog } from '../../src/data-dir/member-log.js';
 import { PortStorage } from '../../src/data-dir/port-storage.js';
 import { encodeMember } from '../../src/network/member-record.js';
+import { backUpOfflineAt, type OfflineBackupReport } from '../../src/offline/offline-backup.js';
 import { whileLocked } from '../../src/offline/read-data-dir.js';
 import { recoverClusterAt, type RecoveredCluster, type RecoverOptions } from '../../src/offline/recover-cluster.js';
 import { restoreBackupAt } from '../../src/offline/restore-backup.js';
@@ -97,6 +98,21 @@ export class OfflineMachine {
     return this;
   }
 
+  /** Gives a survivor a checkpoint with its keys, and a log that overwrites them, so that a replay reads the disk. */
+  async checkpointed(keys: number): Promise<this> {
+    const { index, term } = await this.done(this.recover({ bumpRevisions: 0 }));
+    const puts = Array.from({ length: keys }, (_, i) =>
+      encodeWrite(index + 1, i + 1, i + 1, { kind: 'put', key: `k${i}`, value: new Uint8Array(9), prev: false }),
+    );
+    const entries = [encodeOpenSession('fedcba9876543210'), ...puts].map((command, i): Entry => {
+      const data = encodeEntryBatch({ stampMs: 2000, wallMs: writtenAtMs, commands: [command] });
+      return { term, index: index + 1 + i, kind: 'normal', data };
+    });
+    const storage = this.storage();
+    await this.done(withLog(storage, storage.inspect()!, (log) => append(log, { seq: 0, entries, mustSync: true })));
+    return this;
+  }
+
   storage(): PortStorage {
     return new PortStorage(this.#diskPorts());
   }
@@ -104,6 +120,14 @@ export class OfflineMachine {
   recover(options: Omit<RecoverOptions, 'dataDir'> = {}): Promise<RecoveredCluster> {
     const ports = this.#diskPorts();
     return recoverClusterAt(() => new PortStorage(ports), this.#systemPorts(), options);
+  }
+
+  backUp(): Promise<OfflineBackupReport & { readonly backup: Uint8Array }> {
+    return backUpOfflineAt(this.#diskPorts(), this.#systemPorts(), { includeUncommitted: true }, async (chunks) => {
+      const all: Uint8Array[] = [];
+      for await (const chunk of chunks) all.push(chunk);
+      return { backup: Buffer.concat(all) };
+    });
   }
 
   restore(backup: Uint8Array): ReturnType<typeof restoreBackupAt> {
@@ -184,8 +208,8 @@ export class OfflineMachine {
       newRunner: () => new InlineWalRunner({ fs: files, schedule }),
       defer: (fn) => schedule(0, fn),
       segmentBytes: 4096,
-      // A checkpoint takes several batches.
-      storeLimits: { checkpointBatchBytes: 1024 },
+      // A checkpoint is due during a replay, and takes several batches.
+      storeLimits: { checkpointOperations: 5, checkpointBatchBytes: 1024 },
     };
   }
 }

@@ -1,0 +1,120 @@
+import { invalid } from '@coterie/errors';
+import { throwIfAborted } from '@coterie/kv';
+import { DataDir, diskPorts, readLocalLog, type BackupHeader, type DataDirPorts } from '@coterie/mvcc';
+import type { ClusterState } from '@coterie/raft';
+import { cp, mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { wholeLog } from '../data-dir/member-log.js';
+import { PortStorage } from '../data-dir/port-storage.js';
+import { asCoterieError } from '../replica/peer-errors.js';
+import type { SystemPorts } from '../replica/replica.js';
+import { readDataDir, systemPorts, whileLocked } from './read-data-dir.js';
+import { backupOf, EntryFailure, withReplayed, type ReplaySource } from './replay.js';
+
+/** What an offline backup has of the log. */
+export interface OfflineBackupReport {
+  /** The last entry that is included. */
+  readonly index: number;
+  /** How many later entries the log has. Without `applyError`, they are not known to be committed. */
+  readonly omittedEntries: number;
+  /** What the first omitted entry threw. */
+  readonly applyError?: string;
+}
+
+interface OfflineBackupOptions {
+  readonly includeUncommitted?: boolean | undefined;
+  readonly signal?: AbortSignal;
+}
+
+type Write<T> = (chunks: AsyncIterable<Uint8Array>) => Promise<T>;
+
+/**
+ * Backs up a stopped member or store, up to the last committed entry that applies.
+ *
+ * It reads a temporary copy, because opening a log repairs its tail, and opening LevelDB rewrites some of its files.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_DATA_DIR_IN_USE, ERR_CORRUPT, ERR_STORAGE, ERR_ABORTED
+ */
+export async function backUpOffline<T extends object>(
+  dataDir: string,
+  options: OfflineBackupOptions,
+  write: Write<T>,
+): Promise<T & OfflineBackupReport> {
+  const original = diskPorts(dataDir, undefined);
+  if (new DataDir(original).inspect() === undefined) throw invalid('dataDir', `${dataDir} is empty or does not exist`);
+  let copy: string | undefined;
+  try {
+    copy = await mkdtemp(join(tmpdir(), 'coterie-backup-'));
+    return await backUpOfflineAt(await copyTo(copy, original, options), systemPorts(), options, write);
+  } catch (error) {
+    throw asCoterieError(error, `cannot work on a copy of ${dataDir} in ${tmpdir()} (TMPDIR)`);
+  } finally {
+    if (copy !== undefined) await rm(copy, { recursive: true, force: true, maxRetries: 5 });
+  }
+}
+
+async function copyTo(copy: string, original: DataDirPorts, { signal }: OfflineBackupOptions): Promise<DataDirPorts> {
+  const lock = await original.lock!.take(original.dir);
+  try {
+    // The member's next start must still check its store after a crash.
+    lock.keepCrashMark?.(true);
+    const filter = (): boolean => signal?.aborted !== true;
+    // A link that stayed a link would let the repairs reach the original.
+    for (const name of new DataDir(original).dataNames!())
+      await cp(join(original.dir, name), join(copy, name), { recursive: true, dereference: true, filter });
+    throwIfAborted(signal);
+  } finally {
+    await lock.release();
+  }
+  const ports = diskPorts(copy, undefined);
+  return { ...ports, ordered: (lock.afterCrash === true ? ports.ordered.afterCrash : undefined) ?? ports.ordered };
+}
+
+/** Like {@link backUpOffline}, on the given ports and without a copy. */
+export async function backUpOfflineAt<T extends object>(
+  disk: DataDirPorts,
+  ports: SystemPorts,
+  { includeUncommitted = false }: OfflineBackupOptions,
+  write: Write<T>,
+): Promise<T & OfflineBackupReport> {
+  const { origin, ...source } = await readSource(disk, ports, includeUncommitted);
+  const backUp = (from: ReplaySource): Promise<T & OfflineBackupReport> =>
+    withReplayed(from, ports, async (machine) => {
+      const { index } = machine.applied();
+      const written = await write(backupOf(machine, { ...origin, wallMs: ports.wall.wallMs() }));
+      return { ...written, index, omittedEntries: wholeLog(from.loaded).lastIndex - index };
+    });
+  try {
+    return await backUp(source);
+  } catch (error) {
+    if (!(error instanceof EntryFailure)) throw error;
+    // The entry may have changed the state before it threw, so the replay starts again from the checkpoint.
+    const report = await backUp({ ...source, endsAt: (index) => index === error.entryIndex });
+    return { ...report, applyError: String(error.cause) };
+  }
+}
+
+async function readSource(
+  disk: DataDirPorts,
+  ports: SystemPorts,
+  includeUncommitted: boolean,
+): Promise<ReplaySource & { readonly origin: Omit<BackupHeader, 'revision' | 'wallMs'> }> {
+  const dir = new DataDir(disk);
+  const local = await readLocalLog(dir);
+  if (local !== undefined) return { ...local, dir, origin: { source: 'store', clusterId: '', uid: local.id } };
+  const storage = new PortStorage(disk);
+  const { loaded, report } = await whileLocked(storage, (identity) => readDataDir(storage, identity, ports));
+  return {
+    dir,
+    loaded,
+    origin: { source: 'peer', clusterId: report.clusterId, uid: String(report.uid) },
+    // The recorded commit index can lag behind acknowledged writes. But no leader can overwrite an only voter's log.
+    endsAt: (index, machine) =>
+      !includeUncommitted && index > report.commitIndex && !isOnlyVoter(report.memberId, machine.cluster()),
+  };
+}
+
+function isOnlyVoter(id: number, cluster: ClusterState | undefined): boolean {
+  return cluster !== undefined && [...cluster.conf.voters, ...cluster.conf.votersOutgoing].every((each) => each === id);
+}
