@@ -33,8 +33,10 @@ const exhaustive = [
 ];
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];
 const long = '**/*.long.test.ts';
+const released = 'packages/coterie/test/released/{data,features,queues,programs,queue-upgrade}.long.test.ts';
 const slow = [long, ...exhaustive];
 const installed = ['**/node_modules/**', '**/dist/**'];
+const afterOthers = { maxWorkers: 2, sequence: { groupOrder: 1 } };
 
 export default defineConfig({
   resolve: { conditions },
@@ -53,10 +55,9 @@ export default defineConfig({
       // Searches that are alike on every platform. `npm test` has no time for them, but CI runs all of them.
       { extends: true, test: { name: 'exhaustive', include: exhaustive, isolate: false } },
       // Minutes, and not for every change.
-      {
-        extends: true,
-        test: { name: 'long', include: [long], exclude: installed, maxWorkers: 2, sequence: { groupOrder: 1 } },
-      },
+      { extends: true, test: { name: 'long', include: [long], exclude: [released, ...installed], ...afterOthers } },
+      // The long tests that CI always runs: released data and programs work, and the last release can be upgraded.
+      { extends: true, test: { name: 'released', include: [released], ...afterOthers } },
     ],
     pool: 'forks',
     // For two cores. The third worker uses the time in which the others wait for timers and disks.

@@ -33,7 +33,7 @@ const tasks = {
   build: async () => 0,
   // What takes minutes is left out, unless it is asked for: so all the rest can be run after each change.
   test: (args) => vitest(args.every((arg) => arg.startsWith('-')) ? [...quick, ...args] : args),
-  'test:long': (args) => vitest(['--project=long', '--project=exhaustive', ...args]),
+  'test:long': (args) => vitest(['--project=long', '--project=released', '--project=exhaustive', ...args]),
   check: () => check(root),
   format: async () => {
     await program('scripts/tidy/wrap-comments.mjs')([]);
