@@ -236,7 +236,8 @@ export class KvView implements Placed {
     try {
       const checked = request.iterateRequest(codec, range, opts);
       signal = signalOf(opts?.signal);
-      limit = optionalInteger(opts?.limit, 'limit', 1);
+      // Released programs may pass either of these for no limit.
+      limit = opts?.limit === 0 || opts?.limit === Infinity ? undefined : optionalInteger(opts?.limit, 'limit', 1);
       make = () => checked;
     } catch (error) {
       make = () => {

@@ -27,7 +27,7 @@ export function signalOf(signal: AbortSignal | undefined): AbortSignal | undefin
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_ABORTED or ERR_TIMEOUT; the call must not be sent then
  */
-export function callControl(given: CallOptions | undefined, call?: CallName): CallControl {
+export function callControl(given: CallOptions | undefined, call: CallName = 'a management call'): CallControl {
   return controlOf(options(given, call));
 }
 

@@ -54,8 +54,10 @@ const table = {
 /** A call or operation, as messages name it. */
 export type CallName = keyof typeof table;
 
+const rows: ReadonlyMap<string, Row> = new Map(Object.entries(table));
+
 /** The calls that have warned, for every known option. */
-const warned: ReadonlyMap<string, Set<CallName>> = new Map(
+const warned: ReadonlyMap<string, Set<string>> = new Map(
   Object.values<Row>(table).flatMap(({ takes }) => takes.map((name) => [name, new Set()])),
 );
 
@@ -63,22 +65,29 @@ const warned: ReadonlyMap<string, Set<CallName>> = new Map(
  * Validates the names in the optional options object of a call. Most options of other calls only cause a warning,
  * because programs may pass one object to several calls.
  *
+ * @param call released programs pass any name for the argument instead, which allows the options of all calls
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
-export function options<T extends object>(opts: T | undefined, call: CallName = 'a management call'): T | undefined {
+export function options<T extends object>(
+  opts: T | undefined,
+  call: CallName | (string & {}) = 'options',
+): T | undefined {
   if (opts === undefined) return undefined;
-  if (!isPlainObject(opts)) throw invalid('options', `must be a plain object, not ${kindOf(opts)}`);
-  const { takes }: Row = table[call];
-  for (const name in opts) if (!takes.includes(name) && opts[name] !== undefined) refuseOrWarn(call, name);
+  const row = rows.get(call);
+  const argument = row === undefined ? call : 'options';
+  if (!isPlainObject(opts)) throw invalid(argument, `must be a plain object, not ${kindOf(opts)}`);
+  for (const name in opts) {
+    if (row?.takes.includes(name) === true || opts[name] === undefined) continue;
+    // A misspelt condition must not turn into an unconditional write.
+    if (!warned.has(name)) throw invalid(`${argument}.${name}`, 'is not an option');
+    if (row !== undefined) refuseOrWarn(call, row, name);
+  }
   return opts;
 }
 
-function refuseOrWarn(call: CallName, name: string): void {
-  const calls = warned.get(name);
-  // A misspelt condition must not turn into an unconditional write.
-  if (calls === undefined) throw invalid(`options.${name}`, 'is not an option');
+function refuseOrWarn(call: string, { takes, refuses }: Row, name: string): void {
+  const calls = warned.get(name)!;
   if (calls.has(call)) return;
-  const { takes, refuses }: Row = table[call];
   const refused = refuses?.find((each) => each === name);
   if (refused !== undefined) throw invalid(name, `is not supported by ${call}: ${remedies[refused]}`);
   calls.add(call);

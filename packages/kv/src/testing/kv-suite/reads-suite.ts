@@ -129,7 +129,8 @@ export const reads: SuiteTests = {
     const keys = async (limit: number, reverse = false): Promise<string> =>
       (await collect(kv.iterate({ all: true }, { limit, reverse }))).map((entry) => entry.key).join('');
     assert.deepEqual([await keys(1), await keys(2, true), await keys(3), await keys(4)], ['a', 'cb', 'abc', 'abc']);
-    await rejection(keys(0), 'ERR_INVALID_ARGUMENT');
+    assert.deepEqual([await keys(0), await keys(Infinity)], ['abc', 'abc']);
+    await rejection(keys(-1), 'ERR_INVALID_ARGUMENT');
   },
   'iterate: breaking off, and a signal': async ({ kv }) => {
     await fill(kv, 5);
