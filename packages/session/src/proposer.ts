@@ -140,6 +140,7 @@ export class Proposer implements SessionListener {
    * level `endings` or above, and then call `close`. Resolves when the session has ended, or on `close`.
    */
   end(): Promise<void> {
+    if (this.#closed !== undefined) return Promise.resolve();
     return new Promise((resolve) => {
       this.#ending = resolve;
       this.#endSession();

@@ -51,7 +51,7 @@ export async function prepareToStop(
 ): Promise<void> {
   parts.storage.leaving();
   if (replica === undefined) return;
-  const { node, machine, proposer } = replica;
+  const { node, machine, proposer, queue } = replica;
   const { clock } = parts.ports;
   const begunMs = clock.now();
   const ms = Math.min(timeoutMs / 2, parts.options.electionTimeoutMs);
@@ -64,6 +64,8 @@ export async function prepareToStop(
   // A new leader may still be raising the feature level to one at which its session can be ended.
   const mayRise = (): boolean => node.isLeader && machine.featureLevel < featureLevels.endings && proposer.open > 0;
   if (mayRise()) await waitFor(() => !mayRise());
+  // The session's end would refuse the writes that still wait for capacity.
+  if (queue.size > 0) await waitFor(() => queue.size === 0);
   let ended = (): boolean => false;
   void closeSession(replica).then((isEnded) => (ended = isEnded));
   await waitFor(() => ended());
