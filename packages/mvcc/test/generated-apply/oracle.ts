@@ -129,11 +129,14 @@ export class Oracle {
     return sizes.filter(([size, limit]) => size > limit).map(([, limit]) => `ERR_TOO_LARGE ${limit}`);
   }
 
-  /** From level 8, a job that leaves its lease is charged to the key that it had. */
+  /** From level 8, a job that leaves its lease is charged to the key that it had. A copy of it is not. */
   #quotasExceeded(events: Events, { level, quotas }: Context): string[] {
-    const jobs = events.filter(({ before }) => before && this.model.leases.jobs.has(before));
-    const formerKey = ({ key, before }: Events[number]): string =>
-      (before === undefined ? jobs.findLast((job) => jobOf(job.key) === jobOf(key))?.key : undefined) ?? key;
+    const jobs = events.filter(({ before, after }) => before && !after && this.model.leases.jobs.has(before));
+    const formerKey = (event: Events[number]): string => {
+      const sameJob = ({ key }: Events[number]): boolean => jobOf(key) === jobOf(event.key);
+      const isFirst = events.find((each) => each.before === undefined && sameJob(each)) === event;
+      return (isFirst ? jobs.findLast(sameJob)?.key : undefined) ?? event.key;
+    };
     const exceeded = (keyOf: typeof formerKey) =>
       quotas.filter(({ prefix, bytes, used, counting }) => {
         const within = events.filter((event) => keyOf(event).startsWith(prefix));

@@ -65,9 +65,22 @@ class Planner {
     const upgradeAt = 10 + this.#below(70);
     const entries = this.#list(20, 60, (at): PlannedEntry => {
       const upgrade = at === upgradeAt ? [{ kind: 'write', session: 0, request: this.#raise(Infinity) } as const] : [];
-      return { waitMs: this.#pick([0, 0, 10, 60, 300]), commands: [...upgrade, ...this.#entry()] };
+      return { waitMs: this.#pick([0, 0, 0, 10, 60, 300, 600]), commands: [...upgrade, ...this.#entry()] };
     });
+    if (this.#oneIn(2)) entries.splice(this.#below(entries.length), 0, ...this.#endHeadOfRange());
     return { seed: this.seed, level, onDisk: this.seed % 16 === 0, entries };
+  }
+
+  /** An empty lease takes the first stored keys of a range and ends, so a read needs all of its prefetched surplus. */
+  #endHeadOfRange(): PlannedEntry[] {
+    const [prefix, id] = [this.#pick(['h/', 'h/waiting/']), 3];
+    const put = (at: number) => ({ kind: 'put', key: prefix + at, value: { $bytes: 1 }, prev: false });
+    const attach = txn(this.#list(1, limits.leaseDeletesPerEntry, (at) => ({ ...put(at), lease: id })));
+    const read = txn([{ ...this.#read(), range: prefixRange(prefix), limit: 1 }]);
+    return [
+      [{ kind: 'grantLease', id, ttlMs: this.#ttl() }, txn(this.#list(4, 4, put))],
+      [attach, { kind: 'revokeLease', id, generation: 0 }, read],
+    ].map((requests) => ({ waitMs: 0, commands: requests.map((request) => ({ kind: 'write', session: 0, request })) }));
   }
 
   #entry(): PlannedCommand[] {
@@ -79,6 +92,14 @@ class Planner {
       long: [20, () => some(4, 10)],
       // The prefetch stops comparing ranges beyond 64 deletes.
       manyDeletes: [1, () => [...this.#list(7, 8, () => write(this.#manyDeletes())), ...some(1, 3)]],
+      fullQueue: [
+        this.#level < 7 ? 0 : 8,
+        () => {
+          const prefix = this.#pick(['q/waiting/', 'q/waiting/', 'q/delayed/']);
+          const calls = this.#list(1, 3, () => this.#queueCall());
+          return [{ kind: 'setQuota', prefix, bytes: 0 }, ...calls, { kind: 'removeQuota', prefix }].map(write);
+        },
+      ],
       fillAndSwap: [
         6,
         () => {
@@ -123,7 +144,7 @@ class Planner {
   #request(): Template {
     const condition = () => this.#oneIn(6) && { ifRevision: this.#pick([0, { $revision: 0 }]) };
     const within = () => this.#oneIn(4) && { within: this.#list(0, limits.leaseRanges + 1, () => this.#range()) };
-    const prefix = this.#pick(prefixes);
+    const [prefix, largest] = [this.#pick(prefixes), { $bytes: limits.valueBytes }];
     return this.#choose<Template>({
       txn: [30, () => this.#txn(1)],
       put: [15, () => ({ ...this.#put(), ...condition() })],
@@ -131,7 +152,8 @@ class Planner {
       add: [3, () => this.#add()],
       swap: [10, () => this.#swap()],
       queue: [this.#level < 7 ? 1 : 25, () => this.#queueCall()],
-      readOwn: [3, () => this.#readOwnPuts()],
+      bulk: [1, () => txn(this.#list(3, 7, (at) => ({ ...this.#put(), key: plainKeys[at], value: largest })))],
+      readOwn: [5, () => this.#readOwnPuts()],
       grant: [8, () => ({ kind: 'grantLease', id: this.#pick([0, 0, 1, 2, 2 ** 32 + 3]), ttlMs: this.#ttl() })],
       revoke: [4, () => ({ kind: 'revokeLease', id: this.#lease(), generation: Number(this.#oneIn(9)), ...within() })],
       renew: [2, () => ({ kind: 'renewLeases', leases: this.#handles(limits.renewalsPerCommand) })],
@@ -190,6 +212,7 @@ class Planner {
       return this.#oneIn(4) ? both.reverse() : both;
     };
     const [delay, retry] = [{ ttlMs: this.#ttl() }, this.#oneIn(2) && { enqueue: true }];
+    const copy = (losses: number): Template => ({ ...this.#put({}), key: { ...job, state: 'waiting', losses } });
     const operations = this.#choose<Template[]>({
       enqueue: [6, () => this.#list(1, 3, () => this.#enqueue())],
       claim: [6, () => [this.#claim()]],
@@ -198,14 +221,20 @@ class Planner {
       delay: [3, () => move({ state: 'delayed' }, { ...delay, ...retry })],
       release: [3, () => move({ state: 'waiting' }, { ...retry })],
       otherJob: [1, () => move({ state: 'delayed', ...this.#pick([{ id: 'z' }, { queue: 'p/' }]) }, delay)],
+      copy: [4, () => [this.#pick([remove(job), { ...this.#put(delay), key: job }]), copy(7), copy(8)]],
       complete: [1, () => [remove(job)]],
     });
     return this.#pick([txn(operations), txn([txn(operations)]), { ...txn(operations), failure: operations }]);
   }
 
   #readOwnPuts(): Template {
-    const puts = this.#list(0, 5, (at) => ({ ...this.#put({}), key: plainKeys[at] }));
-    return txn([...puts, ...this.#list(0, 5, () => ({ ...this.#read(), range: prefixRange('k/'), countOnly: true }))]);
+    // Keys that exist already count for `scanBytes`, which then refuses the transaction first.
+    const prefix = this.#pick(['k/', `n${this.#below(9)}/`]);
+    const puts = this.#list(2, 5, (at) => ({ ...this.#put({}), key: prefix + 'abcde'[at]! }));
+    return txn([
+      ...puts,
+      ...this.#list(2, 5, () => ({ ...this.#read(), range: prefixRange(prefix), countOnly: true })),
+    ]);
   }
 
   #manyDeletes(): Template {

@@ -32,13 +32,19 @@ export function leasedJobs(
  * take another job until it has returned this one, so a full `waiting/` would otherwise never drain.
  */
 export function withJobsUnmoved({ revision, events }: RevisionEvents, leases: LeaseView): RevisionEvents {
-  const former = formerKeys(events, leases);
-  const unmoved = (event: KeyEvent): KeyEvent => ({ ...event, key: former.get(identity(event.key)) ?? event.key });
+  const deletes = events.filter(({ after }) => after === undefined);
+  const former = formerKeys(deletes, leases);
+  const unmoved = (event: KeyEvent): KeyEvent => {
+    const key = former.get(identity(event.key)) ?? event.key;
+    // A job moves to one key. Further ones are copies.
+    former.delete(identity(event.key));
+    return { ...event, key };
+  };
   return { revision, events: events.map((event) => (event.before === undefined ? unmoved(event) : event)) };
 }
 
 /** The keys of the leased jobs that these events rewrite or delete, by identity. */
-function formerKeys(events: readonly KeyEvent[], leases: LeaseView): ReadonlyMap<string | undefined, BinaryKey> {
+function formerKeys(events: readonly KeyEvent[], leases: LeaseView): Map<string | undefined, BinaryKey> {
   const jobs = events.filter(({ key, before }) => before !== undefined && leases.isJob(before.lease, key));
   return new Map(jobs.map(({ key }) => [identity(key), key]));
 }
