@@ -229,7 +229,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     for (const listener of this.#listeners) listener.rebound();
   }
 
-  /** Ends watches and iterators normally and waiters with ERR_CLOSED, then closes the store. */
+  /** Ends watches normally, and iterators and waiters with ERR_CLOSED, then closes the store. */
   close(): Promise<void> {
     return (this.#closed ??= this.#close());
   }

@@ -15,7 +15,12 @@ export interface CallControl {
 
 /** A sequence that the consumer pulls: at most what was asked for is on its way, so a slow consumer costs nothing. */
 export interface EngineStream<T> {
-  /** The next items in order, one or more; undefined: ended. Rejects when the stream broke. One call at a time. */
+  /**
+   * The next items in order, one or more. One call at a time.
+   *
+   * A finite stream resolves undefined only after its last item, or after its reader has called `close`. If its source
+   * stops earlier, for any reason, it rejects. An endless one, such as a watch, also ends when its engine closes.
+   */
   next(): Promise<readonly T[] | undefined>;
   /** Idempotent. A pending `next` resolves undefined. */
   close(): void;

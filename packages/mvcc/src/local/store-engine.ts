@@ -242,7 +242,7 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     await this.machine.waitForRevision(minRevision, { ...control, timeoutMs });
   }
 
-  /** Opens a stream that fails if the store fails. Closing the store ends it normally. */
+  /** Opens a stream that fails if the store fails. Closing the store ends only a watch normally. */
   #stream<T>(open: () => EngineStream<T>): EngineStream<T> {
     this.#check();
     const failed = (): boolean => this.#error !== undefined && this.#error.code !== 'ERR_CLOSED';

@@ -8,8 +8,8 @@ const pageBytes = 256 * 1024;
 
 /** Opens views for streams, and limits how many of them hold one. */
 export interface StreamHost {
-  /** Whether reads have stopped. */
-  closed(): boolean;
+  /** @throws CoterieError ERR_CLOSED once reads have stopped */
+  checkOpen(): void;
   /** Opens the state at a revision, by default the current one. */
   open(revision: number | undefined): Promise<StoreView>;
   /** A call of `next` has begun. */
@@ -36,6 +36,8 @@ export class EntryStream implements EngineStream<RawEntry> {
   #revision: Promise<number> | undefined;
   #pages: AsyncIterableIterator<readonly KeyedRecord[]> | undefined;
   #ended = false;
+  /** Why the source stopped before the last key. */
+  #failure: Error | undefined;
   #busy = false;
   #finish: (() => void) | undefined;
 
@@ -52,10 +54,14 @@ export class EntryStream implements EngineStream<RawEntry> {
     if (this.#busy) {
       throw new CoterieError('ERR_INVALID_ARGUMENT', { message: 'one call of next at a time', argument: 'next' });
     }
-    if (this.#ended || this.#host.closed()) return undefined;
+    if (this.#failure !== undefined) throw this.#failure;
+    if (this.#ended) return undefined;
+    this.#host.checkOpen();
     this.#busy = true;
     this.#host.active(this);
-    const closed = new Promise<undefined>((resolve) => (this.#finish = () => resolve(undefined)));
+    const closed = new Promise<undefined>((resolve, reject) => {
+      this.#finish = () => (this.#failure === undefined ? resolve(undefined) : reject(this.#failure));
+    });
     try {
       return await Promise.race([this.#nextPage(), closed]);
     } catch (error) {
@@ -65,6 +71,12 @@ export class EntryStream implements EngineStream<RawEntry> {
       this.#busy = false;
       if (!this.#ended) this.#host.idle(this);
     }
+  }
+
+  /** Ends the stream from the source's side. The pending call of `next` and all later ones reject. */
+  fail(error: Error): void {
+    if (!this.#ended) this.#failure = error;
+    this.close();
   }
 
   close(): void {

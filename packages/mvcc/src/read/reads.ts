@@ -57,7 +57,7 @@ export class Reads {
     this.#limits = limits;
     this.#pacer = new ReadPacer(turns);
     this.#host = {
-      closed: () => this.#closed,
+      checkOpen: () => this.#checkOpen(),
       open: (revision) => this.#open(revision),
       active: (stream) => {
         this.#idle.delete(stream);
@@ -157,11 +157,12 @@ export class Reads {
     longest!.releaseView();
   }
 
-  /** Ends the streams, and rejects the reads that wait for a view. */
+  /** Fails the streams, and the reads that wait for a view, with ERR_CLOSED. */
   close(): void {
     this.#closed = true;
-    this.#queue.close(closedError());
-    for (const stream of [...this.#active, ...this.#idle]) stream.close();
+    const error = closedError();
+    this.#queue.close(error);
+    for (const stream of [...this.#active, ...this.#idle]) stream.fail(error);
   }
 
   /**

@@ -94,6 +94,15 @@ describe('reads', () => {
     expect(await future.next()).toBeUndefined();
   });
 
+  test('an iteration fails if the machine closes before its last key', async () => {
+    const { machine } = await filled(1);
+    // One more than may hold a view, so that the first has released its own.
+    const streams = Array.from({ length: 1_001 }, () => machine.iterate({ range: { start: '' }, reverse: false }));
+    await machine.close();
+    for (const stream of [streams[0]!, streams.at(-1)!])
+      await expect(stream.next()).rejects.toMatchObject({ code: 'ERR_CLOSED' });
+  });
+
   test('waiting for a revision ends with it, with the deadline, with the signal and with the store', async () => {
     const replica = await filled(1);
     const { machine, clock } = replica;

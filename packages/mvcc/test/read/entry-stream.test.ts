@@ -24,7 +24,7 @@ it('goes on from history when the store has taken its view back', async () => {
     return Promise.resolve({ revision: 7, scan, close: () => Promise.resolve() } as unknown as StoreView);
   };
   const nothing = (): void => undefined;
-  const host: StreamHost = { closed: () => false, open, active: nothing, idle: nothing, ended: nothing };
+  const host: StreamHost = { checkOpen: nothing, open, active: nothing, idle: nothing, ended: nothing };
   const stream = new EntryStream({ range: { start: '' }, reverse: false }, host);
   const keys: string[] = [];
   for (let page = await stream.next(); page !== undefined; page = await stream.next())

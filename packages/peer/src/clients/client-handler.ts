@@ -14,6 +14,7 @@ import {
   type WriteRequest,
   type WriteResult,
 } from '@coterie/kv/commands';
+import { failIfCutShort } from '@coterie/mvcc';
 import type {
   CallControl,
   EngineStream,
@@ -187,7 +188,10 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
     this.#authorizeRead([everything]);
     // Each backup holds a view of the store, so a connection gets one at a time.
     this.#backup?.close();
-    return (this.#backup = backupPieces(this.#engine.backup({ consistency: request.consistency })));
+    const backup = (this.#backup = backupPieces(this.#engine.backup({ consistency: request.consistency })));
+    const message = 'a later backup on this connection has replaced this one';
+    const replaced = (): Error => new CoterieError('ERR_ABORTED', { message });
+    return failIfCutShort(backup, () => (this.#backup === backup ? undefined : replaced()));
   }
 
   // ------------------------------------------------------------------------------------------------------------ writes

@@ -125,6 +125,8 @@ export class LaterChanges {
     through: number,
     oldest: () => number,
   ): AsyncGenerator<KeyEvent & { readonly revision: number }, void> {
+    // After the end there are no chunks, which would look like a key without earlier versions.
+    this.check();
     let ceiling = through;
     for (const [number, chunk] of [...this.#chunks.entries()].reverse()) {
       if (ceiling <= this.#revision || ceiling < oldest()) return;
