@@ -1,4 +1,5 @@
-import { onceAborted } from '@coterie/kv';
+import { onceAborted, type CallControl, type VersionsPage, type VersionsRequest } from '@coterie/kv';
+import { keyAlone, type KeyRange } from '@coterie/kv/commands';
 import { memberCapabilities, type MemberEngine, type MemberReport } from '@coterie/session';
 import type { MemberLink } from './ports.js';
 import { CoterieError, hasCode } from '@coterie/errors';
@@ -34,21 +35,49 @@ export function hasStopped({ state }: MemberReport): boolean {
 /** What the member of each connection has announced. An upgrade restarts the member, and so ends the connection. */
 const announced = new WeakMap<MemberEngine, readonly string[]>();
 
-/**
- * Checks that the member of a connection has a capability. Only the first check asks the member.
- *
- * @throws CoterieError ERR_FEATURE_LEVEL that names the required release; ERR_CLOSED
- */
-export async function requireCapability(engine: MemberEngine, name: keyof typeof memberCapabilities): Promise<void> {
+/** Only the first check of a connection asks the member. */
+async function hasCapability(engine: MemberEngine, name: keyof typeof memberCapabilities): Promise<boolean> {
   if (!announced.has(engine)) {
     const stream = engine.news(null);
     const report = (await stream.next().finally(() => stream.close()))?.at(-1);
     if (report === undefined) throw new CoterieError('ERR_CLOSED', { message: 'the member has stopped' });
     announced.set(engine, report.capabilities ?? []);
   }
-  if (announced.get(engine)!.includes(name)) return;
+  return announced.get(engine)!.includes(name);
+}
+
+/**
+ * Checks that the member of a connection has a capability.
+ *
+ * @throws CoterieError ERR_FEATURE_LEVEL that names the required release; ERR_CLOSED
+ */
+export async function requireCapability(engine: MemberEngine, name: keyof typeof memberCapabilities): Promise<void> {
+  if (await hasCapability(engine, name)) return;
   const message = `the connected member does not support ${name}, which needs release ${memberCapabilities[name]} or newer`;
   throw new CoterieError('ERR_FEATURE_LEVEL', { message });
+}
+
+/**
+ * Confirms the end of a read of this range. A member up to release 0.4.0 also reports an end when it shuts down. It
+ * refuses new reads by then, so an answer to one more proves that the end was real.
+ *
+ * @throws CoterieError ERR_CLOSED if the read must be resumed
+ */
+export async function confirmEnd(engine: MemberEngine, range: KeyRange, control: CallControl = {}): Promise<void> {
+  if (await hasCapability(engine, 'completeReads')) return;
+  const firstKey = { range, limit: 1, reverse: false, keysOnly: true, countOnly: false };
+  await engine.range({ ...firstKey, consistency: 'serializable' }, control);
+}
+
+/** Reads a page of a key's history, and confirms the last one. */
+export async function readVersions(
+  engine: MemberEngine,
+  request: VersionsRequest,
+  control: CallControl,
+): Promise<VersionsPage> {
+  const page = await engine.versions!(request, control);
+  if (page.next === undefined) await confirmEnd(engine, keyAlone(request.key), control);
+  return page;
 }
 
 /**

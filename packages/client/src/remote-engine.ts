@@ -33,7 +33,7 @@ import {
 } from '@coterie/session';
 import { backoffDelay, RetryBudget } from '@coterie/system';
 import { closedError, isGone, outdatedError, timeoutError } from './call-errors.js';
-import { currentRevision, requireCapability } from './member-reports.js';
+import { currentRevision, readVersions, requireCapability } from './member-reports.js';
 import { isHistoryBound, replacedText } from './cluster-history.js';
 import { MemberPool, type PoolOptions, type Use } from './member-pool.js';
 import { openWatch } from './open-watch.js';
@@ -156,7 +156,7 @@ export class RemoteEngine implements KvEngine {
       await requireCapability(engine, 'history');
       const { epoch } = this.pool.history;
       if (earlier !== undefined && earlier !== epoch) throw this.pool.history.streamError(request.minRevision!);
-      return { epoch, ...(await engine.versions!(this.#after(request), left)) };
+      return { epoch, ...(await readVersions(engine, this.#after(request), left)) };
     });
   }
 

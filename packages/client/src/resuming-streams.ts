@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { EngineStream, IterateRequest, RawBatch, RawEvent, WatchRequest } from '@coterie/kv';
 import { disjointRanges, keyAlone, type KeyRange, type RawEntry } from '@coterie/kv/commands';
 import type { IteratePage, MemberEngine } from '@coterie/session';
-import { currentRevision } from './member-reports.js';
+import { confirmEnd, currentRevision } from './member-reports.js';
 
 /** A member that stops ends all its watches. A stack trace for each would stall the event loop. */
 let stopped: CoterieError | undefined;
@@ -134,15 +134,17 @@ export class ResumingIterate extends Resuming<RawEntry, IteratePage> {
   }
 
   protected open(engine: MemberEngine): EngineStream<IteratePage> {
-    this.host.rebase(this.#request.revision);
+    const { range, revision } = this.#request;
+    this.host.rebase(revision);
     const stream = engine.iterate(this.#request);
-    if (this.#request.revision !== undefined) return stream;
     return {
-      // An empty range has no page, and so no revision, but it may show that keys were deleted.
       next: async () => {
         const pages = await stream.next();
-        if (pages === undefined && !this.established) this.host.shown(await currentRevision(engine));
-        return pages;
+        if (pages !== undefined) return pages;
+        await confirmEnd(engine, range);
+        // An empty range has no page, and so no revision, but it may show that keys were deleted.
+        if (revision === undefined && !this.established) this.host.shown(await currentRevision(engine));
+        return undefined;
       },
       close: () => stream.close(),
     };

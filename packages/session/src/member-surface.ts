@@ -53,8 +53,11 @@ export interface MemberReport {
   readonly capabilities?: readonly string[];
 }
 
-/** The optional calls that members announce to clients, each with the release that introduced it. */
-export const memberCapabilities = { history: '0.4.0', metrics: '0.4.0' } as const;
+/**
+ * The optional calls and guarantees that members announce to clients, each with the release that introduced it. With
+ * `completeReads`, an iteration or a history that the member's shutdown interrupts fails instead of ending.
+ */
+export const memberCapabilities = { history: '0.4.0', metrics: '0.4.0', completeReads: '0.5.0' } as const;
 
 /** The events of a session, in log order. */
 export type SessionEvent =
