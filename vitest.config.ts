@@ -14,7 +14,7 @@ const shared = [
   'packages/peer/test/{calls,discovery,thread}/!(faked-timers|system-dns).test.ts',
   'packages/peer/test/!(options).test.ts',
   'packages/transport-ws/test/**/!(credentials|slow-link).test.ts',
-  'packages/coterie/test/{cli,shared-state,surface}/*.test.ts',
+  'packages/coterie/test/{cli,shared-state,streams,surface}/*.test.ts',
   'packages/coterie/test/adapters/adapters.test.ts',
   'packages/coterie/test/monitoring/!(exporters).test.ts',
   'benchmarks/test/*.test.ts',

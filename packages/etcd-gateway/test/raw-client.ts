@@ -1,5 +1,11 @@
 import { connect, type ClientHttp2Session, type ClientHttp2Stream, type Settings } from 'node:http2';
 import { onTestFinished } from 'vitest';
+import { schemaOf } from '../src/wire/schema.js';
+
+/** The types of a method's request and response. @param method such as `KV/Put` */
+export function messagesOf(method: string): ReturnType<typeof schemaOf> {
+  return schemaOf(`etcdserverpb.${method}`);
+}
 
 /** A gRPC message. */
 export function framed(bytes: Uint8Array, compressed = 0, length = bytes.length): Buffer {
