@@ -20,9 +20,13 @@ test.each(sample)('$handle, $interruption: $read is complete or fails', (cell) =
 // A stopping host still answers on its socket, so these cells are in every sample.
 test.each([
   ['iterate', 'midway'],
+  ['iterate', 'repeated'],
   ['initial state after a reconnect', 'midway'],
   ['history of an uncached key', 'repeated'],
-] as const)("%s is complete although a shared peer's host stops", (name, timing) => {
+] as const)("%s is complete although a shared peer's host stops (%s)", (name, timing) => {
   const chosen = cellsOf('shared peer', 'takeover').filter(({ read }) => read === name);
   return interruptReads(chosen, () => [{ steps: 2, timing }]);
 });
+
+test('a client resumes each read at its key and revision', () =>
+  interruptReads(cellsOf('client', 'lost connection'), () => [{ steps: 2, timing: 'after' }]));

@@ -11,6 +11,7 @@ import { ClassicLevel } from 'classic-level';
 import { expect, onTestFinished, vi } from 'vitest';
 import { eventually, Gate } from '../../../client/test/proxied-cluster.js';
 import { RawClient } from '../../../etcd-gateway/test/raw-client.js';
+import { ClassicPage } from '../../../store/src/level/classic-page.js';
 import { connect, openPeer, openSharedPeer, type CoterieKv, type Peer, type PeerOptions } from '../../src/index.js';
 import { temporaryFolder } from '../thread/threaded.js';
 import type { Handle, Interruption } from './cells.js';
@@ -174,6 +175,8 @@ const remoteHandles: Record<'client' | 'shared peer' | 'gateway', OpenHandle> = 
       await stopping(peer)(midway);
       await owned(openPeer(options));
     };
+    // A read that resumes must stay at its revision.
+    takeover.prepare = lose.prepare = () => model.change(peer);
     const interrupts = { close: closing(client), takeover, 'lost connection': lose };
     return { reader: () => ({ ...kvReads(client, model), backup }), interrupts };
   },
@@ -186,6 +189,8 @@ const remoteHandles: Record<'client' | 'shared peer' | 'gateway', OpenHandle> = 
       await stopping(peer)(midway);
       await eventually(() => expect(shared.peer).toBeDefined());
     };
+    // A read that resumes must stay at its revision.
+    takeover.prepare = lose.prepare = () => model.change(peer);
     const interrupts = { close: closing(shared), takeover, 'lost connection': lose };
     return { reader: () => kvReads(shared, model), interrupts };
   },
@@ -206,16 +211,20 @@ const remoteHandles: Record<'client' | 'shared peer' | 'gateway', OpenHandle> = 
 
 // ---------------------------------------------------------------------------------------------------- interruptions
 
-/** Delays this thread's reads of single keys from the disk, so that an interruption finds them in progress. */
+/** Delays this thread's reads of keys and pages from the disk, so that an interruption finds them in progress. */
 export function slowDownDisk(until: Promise<void>): void {
-  const level = ClassicLevel.prototype as unknown as { _getMany: (...args: unknown[]) => Promise<unknown> };
-  const read = level._getMany;
-  const spy = vi.spyOn(level, '_getMany').mockImplementation(async function (this: unknown, ...args) {
-    const values = await read.apply(this, args);
-    await Promise.race([setTimeout(slowDiskMs), until.then(() => setTimeout(1))]);
-    return values;
-  });
-  onTestFinished(() => spy.mockRestore());
+  const delay = (prototype: object, name: string): void => {
+    const methods = prototype as Record<string, (...args: unknown[]) => Promise<unknown>>;
+    const read = methods[name]!;
+    const spy = vi.spyOn(methods, name).mockImplementation(async function (this: unknown, ...args) {
+      const values = await read.apply(this, args);
+      await Promise.race([setTimeout(slowDiskMs), until.then(() => setTimeout(1))]);
+      return values;
+    });
+    onTestFinished(() => spy.mockRestore());
+  };
+  delay(ClassicLevel.prototype, '_getMany');
+  delay(ClassicPage.prototype, 'read');
 }
 
 function closing(handle: { close(): Promise<unknown> }): Interrupt {

@@ -1,8 +1,9 @@
-import { describe, test } from 'vitest';
-import { cellsOf, handles, interruptions, timings } from './cells.js';
+import { test } from 'vitest';
+import { cellsOf, interruptions, timings, type Handle } from './cells.js';
 import { everyStep, interruptReads } from './interrupt-reads.js';
 
-describe.each(handles)('%s', (handle) => {
+/** Each handle has its own test file, so that no shard of the long tests gets the whole cross. */
+export function testAllCells(handle: Handle): void {
   for (const interruption of interruptions) {
     const cells = cellsOf(handle, interruption);
     // A stopping member answers only a few more requests, so the reads must not compete for them.
@@ -16,4 +17,4 @@ describe.each(handles)('%s', (handle) => {
       );
     }
   }
-});
+}

@@ -1,0 +1,3 @@
+import { testAllCells } from './all-cells.js';
+
+testAllCells('peer');
