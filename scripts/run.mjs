@@ -47,6 +47,7 @@ const tasks = {
       args,
     ),
   bench: program('benchmarks/dist/main.js'),
+  soak: program('benchmarks/dist/soak/main.js'),
   outside: program('scripts/install/main.mjs'),
   release: program('scripts/release/main.mjs'),
   platforms: program('scripts/platforms/main.mjs'),

@@ -75,6 +75,28 @@ export function barChart(
   });
 }
 
+/** Lines of `[minute, value]` as SVG. */
+export function timeChart(
+  title: string,
+  unit: string,
+  lines: readonly { readonly title: string; readonly points: readonly (readonly [number, number])[] }[],
+): string {
+  return render(title, 420, {
+    grid: { ...grid, top: 50, right: 180 },
+    legend: { orient: 'vertical', top: 50, right: 12 },
+    xAxis: { type: 'value', name: 'minutes', nameLocation: 'middle', nameGap: 28 },
+    yAxis: { type: 'value', name: unit, nameLocation: 'middle', nameGap: 50 },
+    series: lines.map(({ title: name, points }, at) => ({
+      type: 'line',
+      name,
+      symbol: 'none',
+      // The palette has nine colors.
+      lineStyle: { type: at < 9 ? 'solid' : 'dashed' },
+      data: points.map((point) => [...point]),
+    })),
+  });
+}
+
 function openLoopChart(rows: readonly Row[]): string {
   const axis = { nameLocation: 'middle', nameGap: 32 } as const;
   const saturated = (row: Row): boolean => row.opsPerSec < sustainedShare * (row.offeredPerSec ?? 0);

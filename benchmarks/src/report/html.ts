@@ -18,7 +18,7 @@ const caveats = [
 ];
 
 const escape = (text: string): string => text.replace(/[&<>"]/g, (char) => `&#${char.charCodeAt(0)};`);
-const tag = (name: string, text: string): string => `<${name}>${escape(text)}</${name}>`;
+export const tag = (name: string, text: string): string => `<${name}>${escape(text)}</${name}>`;
 const list = (items: readonly string[]): string => `<ul>${items.map((item) => tag('li', item)).join('')}</ul>`;
 
 function htmlTable(lines: readonly (readonly string[])[]): string {
@@ -54,17 +54,21 @@ function otherBody(run: Run, output: readonly string[]): string[] {
   return [...charts, tag('pre', output.join('\n'))];
 }
 
-/** One page without scripts or external resources. @param output what the suite printed */
+/** @param output what the suite printed */
 export function htmlReport(run: Run, output: readonly string[] = []): string {
-  const title = `Coterie benchmark: ${run.suite}`;
+  const body = run.suite === 'cluster' || run.suite === 'overview' ? clusterBody(run) : otherBody(run, output);
+  return htmlPage(`Coterie benchmark: ${run.suite}`, [tag('p', describeRun(run)), ...body]);
+}
+
+/** One page without scripts or external resources. */
+export function htmlPage(title: string, body: readonly string[]): string {
   return [
     '<!doctype html>',
     '<html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">',
     tag('title', title),
     `<style>${style}</style>`,
     tag('h1', title),
-    tag('p', describeRun(run)),
-    ...(run.suite === 'cluster' || run.suite === 'overview' ? clusterBody(run) : otherBody(run, output)),
+    ...body,
     '</html>\n',
   ].join('\n');
 }

@@ -1,0 +1,82 @@
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
+import path from 'node:path';
+import { freePorts } from '@coterie/examples/free-ports';
+import { connect, createLocks, openPeer, openSharedPeer, type Kv, type Peer } from 'coterie';
+import { atOnce } from '../growth/growth-case.js';
+import { smallLimits as limits, type Workload } from './workload.js';
+
+const cluster = { id: 'soak', secret: 'a secret for the soak test on loopback' };
+/** The workloads share the machine, and a sample blocks its process. */
+const patient = { electionTimeoutMs: 5_000, requestTimeoutMs: 60_000 };
+
+async function openMembers(folder: string, names: readonly string[]): Promise<{ members: Peer[]; urls: string[] }> {
+  const ports = await freePorts(names.length);
+  const urls = ports.map((port) => `ws://127.0.0.1:${port}`);
+  const peers = Object.fromEntries(names.map((name, at) => [name, urls[at]!]));
+  const open = async (name: string, at: number): Promise<Peer> => {
+    const [listen, dataDir] = [{ host: '127.0.0.1', port: ports[at]! }, path.join(folder, name)];
+    const peer = await openPeer({ name, dataDir, listen, cluster: { ...cluster, peers }, limits, ...patient });
+    await peer.ready();
+    return peer;
+  };
+  return { members: await Promise.all(names.map(open)), urls };
+}
+
+/** A write, a read, a watch and a lock, so that the handle has a session, a stream and a lease. */
+async function use(kv: Kv, key: string): Promise<void> {
+  await kv.put(key, 'v'.repeat(1_000));
+  await kv.get(key);
+  for await (const _ of kv.watch(key, { initial: true })) break;
+  await (await createLocks(kv).mutex(key).acquire()).release();
+}
+
+export const churnWorkloads: Readonly<Record<string, Workload>> = {
+  async clients({ folder }) {
+    const { members, urls } = await openMembers(folder, ['a']);
+    const visit = async (n: number): Promise<void> => {
+      await using client = await connect({ urls, cluster });
+      await use(client, `key-${n}`);
+    };
+    return { kv: members[0]!, round: () => atOnce(10, visit) };
+  },
+
+  async leaders({ folder }) {
+    const { members, urls } = await openMembers(folder, ['a', 'b', 'c']);
+    const handles = [...members, await connect({ urls, cluster })];
+    const round = async (n: number): Promise<number> => {
+      await members[0]!.transferLeadership({ to: 'abc'[n % 3] });
+      await atOnce(handles.length, (at) => use(handles[at]!, `key-${at}`));
+      return 1;
+    };
+    return { kv: members[0]!, round };
+  },
+
+  /** This process and another one take over from each other. */
+  async hosts({ folder }) {
+    const options = {
+      name: 'a',
+      dataDir: path.join(folder, 'a'),
+      cluster: { id: 'soak', solo: true },
+      limits,
+    } as const;
+    const other = fork(new URL('./other-host.js', import.meta.url));
+    other.once('exit', () => process.exit(1));
+    const round = async (): Promise<number> => {
+      other.send(options);
+      await once(other, 'message');
+      await use(running.kv, 'as-host');
+      await running.kv.close();
+      other.send('write');
+      await once(other, 'message');
+      running.kv = await openSharedPeer(options);
+      await use(running.kv, 'as-worker');
+      other.send('close');
+      await once(other, 'message');
+      await use(running.kv, 'after-takeover');
+      return 2;
+    };
+    const running = { kv: await openSharedPeer(options), round };
+    return running;
+  },
+};

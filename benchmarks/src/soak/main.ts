@@ -1,0 +1,109 @@
+// `npm run soak`: ages stores whose live data is constant, and fails if anything else keeps growing.
+import { fork } from 'node:child_process';
+import { setMaxListeners } from 'node:events';
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { parseArgs } from 'node:util';
+import { interruption } from '../interruption.js';
+import { table } from '../table.js';
+import { writeReport } from './report.js';
+import type { Sample } from './sample.js';
+import { failuresOf, levelPeak } from './verdict.js';
+import type { Order } from './workload-process.js';
+import { MiB } from './workload.js';
+import { workloads } from './workloads.js';
+
+const usage = `npm run soak -- [WORKLOAD…] [options]
+
+  --minutes N   default 60, or 2 with --quick
+  --quick       judges only counts and sizes, not CPU time or RSS
+  --live-mib N  the live data of rolling-window and overwrites; default 32
+  --cores N     the CPU time that all workloads share; default 1.5
+  --out DIR     for the charts and samples; default build/soak
+
+Workloads, which run at the same time: ${Object.keys(workloads).join(', ')}`;
+
+/** A workload that is this late is stuck. */
+const overrunMs = 300_000;
+
+function parse() {
+  const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
+  const options = { minutes: text, 'live-mib': text, cores: text, out: text, quick: flag, help: flag };
+  const { values, positionals } = parseArgs({ options, allowPositionals: true });
+  const { quick = false, help = false, out = 'build/soak' } = values;
+  const number = (name: 'minutes' | 'live-mib' | 'cores', fallback: number): number => {
+    const value = Number(values[name] ?? fallback);
+    if (value > 0 && value <= 30_000) return value;
+    throw new Error(`--${name} must be a positive number up to 30000, not ${values[name]}`);
+  };
+  for (const name of positionals) if (!Object.hasOwn(workloads, name)) throw new Error(`unknown workload ${name}`);
+  const all = Object.keys(workloads).filter((name) => !quick || name !== 'lock-after-jobs');
+  const names = positionals.length > 0 ? [...new Set(positionals)] : all;
+  const [seconds, cores] = [60 * number('minutes', quick ? 2 : 60), number('cores', 1.5) / names.length];
+  return { names, quick, help, out, each: { seconds, cores, liveBytes: Math.ceil(number('live-mib', 32)) * MiB } };
+}
+
+/** @returns why it ended early, if it did */
+function runWorkload(order: Order, samples: Sample[], signal: AbortSignal): Promise<string | undefined> {
+  const execArgv = ['--expose-gc'];
+  const limits = { signal, timeout: Math.ceil(order.seconds * 1_000) + overrunMs, killSignal: 'SIGKILL' } as const;
+  const child = fork(new URL('./workload-process.js', import.meta.url), [JSON.stringify(order)], {
+    execArgv,
+    ...limits,
+  });
+  child.on('message', (sample: Sample) => samples.push(sample));
+  child.on('error', (error) => signal.aborted || console.error(error.message));
+  return new Promise((resolve) =>
+    child.once('close', (code, killedBy) => resolve(code === 0 ? undefined : `ended with ${killedBy ?? code}`)),
+  );
+}
+
+function progress(runs: ReadonlyMap<string, readonly Sample[]>): string {
+  const columns = [
+    'seconds',
+    'operations',
+    'heap',
+    'RSS',
+    'descriptors',
+    'timers',
+    'keys',
+    'CPU per operation',
+  ] as const;
+  const rows = [...runs].map(([name, samples]) => {
+    const last = samples.at(-1);
+    const figures = last === undefined ? [] : [...columns.map((column) => last[column]), levelPeak(samples)];
+    return [name, ...figures.map((figure) => String(Math.round(10 * figure) / 10))];
+  });
+  return `${table([['MiB, µs', ...columns, 'LevelDB peak'], ...rows])}\n`;
+}
+
+async function soak({ names, quick, out, each }: ReturnType<typeof parse>): Promise<number> {
+  fs.mkdirSync(out, { recursive: true });
+  const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-soak-'));
+  process.once('exit', () => fs.rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 }));
+  const [signal, runs] = [interruption(), new Map(names.map((name) => [name, [] as Sample[]]))];
+  setMaxListeners(names.length, signal);
+  console.log(`soak: ${names.length} workloads for ${each.seconds / 60} minutes\n`);
+  const timer = setInterval(() => console.log(progress(runs)), Math.min(60_000, each.seconds * 300));
+  const results = await Promise.all(
+    [...runs].map(async ([name, samples]) => {
+      const ended = await runWorkload({ ...each, name, folder: path.join(folder, name) }, samples, signal);
+      return (ended === undefined ? failuresOf(samples, quick) : [ended]).map((failure) => `${name}: ${failure}`);
+    }),
+  );
+  clearInterval(timer);
+  const failed = results.filter(({ length }) => length > 0).length;
+  const verdict = [...results.flat(), `soak: ${names.length - failed} passed, ${failed} failed`].join('\n');
+  console.log(`${progress(runs)}\ncharts: ${writeReport(out, runs, verdict)}\n${verdict}`);
+  return failed === 0 ? 0 : 1;
+}
+
+try {
+  const asked = parse();
+  if (asked.help) console.log(usage);
+  else process.exitCode = await soak(asked);
+} catch (error) {
+  console.error(`${(error as Error).message}\n\n${usage}`);
+  process.exitCode = 2;
+}
