@@ -149,3 +149,18 @@ test('a later write does not overtake a renewal that waits for others', async ()
   await Promise.all([lease.renew(), kv.put('a', '1'), lease.renew(), kv.attachLease(lease.id, { keepAlive: false })]);
   expect(write.mock.calls.map(([{ kind }]) => kind)).toEqual(['renewLeases', 'put', 'renewLeases', 'attachLease']);
 });
+
+test('a handle that is not kept alive needs no timer until its signal is read', async () => {
+  const { clock, kv, lifecycle, pass } = setUp();
+  const [short, long] = await Promise.all([1_000, 60_000].map((ttlMs) => kv.lease({ ttlMs, keepAlive: false })));
+  const timers = vi.spyOn(clock, 'setInterval');
+  const observed = await kv.attachLease(short!.id);
+  await observed.renew();
+  expect(timers).not.toHaveBeenCalled();
+  const { signal } = observed;
+  expect(timers).toHaveBeenCalledOnce();
+  await pass(950);
+  expect([signal.aborted, short!.signal.aborted, long!.held]).toEqual([true, true, true]);
+  lifecycle.close();
+  expect([long!.held, long!.signal.reason]).toMatchObject([false, { message: expect.stringContaining('closed') }]);
+});

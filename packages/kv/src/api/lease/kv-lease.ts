@@ -28,12 +28,22 @@ export interface LeasePolicy {
   readonly closeRevokes: boolean;
 }
 
+/** One history of the store. */
+export interface Epoch {
+  /** Why it was replaced. */
+  ended?: string;
+}
+
 /** What a handle needs from the keeper that renews it. */
 export interface LeaseOwner {
   readonly engine: KvEngine;
-  /** Changes when the store's history is replaced. */
-  readonly epoch: number;
+  readonly epoch: Epoch;
+  readonly closed: boolean;
   now(): Moment;
+  /** Checks the handle's deadline from now on, and renews it if it is kept alive. */
+  track(lease: KvLease): void;
+  /** Reports that a handle is held until this time, whether it is tracked or not. */
+  noteTerm(lease: KvLease, untilMs: number): void;
   renew(leases: readonly KvLease[], control: CallControl): Promise<void>;
   renewWithOthers(lease: KvLease): Promise<void>;
   forget(lease: KvLease): void;
@@ -52,10 +62,12 @@ export class KvLease implements Lease {
   /** When the next renewal is due. */
   renewAt: number;
   readonly #keeper: LeaseOwner;
-  readonly #epoch: number;
+  readonly #epoch: Epoch;
   readonly #codec: ViewCodec;
   readonly #closeRevokes: boolean;
-  readonly #abort = new AbortController();
+  #abort: AbortController | undefined;
+  /** Why it is lost. */
+  #lost: string | undefined;
   /** When the last confirmed renewal was sent, and how long the lease is held from then. */
   #term: { readonly since: Moment; readonly heldMs: number };
   #revoked: Promise<void> | undefined;
@@ -70,12 +82,18 @@ export class KvLease implements Lease {
     this.ttlMs = term.ttlMs;
     this.ageMs = Math.max(0, term.ttlMs - term.remainingMs);
     this.keepAlive = policy.keepAlive;
+    if (policy.keepAlive && !keeper.closed) this.#abort = new AbortController();
     this.#closeRevokes = policy.closeRevokes;
     this.#term = { since: sent, heldMs: heldMs(term.remainingMs) };
     this.renewAt = sent.ms + this.ttlMs / 3;
+    keeper.noteTerm(this, sent.ms + this.#term.heldMs);
   }
 
   get signal(): AbortSignal {
+    if (this.#abort !== undefined) return this.#abort.signal;
+    this.#abort = new AbortController();
+    if (this.held) this.#keeper.track(this);
+    else this.lose(this.#lost!);
     return this.#abort.signal;
   }
 
@@ -94,20 +112,25 @@ export class KvLease implements Lease {
 
   /** Like `held`, at the given time. An expired lease is lost permanently, even before a timer fires. */
   heldAt(now: Moment): boolean {
-    if (!this.signal.aborted && this.#leftMs(now) <= 0) this.lose('it was not renewed in time');
-    return !this.signal.aborted;
+    if (this.#lost !== undefined) return false;
+    const expired = this.#leftMs(now) <= 0 ? 'it was not renewed in time' : undefined;
+    const why = this.#epoch.ended ?? (this.#keeper.closed ? 'the store is closed' : expired);
+    if (why !== undefined) this.lose(why);
+    return why === undefined;
   }
 
   /** Records a confirmed renewal. The log cannot have applied it before it was sent. */
   renewed(sent: Moment): void {
     // Two renewals in flight may be answered out of order.
     if (sent.ms >= this.#term.since.ms) this.#term = { since: sent, heldMs: heldMs(this.ttlMs) };
+    this.#keeper.noteTerm(this, sent.ms + this.#term.heldMs);
   }
 
   /** Marks the lease as lost: it has ended, or may have. */
   lose(why: string): void {
     this.#keeper.forget(this);
-    if (!this.signal.aborted) this.#abort.abort(notFound(this.id, why));
+    this.#lost ??= why;
+    if (this.#abort?.signal.aborted === false) this.#abort.abort(notFound(this.id, this.#lost));
   }
 
   async renew(opts?: CallOptions): Promise<void> {
@@ -175,7 +198,7 @@ export class KvLease implements Lease {
 
   /** Its id and generation may identify another lease by now. */
   get #invalid(): boolean {
-    return this.#epoch !== this.#keeper.epoch;
+    return this.#epoch.ended !== undefined;
   }
 }
 

@@ -2,7 +2,7 @@ import { CoterieError, hasCode, invariant } from '@coterie/errors';
 import type { WriteResult } from '../../command/operation.js';
 import type { CallControl, KvEngine } from '../../engine/engine.js';
 import { replicatedLimits } from '../../limits.js';
-import { KvLease, momentOf, type LeaseOwner, type LeasePolicy, type Moment } from './kv-lease.js';
+import { KvLease, momentOf, type Epoch, type LeaseOwner, type LeasePolicy, type Moment } from './kv-lease.js';
 import type { KvLifecycle } from '../runtime/lifecycle.js';
 import type { BackgroundControl } from '../runtime/process-hold.js';
 import type { KvClock } from '../runtime/system-time.js';
@@ -34,11 +34,17 @@ export class LeaseKeeper implements LeaseOwner {
   readonly engine: KvEngine;
   readonly #clock: KvClock;
   readonly #lifecycle: KvLifecycle;
+  /**
+   * The handles that need a timer: those that are kept alive, and those whose `signal` was read. Any other computes its
+   * state on demand, and is garbage once the application drops it.
+   */
   readonly handles = new Set<KvLease>();
   #timer: unknown;
   #timerMs = 0;
   #sentMs = -Infinity;
-  #epoch = 0;
+  #epoch: Epoch = {};
+  /** Until when a handle that is not tracked may be held. */
+  #untrackedUntilMs = -Infinity;
   /** The explicit renewals that wait for the next microtask. */
   #merged: MergedRenewals | undefined;
 
@@ -53,18 +59,27 @@ export class LeaseKeeper implements LeaseOwner {
   }
 
   /** Changes with each {@link invalidate}. A handle of an earlier epoch must not reach the store any more. */
-  get epoch(): number {
+  get epoch(): Epoch {
     return this.#epoch;
   }
 
-  /** Whether any lease is held. */
+  get closed(): boolean {
+    return this.#lifecycle.closed;
+  }
+
+  /** Whether any lease may be held. */
   get holding(): boolean {
-    return this.handles.size > 0;
+    return this.handles.size > 0 || this.#clock.now() < this.#untrackedUntilMs;
+  }
+
+  noteTerm(lease: KvLease, untilMs: number): void {
+    if (!lease.keepAlive) this.#untrackedUntilMs = Math.max(this.#untrackedUntilMs, untilMs);
   }
 
   /** The store's history was replaced: all leases are lost, and their ids may now belong to other leases. */
   invalidate(why: string): void {
-    this.#epoch++;
+    this.#epoch.ended = why;
+    this.#epoch = {};
     for (const lease of [...this.handles]) lease.lose(why);
   }
 
@@ -96,10 +111,11 @@ export class LeaseKeeper implements LeaseOwner {
   }
 
   #hold(lease: KvLease): KvLease {
-    if (this.#lifecycle.closed) {
-      lease.lose('the store is closed');
-      return lease;
-    }
+    if (lease.keepAlive && !this.closed) this.track(lease);
+    return lease;
+  }
+
+  track(lease: KvLease): void {
     if (this.handles.size === 0) {
       this.#lifecycle.enter(this);
       this.#lifecycle.lastly(this.#revokeKept);
@@ -107,7 +123,6 @@ export class LeaseKeeper implements LeaseOwner {
     this.handles.add(lease);
     const tickMs = Math.max(tickMsMin, Math.min(tickMsMax, Math.floor(lease.ttlMs / 10)));
     if (this.#timerMs === 0 || tickMs < this.#timerMs) this.#setTimer(tickMs);
-    return lease;
   }
 
   /** @param ms 0: no timer */
@@ -158,7 +173,7 @@ export class LeaseKeeper implements LeaseOwner {
     if (merged === undefined) return;
     this.#merged = undefined;
     // The id of a lease that was lost meanwhile may belong to another one.
-    const held = merged.leases.filter(({ signal }) => !signal.aborted);
+    const held = merged.leases.filter((lease) => lease.held);
     merged.settle(held.length === 0 ? undefined : this.renew(held, {}));
   }
 

@@ -15,6 +15,7 @@ export interface Lease extends Closable {
   /**
    * Aborts with an `ERR_LEASE_NOT_FOUND` error before other processes can see the lease as expired. This is final.
    * Timers cannot fire while the event loop is blocked, so check `held` after long synchronous work.
+   * Once this property is read, the handle stays in memory until it is closed or the lease ends.
    */
   readonly signal: AbortSignal;
   /**
