@@ -71,7 +71,7 @@ export class LevelStore implements Store {
   }
 
   hasRoom(ready: () => void): boolean {
-    return this.#current.throttle.admits(this.#current.layers.memtables.bytes, ready);
+    return this.#current.hasRoom(ready);
   }
 
   lookup(key: BinaryKey): KeyRecord | undefined {
@@ -130,6 +130,7 @@ export class LevelStore implements Store {
     recent.tick();
     layers.cache.tick();
     this.#current.history.tick();
+    this.#current.beginReclaiming();
     if (activity === 'due') this.checkpointSoon();
     if (activity !== 'idle' || running !== undefined) return;
     recent.trim(revision, this.#ports.limits.recentBytes * idleRecentShare);
@@ -334,6 +335,7 @@ export class LevelStore implements Store {
         invariant(this.#host !== undefined, 'a store is attached before it is written to');
         return this.#host.freeze();
       },
+      liveBytes: () => this.#host?.liveBytes?.(),
       checkpointed: (state) => this.#host?.checkpointed(state),
       failed: (error) => this.#failed(error),
     };

@@ -17,7 +17,7 @@ import type { Memtable } from './memory/memtable.js';
 import { RecentChanges } from './memory/recent-changes.js';
 import { RecordCache } from './memory/record-cache.js';
 import { ValueSlabs } from './memory/value-slabs.js';
-import type { OrderedStore, OrderedStores } from './ordered/ordered-store.js';
+import type { OrderedKey, OrderedStore, OrderedStores } from './ordered/ordered-store.js';
 import { PastReads } from './read/past-reads.js';
 import { PointReads } from './read/point-reads.js';
 import { Prefetch } from './read/prefetch.js';
@@ -49,10 +49,15 @@ interface Frozen {
   /** The revision of the previous checkpoint. */
   readonly previous: number;
   readonly frozen: Memtable;
+  readonly liveBytes: number | undefined;
+  readonly deleted: readonly OrderedKey[];
 }
 
 /** A multiple of `checkpointBytes`. It exceeds the overload threshold, so that what a leader accepted is applied. */
 const throttleFactor = 3;
+/** How much the ordered store's journals may grow, as a share of `checkpointBytes`. Both bound the work of a start. */
+const journalShare = 1 / 8;
+const journalBytesMin = 64 * 1024;
 
 /**
  * The parts of one stored state (disk, history, memtables, caches), and the checkpoints that move data between them.
@@ -91,6 +96,9 @@ export class StoreInstance {
   readonly #early: EarlyHistory;
   /** Callers that wait for the history files below a revision to be deleted. */
   readonly #deletions = new Set<{ readonly revision: number; readonly done: (error: Error | undefined) => void }>();
+  #reclaiming = false;
+  /** Whether the host calls `hasRoom`. One that does not may read the disk synchronously at any time. */
+  #canPauseApply = false;
   #closed = false;
 
   constructor(files: InstanceFiles, ports: StorePorts, host: StoreHost, counters: StoreCounters) {
@@ -147,10 +155,23 @@ export class StoreInstance {
       });
   }
 
+  /** @see Store.hasRoom */
+  hasRoom(ready: () => void): boolean {
+    const { unavailable } = this.files.store;
+    this.#canPauseApply = true;
+    unavailable?.then(ready).catch(this.fail);
+    return unavailable === undefined && this.throttle.admits(this.layers.memtables.bytes, ready);
+  }
+
   /** Frees memory between checkpoints: see {@link EarlyHistory}. */
   writeHistoryIfDue(): void {
     const { active, frozen } = this.layers.memtables;
     if (frozen === undefined && !this.#closed && !this.broken) this.#early.startIfDue(active, this.checkpoint.state);
+  }
+
+  /** Looks for the garbage of earlier processes, even if no checkpoint comes. Only the first call does anything. */
+  beginReclaiming(): void {
+    if (!this.#reclaiming && !this.broken) this.#reclaim(this.#host.liveBytes?.(), []);
   }
 
   /** Calls `done` once the history files below a compacted revision are deleted. */
@@ -205,7 +226,18 @@ export class StoreInstance {
     invariant(state.revision === store, 'a checkpoint holds every change', { state: state.revision, store });
     const frozen = this.layers.freeze(this.#images.next());
     this.backlog.frozen();
-    return { state, previous: this.checkpoint.state.revision, frozen };
+    const garbage = { liveBytes: this.#host.liveBytes?.(), deleted: this.layers.deleted.take() };
+    return { state, previous: this.checkpoint.state.revision, frozen, ...garbage };
+  }
+
+  /** A compaction that fills the disk makes LevelDB refuse all writes, so it needs the space of a checkpoint. */
+  readonly #hasSpace = async (): Promise<boolean> =>
+    (this.#capacity.descriptorShortage() ?? (await this.#capacity.spaceShortage(0, this.files.store))) === undefined;
+
+  #reclaim(liveBytes: number | undefined, deleted: readonly OrderedKey[]): void {
+    const [{ store }, { leases, sessions }, hasSpace] = [this.files, this.checkpoint.state, this.#hasSpace];
+    this.#reclaiming = true;
+    store.reclaim?.({ liveBytes: (liveBytes ?? Infinity) + leases.length + sessions.length, deleted, hasSpace });
   }
 
   /** Completes the deletions that the last checkpoint covers, and starts a checkpoint if one would cover more. */
@@ -236,7 +268,7 @@ export class StoreInstance {
     this.throttle.engage();
   }
 
-  async #write({ state, previous, frozen }: Frozen): Promise<void> {
+  async #write({ state, previous, frozen, liveBytes, deleted }: Frozen): Promise<void> {
     const { defer, limits } = this.#ports;
     this.throttle.engage();
     if (this.#early.running !== undefined) await this.#early.running;
@@ -269,6 +301,10 @@ export class StoreInstance {
     this.compactedBytes = this.history.compactedBytes(this.compactRevision);
     this.views.retired(frozen);
     this.#host.checkpointed(written.state);
+    const { store } = this.files;
+    const journalBytes = Math.max(journalBytesMin, limits.checkpointBytes * journalShare);
+    if (this.#canPauseApply && store.trimJournals) await store.trimJournals(journalBytes, this.#hasSpace);
+    this.#reclaim(liveBytes, deleted);
   }
 
   /** Held once for the layers, and once for exports that begin before the next checkpoint writes its first batch. */

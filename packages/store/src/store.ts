@@ -12,6 +12,8 @@ export interface StoreHost {
   readonly dryRun?: boolean;
   /** The state to freeze into a checkpoint, as of the last applied entry. Called between two applies. */
   freeze(): FrozenState;
+  /** The size of all live records, as of the last applied entry. Without it, the store finds less of its garbage. */
+  liveBytes?(): number | undefined;
   /** The checkpoint of this state is durable. */
   checkpointed(state: StoreState): void;
   failed(error: Error): void;
@@ -37,7 +39,8 @@ export interface Store {
   prefetch(wanted: Wanted, ready: () => void): boolean;
   /**
    * Whether an entry may be applied now. False while a checkpoint is running and memory holds several times
-   * `checkpointBytes`; `ready` is then called once, later. A store without this method never throttles.
+   * `checkpointBytes`, or while the files are reopened; `ready` is then called once, later. A store without
+   * this method never throttles.
    */
   hasRoom?(ready: () => void): boolean;
   /** The newest version. A key that was not prefetched is read from disk synchronously: correct, only slower. */

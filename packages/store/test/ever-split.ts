@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { LevelLogReader } from '../src/level/files/level-log.js';
-import { readLevelManifest } from '../src/level/files/level-manifest.js';
+import { LevelManifest } from '../src/level/files/level-manifest.js';
 import { splitKeys } from '../src/level/split-versions.js';
 
 /**
@@ -14,7 +14,8 @@ export function everSplit(directory: string): { readonly keys: readonly string[]
   const keys: string[] = [];
   let compactions = 0;
   const reader = new LevelLogReader((edit) => {
-    const added = readLevelManifest([edit]);
+    const added = new LevelManifest();
+    added.apply(edit);
     if (added.tables.size > 1) compactions++;
     keys.push(...splitKeys(added).map(({ key }) => key));
   });

@@ -13,11 +13,14 @@ import { systemSharedPool } from './system-shared-pool.js';
 import { checkLevelFiles, unreferencedBytes } from './files/check-level-files.js';
 import { LevelFileWalk } from './files/level-file-walk.js';
 import type { LevelVersion } from './files/level-manifest.js';
+import { LevelReopening } from './level-reopening.js';
 import { LevelTables } from './level-tables.js';
+import { openTables } from './open-tables.js';
 import { repairSplitKeys } from './split-versions.js';
 import { compactionSpaceOf, compactsOnOpen } from './files/compaction-space.js';
 import type {
   FileWalk,
+  Garbage,
   OrderedBatch,
   OrderedCursor,
   OrderedRange,
@@ -91,7 +94,7 @@ async function openClassicOrderedStore(directory: string, bytesMax: number): Pro
     compression: false,
   });
   try {
-    await withLogsOpen(directory, () => retryWhileBusy(() => level.open(), isOpenBlocked, openWaitMs));
+    await openLevel(level, directory);
   } catch (error) {
     throw levelError('cannot open the store', error, directory);
   }
@@ -118,13 +121,13 @@ async function openClassicOrderedStore(directory: string, bytesMax: number): Pro
  * LevelDB skips a log that it cannot open, and then deletes it with the checkpoints in it. On Windows, an open handle
  * keeps other programs from taking the file exclusively meanwhile.
  */
-async function withLogsOpen(directory: string, act: () => Promise<void>): Promise<void> {
+async function openLevel(level: Level, directory: string): Promise<void> {
   const names = process.platform === 'win32' && existsSync(directory) ? await readdir(directory) : [];
   const logs: FileHandle[] = [];
   try {
     for (const name of names.filter((each) => each.endsWith('.log')))
       logs.push(await retryWhileBusy(() => open(`${directory}/${name}`, 'r')));
-    await act();
+    await retryWhileBusy(() => level.open(), isOpenBlocked, openWaitMs);
   } finally {
     await Promise.all(logs.map((log) => log.close()));
   }
@@ -217,6 +220,7 @@ class ClassicOrderedStore implements OrderedStore {
   readonly #fence = new SnapshotFence();
   readonly #snapshots = new Set<OrderedSnapshot>();
   readonly #tables: LevelTables;
+  readonly #reopening: LevelReopening;
   #closing: Promise<void> | undefined;
 
   constructor(
@@ -229,7 +233,21 @@ class ClassicOrderedStore implements OrderedStore {
     this.#directoryHandle = directoryHandle;
     this.#directory = directory;
     this.#tables = new LevelTables(level, this.#fence, directory, opened);
+    this.#reopening = new LevelReopening(level, this.#fence, directory, async () => {
+      await openLevel(level, directory);
+      await syncFile(directoryHandle);
+    });
   }
+
+  get unavailable(): Promise<void> | undefined {
+    return this.#reopening.unavailable;
+  }
+
+  trimJournals(growthBytes: number, hasSpace: Garbage['hasSpace']): Promise<void> {
+    return this.#reopening.reopenBeyond(growthBytes, hasSpace);
+  }
+
+  readonly #read = <T>(read: () => Promise<T>): Promise<T> => retryRead(() => this.#reopening.whenOpen(read));
 
   snapshot(): OrderedSnapshot {
     try {
@@ -262,7 +280,7 @@ class ClassicOrderedStore implements OrderedStore {
     snapshot: OrderedSnapshot | undefined,
     done: (error: Error | undefined, values: readonly (Uint8Array | undefined)[]) => void,
   ): void {
-    const reading = retryRead(async () => {
+    const reading = this.#read(async () => {
       const released = this.#fence.read();
       try {
         return await this.#level.getMany(keys as string[], snapshotOption(snapshot));
@@ -282,7 +300,7 @@ class ClassicOrderedStore implements OrderedStore {
   iterate(range: OrderedRange): OrderedCursor {
     const open = (rest: OrderedRange): PageReader =>
       new ClassicPage(this.#level, this.#fence, rest, snapshotOption(rest.snapshot));
-    return new CheckedCursor(range, open, retryRead);
+    return new CheckedCursor(range, open, this.#read);
   }
 
   batch(): OrderedBatch {
@@ -294,11 +312,16 @@ class ClassicOrderedStore implements OrderedStore {
   }
 
   approximateBytes(start: string, end: string, done: (error: Error | undefined, bytes: number) => void): void {
-    settle(this.#level.approximateSize(start, end), 'cannot estimate the size of the store', 0, done);
+    const size = this.#reopening.whenOpen(() => this.#level.approximateSize(start, end));
+    settle(size, 'cannot estimate the size of the store', 0, done);
   }
 
   files(): FileWalk {
-    return new LevelFileWalk(this.#directory);
+    return new LevelFileWalk(this.#directory, () => this.#reopening.whenOpen(async () => openTables(this.#level)));
+  }
+
+  reclaim(garbage: Garbage): void {
+    this.#tables.reclaimer.start(garbage);
   }
 
   mergeBytes(newBytes: number): Promise<number> {

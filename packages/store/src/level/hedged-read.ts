@@ -1,3 +1,4 @@
+import { hasCode } from '@coterie/errors';
 import type { Clock } from '@coterie/raft';
 import { cannotOpenYet } from './classic-error.js';
 import type { ThreadPoolMonitor } from './thread-pool-monitor.js';
@@ -58,8 +59,8 @@ export function hedgedRead(
     try {
       while (own.length < keys.length && clock.now() - from < stretchMs) own.push(read(keys[own.length]!));
     } catch (error) {
-      // The pool's read retries after this error.
-      if (!cannotOpenYet(error)) answer(error as Error, []);
+      // The pool's read retries after the first kind of error, and waits for a store that is being reopened.
+      if (!cannotOpenYet(error) && !hasCode(error, 'ERR_CLOSED')) answer(error as Error, []);
       return;
     }
     if (own.length === keys.length) answer(undefined, own);

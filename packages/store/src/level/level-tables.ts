@@ -3,6 +3,7 @@ import type { Level } from './classic-page.js';
 import type { SnapshotFence } from '../ordered/snapshot-fence.js';
 import type { LevelVersion } from './files/level-manifest.js';
 import { compactionSpace, oversizedTables } from './files/compaction-space.js';
+import { Reclaimer } from './system-reclaimer.js';
 
 /**
  * After this many written bytes (LevelDB's default write buffer), closing flushes LevelDB's memtable. Otherwise the
@@ -23,6 +24,7 @@ const ends = ['\0', '\u00ff'] as const;
 
 /** Forces flushes of LevelDB's memtable, and estimates the disk space for compaction. */
 export class LevelTables {
+  readonly reclaimer: Reclaimer;
   readonly #level: Level;
   readonly #fence: SnapshotFence;
   /** Paths of the oversized tables that LevelDB may not have split yet. */
@@ -35,6 +37,7 @@ export class LevelTables {
   constructor(level: Level, fence: SnapshotFence, directory: string, opened: LevelVersion | undefined) {
     this.#level = level;
     this.#fence = fence;
+    this.reclaimer = new Reclaimer(level, fence);
     const numbers = opened === undefined ? [] : oversizedTables(opened);
     this.#oversized = numbers.map((number) => `${directory}/${String(number).padStart(6, '0')}.ldb`);
   }
@@ -42,6 +45,7 @@ export class LevelTables {
   /** A batch of so many bytes was written. */
   written(bytes: number): void {
     this.#writtenBytes += bytes;
+    this.reclaimer.plan.written(bytes);
     if (this.#closing || this.#writtenBytes < smallStoreFlushBytes) return;
     this.#flushing ??= this.#flushIfSmall().finally(() => (this.#flushing = undefined));
   }
@@ -58,6 +62,7 @@ export class LevelTables {
   /** Before LevelDB is closed. */
   async close(): Promise<void> {
     this.#closing = true;
+    await this.reclaimer.close();
     await this.#flushing;
     if (this.#writtenBytes >= flushOnCloseBytes) await this.#flush();
   }

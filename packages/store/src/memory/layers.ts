@@ -1,4 +1,5 @@
 import type { DiskImage } from '../images/disk-image.js';
+import { DeletedSample } from './deleted-sample.js';
 import { Memtable } from './memtable.js';
 import { MemtableStack } from './memtable-stack.js';
 import type { RecordCache } from './record-cache.js';
@@ -11,6 +12,7 @@ export class Layers {
   memtables = new MemtableStack(new Memtable(), undefined);
   /** The revision of the last change in the memtables. */
   revision = 0;
+  readonly deleted = new DeletedSample();
   #keys: number;
 
   /** @param scanned of the current image @param keys the number of keys on disk */
@@ -52,6 +54,8 @@ export class Layers {
     const { active } = this.memtables;
     active.set(key, revision, after, before !== undefined);
     active.operations++;
+    // A key that never reached the disk usually leaves no tombstone.
+    if (after === undefined && active.get(key) !== undefined) this.deleted.add(key, before?.value.length ?? 0);
     this.revision = revision;
     this.cache.put(key, after);
     this.#keys += (after === undefined ? 0 : 1) - (before === undefined ? 0 : 1);

@@ -66,6 +66,19 @@ export interface FileWalk {
   next(): Promise<FileStep>;
 }
 
+/** The garbage that one sampled key stands for. */
+export const sampledBytes = 64 * 1024;
+
+/** What the owner of an ordered store knows about its garbage, as of a checkpoint. */
+export interface Garbage {
+  /** About the size of the files without any. */
+  readonly liveBytes: number;
+  /** A sample of the keys that the checkpoint has deleted. */
+  readonly deleted: readonly OrderedKey[];
+  /** Whether the disk has space for a compaction now. */
+  readonly hasSpace: () => Promise<boolean>;
+}
+
 /**
  * An ordered map on disk.
  *
@@ -89,6 +102,16 @@ export interface OrderedStore {
   approximateBytes(start: OrderedKey, end: OrderedKey, done: (error: Error | undefined, bytes: number) => void): void;
   /** The temporary disk space that compaction may need after `newBytes` are written. Without this method: none. */
   mergeBytes?(newBytes: number): Promise<number>;
+  /** Frees the space of deleted records in the background, if that is due. It changes no contents. */
+  reclaim?(garbage: Garbage): void;
+  /**
+   * Starts the store's own journals anew if they have grown by so much. No batch or snapshot may be open.
+   *
+   * @throws CoterieError ERR_STORAGE, ERR_CORRUPT; the store is then unusable
+   */
+  trimJournals?(growthBytes: number, hasSpace: Garbage['hasSpace']): Promise<void>;
+  /** Set during a part of `trimJournals`. Asynchronous reads wait for it, and callers of `getSync` must. */
+  readonly unavailable?: Promise<void> | undefined;
   /** Absent if the store has no files. */
   files?(): FileWalk;
   /** Waits for pending operations. Idempotent; a second call completes with the first. */

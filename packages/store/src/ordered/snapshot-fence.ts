@@ -20,6 +20,7 @@ export class SnapshotFence {
   /** Snapshots that may not see the last write. */
   #stale = 0;
   #explicit = 0;
+  #readsEnded: (() => void) | undefined;
 
   /** Registers the snapshot of one read, before it is taken. @returns to be called once, after its release */
   read(): () => void {
@@ -28,6 +29,7 @@ export class SnapshotFence {
     return () => {
       if (takenAt === this.#completedWrites) this.#fresh--;
       else this.#stale--;
+      if (this.#fresh === 0) this.#readsEnded?.();
       this.#advance();
     };
   }
@@ -56,6 +58,12 @@ export class SnapshotFence {
     return new Promise((resolve, reject) => {
       this.write((finished) => void Promise.resolve().then(run).finally(finished).then(resolve, reject));
     });
+  }
+
+  /** Within a write, resolves when no snapshot is live. The caller must hold back new reads. */
+  async readsEnded(): Promise<void> {
+    if (this.#fresh > 0) await new Promise<void>((resolve) => (this.#readsEnded = resolve));
+    this.#readsEnded = undefined;
   }
 
   /** Resolves when the writes that were given so far are done. */

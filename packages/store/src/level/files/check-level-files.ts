@@ -1,7 +1,7 @@
 import { open, readdir, readFile, stat } from 'node:fs/promises';
 import { systemErrorCode } from '@coterie/wal';
 import { levelPieceBytes, LevelLogReader, type LevelLog } from './level-log.js';
-import { readLevelManifest, type LevelVersion } from './level-manifest.js';
+import { LevelManifest, type LevelVersion } from './level-manifest.js';
 import { corruptLevel } from './level-numbers.js';
 import { readFully, TableCheck, type LiveTable } from './table-check.js';
 
@@ -28,7 +28,7 @@ export async function checkLevelFiles(directory: string, readBytesMax: number): 
   await checkLogs(directory, names, version);
   const budget = { checked: checkedBytesMax, read: readBytesMax };
   const piece = new Uint8Array(levelPieceBytes);
-  for (const table of newestFirst(version)) {
+  for (const table of newestFirst([...version.tables].map(([number, { bytes }]) => ({ number, bytes })))) {
     const name = [`${table.digits}.ldb`, `${table.digits}.sst`].find((possible) => names.includes(possible));
     if (name === undefined) throw corruptLevel(`table ${table.digits} is missing`);
     const path = `${directory}/${name}`;
@@ -48,12 +48,6 @@ async function checkFront(path: string, table: LiveTable, bytesMax: number): Pro
   let at = 0;
   while (at < table.bytes && at < bytesMax) at = (await check.next()) ?? table.bytes;
   return at;
-}
-
-/** The tables of a LevelDB, also while it is open. @throws as {@link checkLevelFiles} */
-export async function liveTables(directory: string): Promise<readonly LiveTable[]> {
-  const version = await levelVersion(directory);
-  return version === undefined ? [] : newestFirst(version);
 }
 
 /** @returns undefined where nothing has been stored yet. @throws as {@link checkLevelFiles} */
@@ -82,22 +76,25 @@ async function readThrough(path: string, piece: Uint8Array, bytesMax: number): P
   }
 }
 
-function newestFirst({ tables }: LevelVersion): readonly LiveTable[] {
-  return [...tables]
-    .sort(([a], [b]) => b - a)
-    .map(([number, { bytes }]) => ({ digits: String(number).padStart(6, '0'), bytes }));
+export interface NumberedTable {
+  readonly number: number;
+  readonly bytes: number;
+}
+
+export function newestFirst(tables: readonly NumberedTable[]): LiveTable[] {
+  return tables
+    .toSorted((a, b) => b.number - a.number)
+    .map(({ number, bytes }) => ({ digits: String(number).padStart(6, '0'), bytes }));
 }
 
 /** @returns undefined where nothing has been stored yet */
 async function currentVersion(directory: string, names: readonly string[]): Promise<LevelVersion | undefined> {
   const manifest = await currentManifest(directory, names);
   if (manifest === undefined) return undefined;
-  const edits: Uint8Array[] = [];
-  const reader = new LevelLogReader((edit) => edits.push(edit));
-  reader.read(await readFile(`${directory}/${manifest}`));
-  const { validAfterDefect, defectAt } = reader.finish();
+  const version = new LevelManifest();
+  const { validAfterDefect, defectAt } = await readLog(`${directory}/${manifest}`, (edit) => version.apply(edit));
   if (validAfterDefect) throw corruptLevel(`${manifest} is damaged at byte ${defectAt}`);
-  return readLevelManifest(edits);
+  return version;
 }
 
 async function namesIn(directory: string): Promise<readonly string[]> {
@@ -140,9 +137,9 @@ async function checkLogs(directory: string, names: readonly string[], { logNumbe
   }
 }
 
-/** Reads in pieces, because a log may hold a whole checkpoint. */
-async function readLog(path: string): Promise<LevelLog> {
-  const reader = new LevelLogReader();
+/** Reads in pieces, because a log may hold a whole checkpoint, and a MANIFEST months of edits. */
+async function readLog(path: string, take?: (record: Uint8Array) => void): Promise<LevelLog> {
+  const reader = new LevelLogReader(take);
   const file = await open(path, 'r');
   try {
     const piece = new Uint8Array(levelPieceBytes);

@@ -1,6 +1,6 @@
 import { readError } from '@coterie/wal';
 import type { FileStep, FileWalk } from '../../ordered/ordered-store.js';
-import { liveTables } from './check-level-files.js';
+import { newestFirst, type NumberedTable } from './check-level-files.js';
 import { TableCheck, type LiveTable } from './table-check.js';
 
 /**
@@ -11,18 +11,20 @@ import { TableCheck, type LiveTable } from './table-check.js';
  */
 export class LevelFileWalk implements FileWalk {
   readonly #directory: string;
+  readonly #list: () => Promise<readonly NumberedTable[]>;
   #tables: LiveTable[] | undefined;
   #check: TableCheck | undefined;
   #checkedBytes = 0;
 
-  constructor(directory: string) {
+  constructor(directory: string, list: () => Promise<readonly NumberedTable[]>) {
+    this.#list = list;
     this.#directory = directory;
   }
 
   async next(): Promise<FileStep> {
     try {
       // Tables created after this point are new, and are left to the next walk.
-      this.#tables ??= [...(await liveTables(this.#directory))];
+      this.#tables ??= newestFirst(await this.#list());
       const bytes = this.#tables.length === 0 ? 0 : await this.#nextPiece(this.#tables);
       return { bytes, left: this.#tables.reduce((sum, table) => sum + table.bytes, 0) - this.#checkedBytes };
     } catch (error) {

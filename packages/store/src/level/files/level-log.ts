@@ -38,12 +38,12 @@ export class LevelLogReader {
   #validAfterDefect = false;
   #count = 0;
 
-  /** @param take gets the records in front of the first defect; left out, none is put together */
+  /** @param take gets the records in front of the first defect, valid only during the call */
   constructor(take?: (record: Uint8Array) => void) {
     this.#take = take;
   }
 
-  /** Reads the next {@link levelPieceBytes} bytes, or the rest. Without `take`, the buffer may be reused afterwards. */
+  /** Reads the next {@link levelPieceBytes} bytes, or the rest. The buffer may be reused afterwards. */
   read(bytes: Uint8Array): void {
     this.#bytes = bytes;
     this.#view = viewOf(bytes);
@@ -79,7 +79,7 @@ export class LevelLogReader {
     if (!fits || begins !== (this.#begin === undefined)) this.#defect(this.#begin ?? at);
     if (begins) this.#begin = at;
     if (this.#begin === undefined) return;
-    if (this.#take !== undefined) this.#parts.push(content);
+    if (this.#take !== undefined) this.#parts.push(kind === kinds.full ? content : new Uint8Array(content));
     if (kind === kinds.full || kind === kinds.last) this.#finish();
   }
 

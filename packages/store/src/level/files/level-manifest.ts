@@ -27,16 +27,18 @@ const tags = {
   previousLog: 9,
 } as const;
 
-/** @throws CoterieError ERR_CORRUPT */
-export function readLevelManifest(edits: readonly Uint8Array[]): LevelVersion {
-  let logNumber = 0;
-  const tables = new Map<number, LevelTable>();
-  for (const edit of edits) {
+/** Follows the edits of a MANIFEST. Its memory depends only on the live tables. */
+export class LevelManifest implements LevelVersion {
+  logNumber = 0;
+  readonly tables = new Map<number, LevelTable>();
+
+  /** @throws CoterieError ERR_CORRUPT */
+  apply(edit: Uint8Array): void {
     const from = new LevelReader(edit);
     while (!from.done) {
       switch (from.uint()) {
         case tags.logNumber:
-          logNumber = from.uint();
+          this.logNumber = from.uint();
           break;
         case tags.nextFile:
         case tags.lastSequence:
@@ -52,17 +54,16 @@ export function readLevelManifest(edits: readonly Uint8Array[]): LevelVersion {
           break;
         case tags.deletedFile:
           from.uint();
-          tables.delete(from.uint());
+          this.tables.delete(from.uint());
           break;
         case tags.newFile:
-          readNewFile(from, tables);
+          readNewFile(from, this.tables);
           break;
         default:
           throw corruptLevel('an edit of the MANIFEST cannot be understood');
       }
     }
   }
-  return { logNumber, tables };
 }
 
 /** Level, number, bytes, smallest and largest key. */

@@ -1,0 +1,67 @@
+import { readdir, stat } from 'node:fs/promises';
+import type { SnapshotFence } from '../ordered/snapshot-fence.js';
+import { levelError } from './classic-error.js';
+import type { Level } from './classic-page.js';
+
+/**
+ * Bounds LevelDB's `MANIFEST` and `LOG`, which grow with every compaction and start anew only when it is opened. The
+ * next start would otherwise need time and memory for every table that the store ever had.
+ */
+export class LevelReopening {
+  /** Set while reads must wait. It never rejects. */
+  unavailable: Promise<void> | undefined;
+  readonly #level: Level;
+  readonly #fence: SnapshotFence;
+  readonly #directory: string;
+  readonly #open: () => Promise<void>;
+  /** A new MANIFEST lists the live tables, which takes megabytes if the keys are long. */
+  #initialBytes = 0;
+
+  constructor(level: Level, fence: SnapshotFence, directory: string, open: () => Promise<void>) {
+    this.#level = level;
+    this.#fence = fence;
+    this.#directory = directory;
+    this.#open = open;
+  }
+
+  /** Starts a read at once if LevelDB is open, and otherwise when it is again. */
+  whenOpen<T>(read: () => Promise<T>): Promise<T> {
+    return this.unavailable === undefined ? read() : this.unavailable.then(read);
+  }
+
+  /** @see OrderedStore.trimJournals */
+  async reopenBeyond(growthBytes: number, hasSpace: () => Promise<boolean>): Promise<void> {
+    if ((await this.#journalBytes()) <= this.#initialBytes + growthBytes || !(await hasSpace())) return;
+    await this.#fence.writing(async () => {
+      // Opening then has no log to replay, where it would skip damage silently.
+      await this.#level.compactRange('\0', '\0');
+      const reopened = this.#reopen().finally(() => (this.unavailable = undefined));
+      this.unavailable = reopened.catch(() => undefined);
+      await reopened;
+    });
+    this.#initialBytes = await this.#journalBytes();
+  }
+
+  async #reopen(): Promise<void> {
+    try {
+      // A flush hides its failure, and closing would forget it. A write reports it.
+      await this.#level.del(Buffer.of(0xff), { keyEncoding: 'buffer', sync: true });
+      await this.#fence.readsEnded();
+      await this.#level.close();
+      await this.#open();
+    } catch (error) {
+      throw levelError('cannot reopen the store', error, this.#directory);
+    }
+  }
+
+  /** 0 if it is unknown, which only delays the reopening. */
+  async #journalBytes(): Promise<number> {
+    try {
+      const names = (await readdir(this.#directory)).filter((name) => /^(MANIFEST-\d+|LOG)$/.test(name));
+      const found = await Promise.all(names.map((name) => stat(`${this.#directory}/${name}`)));
+      return found.reduce((sum, { size }) => sum + size, 0);
+    } catch {
+      return 0;
+    }
+  }
+}

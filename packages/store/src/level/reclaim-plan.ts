@@ -1,0 +1,122 @@
+import { compareKeys } from '@coterie/kv/commands';
+import { type OrderedKey, sampledBytes } from '../ordered/ordered-store.js';
+import type { OpenTable } from './open-tables.js';
+
+const MiB = 1024 * 1024;
+/** The tables of one step. LevelDB adds those that overlap its ends, and all of level 0. */
+const stepBytes = 32 * MiB;
+/** The smallest cell, and the garbage for which one is compacted. Most cells are one table of 2 MiB. */
+const cellBytes = MiB;
+const cellSamples = cellBytes / sampledBytes;
+/** Beyond this, every second sample is forgotten. The default quota has room for about as many in sparse cells. */
+const samplesMax = 16_384;
+/** LevelDB's upper levels hold about this much garbage in any busy store, and it removes that by itself. */
+const usualGarbageBytes = 48 * MiB;
+/** After every key, because UTF-8 has no such byte. */
+const lastKey = '\xff';
+
+/** The keys after `start`, up to and including `end`, with one character per stored byte. */
+export interface Span {
+  readonly start: string;
+  readonly end: string;
+}
+
+/** The keys between the ends of two tables, with the size of the tables that end there. */
+interface Cell extends Span {
+  readonly bytes: number;
+  readonly samples: number;
+}
+
+/**
+ * Chooses the key ranges to compact. LevelDB compacts only where it is written, so it never returns to the old end of a
+ * log or a queue (google/leveldb #603). There are two rules:
+ *
+ * - A cell is compacted once it has many deletes. That keeps scans fast, and costs in proportion to the deletes.
+ * - All cells are swept once the tables far exceed the live data. That bounds them, whatever caused the garbage:
+ *   values that shrank, or deletes before this start.
+ */
+export class ReclaimPlan {
+  #samples: string[] = [];
+  #liveBytes: number | undefined;
+  /** What was written or deleted since the last sweep began. Without it, a sweep that cannot help would repeat. */
+  #changedBytes = Infinity;
+  #justOpened = true;
+  /** Where the sweep continues. */
+  #cursor: string | undefined;
+  #sweptLast = true;
+
+  get sweeping(): boolean {
+    return this.#cursor !== undefined;
+  }
+
+  written(bytes: number): void {
+    this.#changedBytes += bytes;
+  }
+
+  update(liveBytes: number, deleted: readonly OrderedKey[]): void {
+    this.#changedBytes += Math.max(0, (this.#liveBytes ?? 0) - liveBytes);
+    this.#liveBytes = liveBytes;
+    this.#samples = this.#samples.concat(deleted.map((key) => Buffer.from(key).toString('latin1'))).sort();
+    while (this.#samples.length > samplesMax) this.#samples = this.#samples.filter((_, at) => at % 2 === 0);
+  }
+
+  /** The next range, which then counts as compacted. The two rules take turns. */
+  next(tables: readonly OpenTable[]): Span | undefined {
+    const cells = this.#cells(tables);
+    this.#startOrEndSweep(cells.reduce((sum, { bytes }) => sum + bytes, 0));
+    const dense = this.sweeping && !this.#sweptLast ? undefined : densest(cells);
+    const span = dense ?? this.#sweep(cells);
+    this.#sweptLast = dense === undefined;
+    if (span !== undefined) this.#samples = this.#samples.filter((key) => key <= span.start || key > span.end);
+    return span;
+  }
+
+  #startOrEndSweep(storedBytes: number): void {
+    const liveBytes = this.#liveBytes ?? Infinity;
+    // The samples of the previous process are lost, so a start tolerates less.
+    const isLarge = this.#justOpened || storedBytes > 2 * liveBytes + usualGarbageBytes;
+    this.#justOpened = false;
+    if (storedBytes <= 1.5 * liveBytes + cellBytes) this.#cursor = undefined;
+    else if (isLarge && !this.sweeping && this.#changedBytes > liveBytes / 4)
+      [this.#cursor, this.#changedBytes] = ['', 0];
+  }
+
+  #sweep(cells: readonly Cell[]): Span | undefined {
+    const start = this.#cursor;
+    if (start === undefined) return undefined;
+    const { end } = lastOfStep(cells.filter((cell) => cell.end > start));
+    this.#cursor = end === lastKey ? undefined : end;
+    return { start, end };
+  }
+
+  #cells(tables: readonly OpenTable[]): readonly Cell[] {
+    const cells: Cell[] = [];
+    let [bytes, counted] = [0, 0];
+    const close = (end: string): void => {
+      const before = counted;
+      while (counted < this.#samples.length && this.#samples[counted]! <= end) counted++;
+      cells.push({ start: cells.at(-1)?.end ?? '', end, bytes, samples: counted - before });
+      bytes = 0;
+    };
+    for (const table of tables.toSorted((a, b) => compareKeys(a.largest, b.largest)))
+      if ((bytes += table.bytes) >= cellBytes && table.largest < lastKey) close(table.largest);
+    close(lastKey);
+    return cells;
+  }
+}
+
+/** The start of the run of dense cells around the densest one. The run's ends may reach into the adjacent cells. */
+function densest(cells: readonly Cell[]): Span | undefined {
+  const samples = (at: number): number => cells[at]?.samples ?? 0;
+  let first = cells.reduce((best, cell, at) => (cell.samples > samples(best) ? at : best), 0);
+  let last = first;
+  if (samples(first) < cellSamples) return undefined;
+  while (samples(first) >= cellSamples && samples(first - 1) > 0) first--;
+  while (samples(last) >= cellSamples && samples(last + 1) > 0) last++;
+  return { start: cells[first]!.start, end: lastOfStep(cells.slice(first, last + 1)).end };
+}
+
+function lastOfStep(cells: readonly Cell[]): Cell {
+  let bytes = 0;
+  return cells.find((cell) => (bytes += cell.bytes) >= stepBytes) ?? cells.at(-1)!;
+}

@@ -1,0 +1,77 @@
+import { monotonicNow, pause } from '@coterie/system';
+import type { Garbage } from '../ordered/ordered-store.js';
+import type { SnapshotFence } from '../ordered/snapshot-fence.js';
+import type { Level } from './classic-page.js';
+import { openTables } from './open-tables.js';
+import { ReclaimPlan, type Span } from './reclaim-plan.js';
+
+/** The pause after a step, as a multiple of its duration. A checkpoint's batches wait during steps. */
+const restFactor = { sweeping: 1, otherwise: 4 } as const;
+const restMsMax = 2_000;
+/** How often a step is tried while the disk is short of space, or while another store has one running. */
+const retryMs = { noSpace: 1_000, busy: 20 } as const;
+
+/** A step blocks one of the four threads of Node's pool, so the stores of a process take turns. */
+let busy = false;
+
+const asBytes = { keyEncoding: 'buffer' } as const;
+
+/** Compacts the ranges of a {@link ReclaimPlan} in the background, one bounded step at a time. */
+export class Reclaimer {
+  readonly plan = new ReclaimPlan();
+  readonly #level: Level;
+  readonly #fence: SnapshotFence;
+  readonly #closing = new AbortController();
+  #running: Promise<void> | undefined;
+
+  constructor(level: Level, fence: SnapshotFence) {
+    this.#level = level;
+    this.#fence = fence;
+  }
+
+  /** @see OrderedStore.reclaim */
+  start({ liveBytes, deleted, hasSpace }: Garbage): void {
+    if (this.#closing.signal.aborted) return;
+    this.plan.update(liveBytes, deleted);
+    // A failed step loses nothing. LevelDB reports a lasting fault to the next checkpoint.
+    this.#running ??= this.#run(hasSpace)
+      .catch(() => undefined)
+      .finally(() => (this.#running = undefined));
+  }
+
+  /** Waits for at most one step. The checkpoint of a closing store gets one, or short-lived processes would never. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await this.#running;
+  }
+
+  async #run(hasSpace: Garbage['hasSpace']): Promise<void> {
+    const { signal } = this.#closing;
+    for (let span; !signal.aborted && (span ??= this.plan.next(openTables(this.#level))) !== undefined;) {
+      let restMs: number = retryMs.busy;
+      if (!(await hasSpace())) restMs = retryMs.noSpace;
+      else if (!busy) {
+        const startMs = monotonicNow();
+        busy = true;
+        await this.#compact(span).finally(() => (busy = false));
+        span = undefined;
+        restMs = (monotonicNow() - startMs) * restFactor[this.plan.sweeping ? 'sweeping' : 'otherwise'];
+      }
+      await pause(Math.min(restMs, restMsMax), { signal, ref: false });
+    }
+  }
+
+  /**
+   * `compactRange` merges each level into the next, so it leaves a table alone that has none above it. A flushed
+   * memtable can become such a table, with all its garbage. So this flushes first, and then puts a table above the whole
+   * range, by deleting a key at each end that cannot exist. Each of the three is a write for the fence.
+   */
+  async #compact({ start, end }: Span): Promise<void> {
+    const level = this.#level;
+    const ends = [start, end].map((key) => Buffer.from(`${key}\0\xff`, 'latin1'));
+    const deletes = ends.map((key) => ({ type: 'del', key }) as const);
+    await this.#fence.writing(() => level.compactRange('\0', '\0'));
+    await this.#fence.writing(() => level.batch<Buffer, never>(deletes, { ...asBytes, sync: true }));
+    await this.#fence.writing(() => level.compactRange(Buffer.from(start, 'latin1'), ends[1]!, asBytes));
+  }
+}

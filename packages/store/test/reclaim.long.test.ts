@@ -1,0 +1,159 @@
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { SeededRandom } from '@coterie/raft/testing';
+import { nodeBackgroundFiles, nodeFileSystem } from '@coterie/wal';
+import { ClassicLevel } from 'classic-level';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
+import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
+import { Reclaimer } from '../src/level/system-reclaimer.js';
+import { openLevelStore } from '../src/open-level-store.js';
+import type { Store } from '../src/store.js';
+import { everSplit } from './ever-split.js';
+import { Writer } from './fixture.js';
+
+const MiB = 2 ** 20;
+const patient = { timeout: 40_000, interval: 100 };
+const fresh = temporaryPaths();
+afterEach(() => vi.restoreAllMocks());
+
+/** A store on real LevelDB, and the size of each value that it must have. */
+class Member {
+  readonly directory = fresh();
+  readonly level = join(this.directory, 'store-1', 'kv');
+  readonly model = new Map<string, number>();
+  store!: Store;
+  #writer!: Writer;
+
+  async open(checkpointBytes = 64 * MiB): Promise<this> {
+    const ports = { files: nodeFileSystem, background: nodeBackgroundFiles, ordered: classicOrderedStores };
+    const limits = { checkpointBytes, cacheBytes: 1_000 };
+    const store = await openLevelStore({ ...ports, directory: this.directory, defer: setImmediate, limits });
+    const writer = new Writer(store);
+    const liveBytes = () => [...this.model].reduce((sum, [key, bytes]) => sum + key.length + bytes + 64, 0);
+    const failed = (error: Error) => writer.failures.push(error);
+    store.attach({ freeze: () => writer.state(), checkpointed: () => undefined, liveBytes, failed });
+    onTestFinished(() => store.close());
+    [this.store, this.#writer] = [store, writer];
+    return this;
+  }
+
+  /** @param bytes undefined deletes the keys */
+  async apply(keys: readonly string[], bytes?: number): Promise<void> {
+    while (!this.store.hasRoom!(() => undefined)) await sleep(1);
+    for (const key of keys)
+      if (bytes === undefined) this.model.delete(key);
+      else this.model.set(key, bytes);
+    this.#writer.apply(keys.map((key) => [key, bytes === undefined ? undefined : new Uint8Array(bytes)]));
+    this.#writer.compact(this.#writer.revision);
+    this.store.logDurable(this.#writer.index);
+  }
+
+  async write(keys: readonly string[], bytes?: number): Promise<void> {
+    for (let at = 0; at < keys.length; at += 100) await this.apply(keys.slice(at, at + 100), bytes);
+    await this.store.checkpointNow();
+  }
+
+  bytes(pattern = /\.(ldb|log)$/): number {
+    const names = readdirSync(this.level).filter((name) => pattern.test(name));
+    return names.reduce(
+      (sum, name) => sum + (statSync(join(this.level, name), { throwIfNoEntry: false })?.size ?? 0),
+      0,
+    );
+  }
+
+  async check(): Promise<void> {
+    const [view, expected, found] = [this.store.view(), [...this.model].map(String).sort(), [] as string[]];
+    for await (const page of view.scan({ range: { start: '' }, reverse: false, pageBytes: 64 * 1024 }))
+      for (const { key, record } of page) found.push(String([key, record.value.length]));
+    await view.close();
+    expect(found.sort()).toEqual(expected);
+    expect(this.#writer.failures).toEqual([]);
+  }
+}
+
+const keys = (prefix: string, length: number) => Array.from({ length }, (_, n) => prefix + String(n).padStart(8, '0'));
+
+test.each([
+  ['tiny values, in an empty store', 'jobs/', 5_000, 0, 0],
+  ['tiny values, among much live data', 'jobs/', 20_000, 0, 40],
+  ['binary keys', "j\xff\n' .. '\\x41\0", 20_000, 300, 8],
+  ['few large values', 'jobs/', 12, 500_000, 40],
+  ['more than one step', 'jobs/', 5_000, 16_000, 40],
+])('deleted keys leave the files without a further write: %s', async (_, prefix, count, bytes, liveMiB) => {
+  const member = await new Member().open();
+  await member.write([...keys('a', liveMiB * 8), ...keys('z', liveMiB * 8)], MiB / 16);
+  await member.write(keys(prefix, count), bytes);
+  await member.write(keys(prefix, count));
+  // The headers, indexes and filters of the live records take 0.37 %.
+  await expect.poll(() => member.bytes(), patient).toBeLessThan(liveMiB * MiB * 1.004 + 20_000);
+  await member.check();
+  expect(everSplit(member.level).keys).toEqual([]);
+});
+
+test('values that shrink free their space', async () => {
+  const member = await new Member().open();
+  await member.write(keys('a', 1_500), MiB / 16);
+  await member.write(keys('a', 1_500), 1);
+  await expect.poll(() => member.bytes(), patient).toBeLessThan(2 * MiB);
+  await member.check();
+});
+
+/** As the releases without reclamation leave it. */
+async function grown(): Promise<Member> {
+  const off = vi.spyOn(Reclaimer.prototype, 'start').mockReturnValue();
+  const member = await new Member().open();
+  await member.write(keys('a', 2_500), MiB / 16);
+  await member.write(keys('a', 2_484));
+  await member.store.close();
+  off.mockRestore();
+  return member.open();
+}
+
+test('the garbage of an earlier process is freed without any write, but not while the disk is nearly full', async () => {
+  const member = await grown();
+  const compactions = vi.spyOn(ClassicLevel.prototype, 'compactRange');
+  const full = vi.spyOn(nodeBackgroundFiles, 'freeBytes').mockImplementation((_, done) => done(undefined, 30 * MiB));
+  member.store.look!();
+  await expect.poll(() => full.mock.calls.length, patient).toBeGreaterThan(1);
+  expect(compactions).not.toHaveBeenCalled();
+  await member.check();
+  full.mockRestore();
+  await expect.poll(() => member.bytes(), patient).toBeLessThan(3 * MiB);
+  await member.check();
+});
+
+test('closing waits for one step, not for the whole sweep', async () => {
+  const member = await grown();
+  const compactions = vi.spyOn(ClassicLevel.prototype, 'compactRange');
+  member.store.look!();
+  await member.store.close();
+  expect(compactions.mock.calls.filter(([start]) => start !== '\0')).toHaveLength(1);
+});
+
+test('MANIFEST and LOG stay bounded, and no read notices the reopenings or the compactions', async () => {
+  const [member, random] = [await new Member().open(MiB / 2), new SeededRandom(1)];
+  // Long keys make both files grow quickly.
+  const [all, stable] = [keys('k'.repeat(2_000), 400), keys('stable', 50)];
+  await member.write(stable, 2_000);
+  const manifests = new Set<string>();
+  const repeat = async (act: () => Promise<unknown>): Promise<void> => {
+    for (; manifests.size < 12; await sleep(1)) await act();
+  };
+  await Promise.all([
+    repeat(async () => {
+      await member.write(all, 1 + random.nextInt(2_000));
+      await member.write(all.slice(random.nextInt(100)));
+      manifests.add(readFileSync(join(member.level, 'CURRENT'), 'latin1'));
+      expect(member.bytes(/MANIFEST|LOG/)).toBeLessThan(MiB);
+    }),
+    repeat(() => member.check()),
+    repeat(() => member.apply([random.pick(all)], 1)),
+    repeat(async () => expect((await member.store.get(random.pick(stable)))?.value).toHaveLength(2_000)),
+    repeat(() => member.store.files!()!.next()),
+  ]);
+  await member.store.checkpointNow();
+  await member.store.close();
+  await (await member.open()).check();
+}, 180_000);
