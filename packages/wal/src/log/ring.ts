@@ -34,6 +34,7 @@ const cells = {
   toThread: 4,
   /** Counts what the event loop must look at. By the thread, and by the event loop to end its own wait. */
   toLoop: 5,
+  /** How many syncs are done, wrapping. By the thread. */
   syncs: 6,
   outOfSpace: 7,
   /** Counts the questions that were posted to the thread. By the event loop. */
@@ -68,6 +69,7 @@ export class RingProducer {
   readonly #units: number;
   readonly #blocks: Pick<LentBlocks, 'take' | 'lend'>;
   #head = 0;
+  #syncs = 0;
   #reserved: { readonly units: number; readonly block?: ArrayBuffer } | undefined;
 
   constructor({ control, data }: SharedRing, blocks: Pick<LentBlocks, 'take' | 'lend'>) {
@@ -82,10 +84,16 @@ export class RingProducer {
     return Atomics.load(this.#control, cells.completed);
   }
   get syncCount(): number {
-    return Atomics.load(this.#control, cells.syncs);
+    this.countSyncs();
+    return this.#syncs;
   }
   get outOfSpace(): boolean {
     return Atomics.load(this.#control, cells.outOfSpace) !== 0;
+  }
+
+  /** Extends the 32-bit cell to a total. It must run at least once in 2^32 syncs. */
+  countSyncs(): void {
+    this.#syncs += (Atomics.load(this.#control, cells.syncs) - this.#syncs) >>> 0;
   }
 
   reserve(bytes: number): Reservation | undefined {

@@ -173,6 +173,7 @@ export class ThreadWalRunner implements WalRunner {
     const completed = (this.#ring as RingProducer).completed;
     const batches = (completed - this.#completed) | 0;
     this.#blocks?.collect();
+    this.#ring?.countSyncs();
     this.#completed = completed;
     this.#inFlight -= batches;
     if (this.#inFlight > 0) this.#listen();

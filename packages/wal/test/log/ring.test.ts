@@ -130,3 +130,31 @@ describe('the ring', () => {
     await late;
   });
 });
+
+describe('a ring that has been in use for months', () => {
+  it.each([2 ** 31, 2 ** 32])('counts syncs beyond %d', (edge) => {
+    const { producer, consumer, put } = newRing(1024);
+    for (let syncs = edge - 2; syncs <= edge + 2; syncs++) {
+      put(batchOf(1, 10));
+      const group = consumer.take()!;
+      consumer.written(group);
+      consumer.completed(group, syncs);
+      expect(producer.syncCount).toBe(syncs);
+    }
+  });
+
+  it('hands over every batch while its positions pass 2^31 and 2^32', () => {
+    const ringBytes = 16 << 20;
+    const { producer, consumer } = newRing(ringBytes);
+    const batch = encoded(batchOf(1, ringBytes / 8));
+    // Each round takes one lap, because an empty ring starts again at its front. Positions count 8 bytes.
+    for (let lap = 0; lap < (2 ** 32 * 8) / ringBytes + 4; lap++) {
+      producer.reserve(batch.length)!.bytes.set(batch.subarray(0, 64));
+      producer.publish(false);
+      if (lap > 0) expect(producer.reserve(8)).toBeUndefined();
+      const group = consumer.take()!;
+      expect(group.regions.map(({ byteOffset, length }) => [byteOffset, length])).toEqual([[0, batch.length]]);
+      consumer.written(group);
+    }
+  });
+});
