@@ -1,4 +1,5 @@
 import { CoterieError } from '@coterie/errors';
+import { onceAborted } from '@coterie/kv';
 import type { MemberReport } from '@coterie/session';
 import { backoffDelay } from '@coterie/system';
 import { AddressBook } from './address-book.js';
@@ -116,7 +117,7 @@ export class MemberFinder {
    */
   search(): Promise<FoundMember | undefined> {
     const end = new AbortController();
-    const signal = AbortSignal.any([end.signal, this.#scope.signal]);
+    const signal = eitherSignal(end.signal, this.#scope.signal);
     const untried = new Set<'preferred' | 'others'>(['preferred', 'others']);
     let othersStarted = false;
     return new Promise((resolve) => {
@@ -189,7 +190,7 @@ export class MemberFinder {
   ): Promise<FoundMember | undefined> {
     if (urls.length === 0) return Promise.resolve(undefined);
     const abort = new AbortController();
-    const signal = AbortSignal.any([abort.signal, until]);
+    const signal = eitherSignal(abort.signal, until);
     return new Promise((resolve) => {
       let left = urls.length;
       let next = 0;
@@ -201,11 +202,10 @@ export class MemberFinder {
         void this.dial(url, signal, purpose).then((found) => {
           left--;
           if (abort.signal.aborted) found?.link.close();
-          else if (found !== undefined) {
+          else if (found !== undefined || left === 0) {
             resolve(found);
             abort.abort();
-          } else if (left === 0) resolve(undefined);
-          else if (begun === next) more();
+          } else if (begun === next) more();
         });
       };
       more();
@@ -256,4 +256,19 @@ export class MemberFinder {
   #nextTryMs(url: string): number {
     return this.#breakers.get(url)?.untilMs ?? 0;
   }
+}
+
+/**
+ * Aborts with the first of two signals. `attempt` must abort later, which releases the subscription to `lasting`.
+ * In Node.js 20, `AbortSignal.any` leaves an entry in each source for as long as that source lives.
+ */
+function eitherSignal(attempt: AbortSignal, lasting: AbortSignal): AbortSignal {
+  if (lasting.aborted) return lasting;
+  const either = new AbortController();
+  const unsubscribe = onceAborted(lasting, () => either.abort(lasting.reason));
+  onceAborted(attempt, () => {
+    unsubscribe();
+    either.abort(attempt.reason);
+  });
+  return either.signal;
 }

@@ -43,7 +43,7 @@ export class World {
   readonly open = new Set<MemberLink>();
   readonly dialled: string[] = [];
   readonly #clock: ClientPorts['clock'];
-  readonly #tell = new Map<MemberLink, (news: readonly MemberReport[]) => void>();
+  readonly #tell = new WeakMap<MemberLink, (news: readonly MemberReport[]) => void>();
 
   constructor(
     routes: Record<string, Route>,
