@@ -32,11 +32,12 @@ export async function timesOf(expression: string, tz: string | undefined): Promi
     fixedTimeRule: 'no-wildcard',
     ...(tz === undefined ? {} : { timezone: tz }),
   } as const;
-  let cron: InstanceType<typeof Cron>;
+  // A parsed expression takes 80 KB, for a table of 10,000 years. Parsing costs about as much as one search.
+  const parse = (): InstanceType<typeof Cron> => new Cron(withHoursListed(expression), options);
   try {
     // As written first, so that an error quotes the caller's text.
     new Cron(expression, options).nextRun();
-    cron = new Cron(withHoursListed(expression), options);
+    parse();
   } catch (error) {
     throw invalidWrite('expression', `cannot be read: ${String(error)}`);
   }
@@ -45,11 +46,14 @@ export async function timesOf(expression: string, tz: string | undefined): Promi
   return {
     next(afterMs) {
       if (afterMs < known.afterMs || afterMs >= (known.nextMs ?? Infinity))
-        known = { afterMs, nextMs: cron.nextRun(new Date(afterMs))?.getTime() };
+        known = { afterMs, nextMs: parse().nextRun(new Date(afterMs))?.getTime() };
       return known.nextMs;
     },
     // croner excludes the reference time itself.
-    latest: (count, untilMs) => cron.previousRuns(count, new Date(untilMs + 1)).map((date) => date.getTime()),
+    latest: (count, untilMs) =>
+      parse()
+        .previousRuns(count, new Date(untilMs + 1))
+        .map((date) => date.getTime()),
   };
 }
 

@@ -30,6 +30,8 @@ const grantsMax = 3;
 export const sessionsMax = 3;
 /** The most keys that one lease can have. */
 export const sessionKeysMax = 10_000;
+/** An application may compute a TTL for each call. Only the most recently used ones are remembered. */
+const ttlsMax = 100;
 /** The sessions of each store, by TTL. */
 const byStore = new WeakMap<object, Map<number, Sessions>>();
 
@@ -105,6 +107,9 @@ export function sessionsOf(kv: AnyKv, opts?: SessionOptions): Sessions {
   const known = byStore.get(store) ?? new Map<number, Sessions>();
   byStore.set(store, known);
   const sessions = known.get(ttlMs) ?? new Sessions(kv, ttlMs, clock);
+  known.delete(ttlMs);
   known.set(ttlMs, sessions);
+  // Recipes that use the dropped entry keep it. Later ones with its TTL get a lease of their own.
+  if (known.size > ttlsMax) known.delete(known.keys().next().value!);
   return sessions;
 }

@@ -7,6 +7,7 @@ import type { Session, SessionDependent } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { unref } from '../kernel/system-clock.js';
 import { systemRandom } from '../kernel/system-random.js';
+import { placeIn } from '../kernel/unfenced.js';
 import { sleep } from '../kernel/waiting.js';
 import { leavingArea } from './keys.js';
 import type { Leaving, RegistryRecord } from './records.js';
@@ -31,8 +32,8 @@ const heldShare = 0.9;
 /** Renewals are sent after a third of the TTL. Only a silence longer than this share of it means lost contact. */
 const quietShare = 0.5;
 
-/** How many reader keys this process has created. */
-const counts = new WeakMap<Sessions, number>();
+/** How many reader keys this process has created, by store. */
+const counts = new WeakMap<object, number>();
 
 /**
  * Registers this process as a reader. A draining instance waits for every reader's acknowledgement, which this process
@@ -61,8 +62,9 @@ export class Presence implements SessionDependent {
   constructor(kv: Kv<string, RegistryRecord>, sessions: Sessions, member: string | undefined) {
     this.#kv = kv;
     this.#sessions = sessions;
-    const nth = (counts.get(sessions) ?? 0) + 1;
-    counts.set(sessions, nth);
+    const { store } = placeIn(kv);
+    const nth = (counts.get(store) ?? 0) + 1;
+    counts.set(store, nth);
     // Replicas share a client name, and often a process id. Readers with one key would acknowledge for each other.
     const name = member ?? `${sessions.member} ${systemRandom().toString(36).slice(2)}`;
     // `nth` keeps the pending removal of an earlier entry from deleting this one.
