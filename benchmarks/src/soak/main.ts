@@ -12,13 +12,13 @@ import type { Sample } from './sample.js';
 import { failuresOf, levelPeak } from './verdict.js';
 import type { Order } from './workload-process.js';
 import { MiB } from './workload.js';
-import { workloads } from './workloads.js';
+import { cpuShare, workloads } from './workloads.js';
 
 const usage = `npm run soak -- [WORKLOAD…] [options]
 
   --minutes N   default 60, or 2 with --quick
   --quick       judges only counts and sizes, not CPU time or RSS
-  --live-mib N  the live data of rolling-window and overwrites; default 32
+  --live-mib N  the live data of rolling-window and overwrites; default 48
   --cores N     the CPU time that all workloads share; default 1.5
   --out DIR     for the charts and samples; default build/soak
 
@@ -38,10 +38,12 @@ function parse() {
     throw new Error(`--${name} must be a positive number up to 30000, not ${values[name]}`);
   };
   for (const name of positionals) if (!Object.hasOwn(workloads, name)) throw new Error(`unknown workload ${name}`);
+  // Its figure is a CPU time, which a quick run does not judge.
   const all = Object.keys(workloads).filter((name) => !quick || name !== 'lock-after-jobs');
   const names = positionals.length > 0 ? [...new Set(positionals)] : all;
-  const [seconds, cores] = [60 * number('minutes', quick ? 2 : 60), number('cores', 1.5) / names.length];
-  return { names, quick, help, out, each: { seconds, cores, liveBytes: Math.ceil(number('live-mib', 32)) * MiB } };
+  const shares = names.reduce((sum, name) => sum + cpuShare(name), 0);
+  const [seconds, cores] = [60 * number('minutes', quick ? 2 : 60), number('cores', 1.5) / shares];
+  return { names, quick, help, out, each: { seconds, cores, liveBytes: Math.ceil(number('live-mib', 48)) * MiB } };
 }
 
 /** @returns why it ended early, if it did */
@@ -88,7 +90,8 @@ async function soak({ names, quick, out, each }: ReturnType<typeof parse>): Prom
   const timer = setInterval(() => console.log(progress(runs)), Math.min(60_000, each.seconds * 300));
   const results = await Promise.all(
     [...runs].map(async ([name, samples]) => {
-      const ended = await runWorkload({ ...each, name, folder: path.join(folder, name) }, samples, signal);
+      const order = { ...each, name, cores: each.cores * cpuShare(name), folder: path.join(folder, name) };
+      const ended = await runWorkload(order, samples, signal);
       return (ended === undefined ? failuresOf(samples, quick) : [ended]).map((failure) => `${name}: ${failure}`);
     }),
   );

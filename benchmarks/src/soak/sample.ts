@@ -9,7 +9,7 @@ const fileKinds = {
   'LevelDB tables': /\.ldb$/,
   'LevelDB logs': /^\d+\.log$/,
   'MANIFEST and LOG': /^(MANIFEST-|LOG)/,
-  'Raft log': /\.wal$/,
+  'Raft log': /\.wal$|^next\.tmp$/,
   history: /\.history$/,
   'other files': /./,
 };
@@ -20,6 +20,8 @@ type Memory = 'heap' | 'buffers' | 'RSS';
 export type Sample = Readonly<Record<FileKind | Memory | 'descriptors' | 'timers' | 'keys' | 'files', number>> & {
   readonly seconds: number;
   readonly operations: number;
+  /** The number of data directories. */
+  readonly stores: number;
   /** In µs, since the previous sample. */
   readonly 'CPU per operation': number;
   readonly live?: number | undefined;
@@ -66,6 +68,10 @@ export async function measure(
   return {
     ...{ heap: heapUsed / MiB, buffers: arrayBuffers / MiB, RSS: rss / MiB },
     ...{ descriptors: namesIn('/dev/fd').length, timers, keys, ...measureFiles(folder) },
-    ...{ live: running.liveBytes && running.liveBytes / MiB, 'lock cost': running.lockCost },
+    ...{
+      stores: namesIn(folder).length,
+      live: running.liveBytes && running.liveBytes / MiB,
+      'lock cost': running.lockCost,
+    },
   };
 }

@@ -7,9 +7,11 @@ interface Tolerance {
   readonly share: number;
   /** It depends on the machine's load or on the C allocator, so a quick run does not judge it. */
   readonly noisy?: true;
+  /** The floor applies to each data directory. */
+  readonly perStore?: true;
 }
 
-const disk = (floor: number): Tolerance => ({ unit: 'MiB', floor, share: 0.25 });
+const disk = (floor: number): Tolerance => ({ unit: 'MiB', floor, share: 0.25, perStore: true });
 
 /** The floors of files are the steps in which they grow: a write buffer, a segment. */
 export const tolerances = {
@@ -49,10 +51,10 @@ export function failuresOf(samples: readonly Sample[], quick: boolean): string[]
   const quarter = (n: number) => samples.slice(((n - 1) * samples.length) / 4, (n * samples.length) / 4);
   const failures: string[] = [];
   for (const name of Object.keys(tolerances) as (keyof typeof tolerances)[]) {
-    const { unit, floor, share, noisy }: Tolerance = tolerances[name];
+    const { unit, floor, share, noisy, perStore }: Tolerance = tolerances[name];
     const valuesIn = (n: number): number[] => quarter(n).map((sample) => sample[name]);
     const [early, late] = [quantile(valuesIn(2), 3 / 4), quantile(valuesIn(4), 1 / 4)];
-    if (late > early * (1 + share) + floor && !(quick && noisy))
+    if (late > early * (1 + share) + floor * (perStore ? samples[0]!.stores : 1) && !(quick && noisy))
       failures.push(`${name} does not level off: from ${shown(early)} to ${shown(late)} ${unit}`.trim());
   }
   const bound = (name: string, value: number, max: number): void => {
