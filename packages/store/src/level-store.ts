@@ -114,8 +114,8 @@ export class LevelStore implements Store {
   }
 
   get diskWait(): number | undefined {
-    const { prefetch, running, history } = this.#current;
-    if (prefetch.loading) return prefetch.steps;
+    const { prefetch, running, history, files } = this.#current;
+    if (prefetch.loading || files.store.unavailable !== undefined) return prefetch.steps;
     // A postponed checkpoint waits for free space, not for the disk.
     if (!this.overloaded || running === undefined) return undefined;
     return this.statistics.checkpoints + this.statistics.diskWrites + history.steps;

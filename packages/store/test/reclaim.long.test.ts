@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { appendFileSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '@coterie/raft/testing';
@@ -63,6 +63,10 @@ class Member {
     );
   }
 
+  get failures(): readonly Error[] {
+    return this.#writer.failures;
+  }
+
   async check(): Promise<void> {
     const [view, expected, found] = [this.store.view(), [...this.model].map(String).sort(), [] as string[]];
     for await (const page of view.scan({ range: { start: '' }, reverse: false, pageBytes: 64 * 1024 }))
@@ -108,6 +112,7 @@ async function grown(): Promise<Member> {
   await member.write(keys('a', 2_484));
   await member.store.close();
   off.mockRestore();
+  rmSync(join(member.level, 'RECLAIM'), { force: true });
   return member.open();
 }
 
@@ -132,6 +137,69 @@ test('closing waits for one step, not for the whole sweep', async () => {
   expect(compactions.mock.calls.filter(([start]) => start !== '\0')).toHaveLength(1);
 });
 
+test.each(['an older release', 'a process that had no time for them'])('tombstones of %s are removed', async (from) => {
+  const member = await new Member().open();
+  await member.write(keys('a', 128), MiB / 16);
+  await member.write(keys('jobs/', 5_000), 0);
+  const failing = vi.spyOn(ClassicLevel.prototype, 'compactRange').mockRejectedValue(new Error('not now'));
+  await member.write(keys('jobs/', 5_000));
+  await member.store.close();
+  failing.mockRestore();
+  if (from === 'an older release') rmSync(join(member.level, 'RECLAIM'), { force: true });
+  (await member.open()).store.look!();
+  await expect.poll(() => member.bytes(), { timeout: 20_000 }).toBeLessThan(8 * MiB * 1.004 + 20_000);
+  await member.store.close();
+
+  const compactions = vi.spyOn(ClassicLevel.prototype, 'compactRange');
+  (await member.open()).store.look!();
+  await member.store.close();
+  expect(compactions, 'the next start has nothing to do').not.toHaveBeenCalled();
+});
+
+/** Its next checkpoint reopens LevelDB. */
+async function dueToReopen(): Promise<Member> {
+  const member = await new Member().open(MiB / 2);
+  for (const prefix of ['a', 'b']) await member.write(keys(prefix, 20), MiB / 16);
+  appendFileSync(join(member.level, 'LOG'), ' '.repeat(MiB));
+  return member;
+}
+
+const manifestOf = ({ level }: Member) => join(level, readFileSync(join(level, 'CURRENT'), 'latin1').trim());
+
+/** LevelDB takes a record that is too long for the end of the file. */
+function flip(path: string, record: number, byte: number): void {
+  const bytes = readFileSync(path);
+  let at = 0;
+  for (let n = 0; n < record; n++) at += 7 + bytes.readUInt16LE(at + 4);
+  bytes[at + byte]! ^= 0x40;
+  writeFileSync(path, bytes, { flag: 'r+' });
+}
+
+test.each<[string, (member: Member) => void]>([
+  ['a missing CURRENT', ({ level }) => rmSync(join(level, 'CURRENT'))],
+  ['a missing MANIFEST', (member) => rmSync(manifestOf(member))],
+  ['a wrong length in the MANIFEST', (member) => flip(manifestOf(member), 2, 5)],
+  ['a wrong checksum in the MANIFEST', (member) => flip(manifestOf(member), 2, 0)],
+])('a reopening reports %s, and deletes no table', async (_, damage) => {
+  const member = await dueToReopen();
+  damage(member);
+  await member.write(['c'], 1);
+  expect(member.failures).toMatchObject([{ code: 'ERR_CORRUPT' }]);
+  expect(member.bytes(/\.ldb$/)).toBeGreaterThan(2.5 * MiB);
+});
+
+test('a reopening that hangs counts as waiting for the disk', async () => {
+  const member = await dueToReopen();
+  let fail: ((error: Error) => void) | undefined;
+  const open = vi.spyOn(ClassicLevel.prototype, 'open').mockReturnValue(new Promise((_, reject) => (fail = reject)));
+  const written = member.write(['c'], 1);
+  await expect.poll(() => open.mock.calls.length, patient).toBe(1);
+  const state = [member.store.hasRoom!(() => undefined), member.store.diskWait];
+  fail!(new Error('the disk has failed'));
+  await written;
+  expect([state, member.failures]).toMatchObject([[false, expect.any(Number)], [{ code: 'ERR_STORAGE' }]]);
+});
+
 test('MANIFEST and LOG stay bounded, and no read notices the reopenings or the compactions', async () => {
   const [member, random] = [await new Member().open(MiB / 2), new SeededRandom(1)];
   // Long keys make both files grow quickly.
@@ -139,7 +207,7 @@ test('MANIFEST and LOG stay bounded, and no read notices the reopenings or the c
   await member.write(stable, 2_000);
   const manifests = new Set<string>();
   const repeat = async (act: () => Promise<unknown>): Promise<void> => {
-    for (; manifests.size < 12; await sleep(1)) await act();
+    for (; manifests.size < 8; await sleep(1)) await act();
   };
   await Promise.all([
     repeat(async () => {

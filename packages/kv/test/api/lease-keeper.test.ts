@@ -3,6 +3,7 @@ import { expect, test, vi } from 'vitest';
 import type { WriteRequest, WriteResult } from '../../src/command/operation.js';
 import type { CallControl } from '../../src/engine/engine.js';
 import { createKv } from '../../src/api/create-kv.js';
+import { LeaseKeeper } from '../../src/api/lease/lease-keeper.js';
 import { KvLifecycle } from '../../src/api/runtime/lifecycle.js';
 import { replicatedLimits } from '../../src/limits.js';
 import { ModelEngine } from '../../src/testing/model-engine.js';
@@ -163,4 +164,16 @@ test('a handle that is not kept alive needs no timer until its signal is read', 
   expect([signal.aborted, short!.signal.aborted, long!.held]).toEqual([true, true, true]);
   lifecycle.close();
   expect([long!.held, long!.signal.reason]).toMatchObject([false, { message: expect.stringContaining('closed') }]);
+});
+
+test('a lease that is not kept alive counts as held until it is revoked or expires', async () => {
+  const { clock, engine, lifecycle } = setUp();
+  const keeper = new LeaseKeeper(engine, clock, lifecycle);
+  const grant = (ttlMs: number) => keeper.grant(undefined as never, 0, ttlMs, false, {});
+  await (await grant(60_000)).revoke();
+  expect(keeper.holding).toBe(false);
+  await grant(1_000);
+  expect(keeper.holding).toBe(true);
+  clock.advance(1_000);
+  expect(keeper.holding).toBe(false);
 });

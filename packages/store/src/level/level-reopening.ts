@@ -1,7 +1,11 @@
+import { CoterieError } from '@coterie/errors';
+import { pause, retryWhileBusy } from '@coterie/system';
 import { readdir, stat } from 'node:fs/promises';
 import type { SnapshotFence } from '../ordered/snapshot-fence.js';
 import { levelError } from './classic-error.js';
 import type { Level } from './classic-page.js';
+import { checkLevelFiles } from './files/check-level-files.js';
+import { corruptLevel } from './files/level-numbers.js';
 
 /**
  * Bounds LevelDB's `MANIFEST` and `LOG`, which grow with every compaction and start anew only when it is opened. The
@@ -35,8 +39,9 @@ export class LevelReopening {
     await this.#fence.writing(async () => {
       // Opening then has no log to replay, where it would skip damage silently.
       await this.#level.compactRange('\0', '\0');
-      const reopened = this.#reopen().finally(() => (this.unavailable = undefined));
-      this.unavailable = reopened.catch(() => undefined);
+      const reopened = this.#reopen();
+      // The caller reports a failure before the waiting reads report a closed database.
+      this.unavailable = reopened.catch(() => pause(1)).finally(() => (this.unavailable = undefined));
       await reopened;
     });
     this.#initialBytes = await this.#journalBytes();
@@ -48,9 +53,12 @@ export class LevelReopening {
       await this.#level.del(Buffer.of(0xff), { keyEncoding: 'buffer', sync: true });
       await this.#fence.readsEnded();
       await this.#level.close();
+      // LevelDB would take a damaged MANIFEST for a shorter one, and delete the tables that it then lacks.
+      const version = await retryWhileBusy(() => checkLevelFiles(this.#directory, 0));
+      if (version === undefined) throw corruptLevel('they are gone');
       await this.#open();
     } catch (error) {
-      throw levelError('cannot reopen the store', error, this.#directory);
+      throw error instanceof CoterieError ? error : levelError('cannot reopen the store', error, this.#directory);
     }
   }
 

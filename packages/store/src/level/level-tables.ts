@@ -37,7 +37,7 @@ export class LevelTables {
   constructor(level: Level, fence: SnapshotFence, directory: string, opened: LevelVersion | undefined) {
     this.#level = level;
     this.#fence = fence;
-    this.reclaimer = new Reclaimer(level, fence);
+    this.reclaimer = new Reclaimer(level, fence, directory, opened === undefined);
     const numbers = opened === undefined ? [] : oversizedTables(opened);
     this.#oversized = numbers.map((number) => `${directory}/${String(number).padStart(6, '0')}.ldb`);
   }

@@ -10,8 +10,8 @@ export interface OpenTable {
 
 /** A line of `Version::DebugString`, which escapes line breaks: ` 17:2048['a' @ 5 : 1 .. 'd\x00' @ 9 : 0]`. */
 const tableLine = /^ (\d+):(\d+)\[(?:.* \.\. '(.*)' @ \d+ : \d\]$)?/gm;
-const unescaped = (text: string): string =>
-  text.replace(/\\x([0-9a-f]{2})/g, (_, hex: string) => String.fromCharCode(Number.parseInt(hex, 16)));
+// eslint-disable-next-line @typescript-eslint/no-deprecated -- a callback per byte would block for long binary keys
+const unescaped = (text: string): string => unescape(text.replaceAll('%', '%25').replaceAll('\\x', '%'));
 
 /** Asks LevelDB instead of reading its MANIFEST, which grows for as long as the store is open. */
 export function openTables(level: Level): OpenTable[] {

@@ -10,6 +10,8 @@ const cellBytes = MiB;
 const cellSamples = cellBytes / sampledBytes;
 /** Beyond this, every second sample is forgotten. The default quota has room for about as many in sparse cells. */
 const samplesMax = 16_384;
+/** A saved sample is cut to this length, which nearly always keeps it in its cell. */
+const savedKeyBytes = 128;
 /** LevelDB's upper levels hold about this much garbage in any busy store, and it removes that by itself. */
 const usualGarbageBytes = 48 * MiB;
 /** After every key, because UTF-8 has no such byte. */
@@ -32,15 +34,14 @@ interface Cell extends Span {
  * log or a queue (google/leveldb #603). There are two rules:
  *
  * - A cell is compacted once it has many deletes. That keeps scans fast, and costs in proportion to the deletes.
- * - All cells are swept once the tables far exceed the live data. That bounds them, whatever caused the garbage:
- *   values that shrank, or deletes before this start.
+ * - All cells are swept once the tables far exceed the live data. That bounds them, whatever caused the garbage,
+ *   such as values that shrank.
  */
 export class ReclaimPlan {
   #samples: string[] = [];
   #liveBytes: number | undefined;
   /** What was written or deleted since the last sweep began. Without it, a sweep that cannot help would repeat. */
   #changedBytes = Infinity;
-  #justOpened = true;
   /** Where the sweep continues. */
   #cursor: string | undefined;
   #sweptLast = true;
@@ -60,33 +61,38 @@ export class ReclaimPlan {
     while (this.#samples.length > samplesMax) this.#samples = this.#samples.filter((_, at) => at % 2 === 0);
   }
 
-  /** The next range, which then counts as compacted. The two rules take turns. */
+  /** The range to compact next. The two rules take turns. */
   next(tables: readonly OpenTable[]): Span | undefined {
     const cells = this.#cells(tables);
-    this.#startOrEndSweep(cells.reduce((sum, { bytes }) => sum + bytes, 0));
-    const dense = this.sweeping && !this.#sweptLast ? undefined : densest(cells);
-    const span = dense ?? this.#sweep(cells);
-    this.#sweptLast = dense === undefined;
-    if (span !== undefined) this.#samples = this.#samples.filter((key) => key <= span.start || key > span.end);
-    return span;
-  }
-
-  #startOrEndSweep(storedBytes: number): void {
-    const liveBytes = this.#liveBytes ?? Infinity;
-    // The samples of the previous process are lost, so a start tolerates less.
-    const isLarge = this.#justOpened || storedBytes > 2 * liveBytes + usualGarbageBytes;
-    this.#justOpened = false;
-    if (storedBytes <= 1.5 * liveBytes + cellBytes) this.#cursor = undefined;
-    else if (isLarge && !this.sweeping && this.#changedBytes > liveBytes / 4)
+    const [storedBytes, liveBytes] = [cells.reduce((sum, { bytes }) => sum + bytes, 0), this.#liveBytes ?? Infinity];
+    if (!this.sweeping && storedBytes > 2 * liveBytes + usualGarbageBytes && this.#changedBytes > liveBytes / 4)
       [this.#cursor, this.#changedBytes] = ['', 0];
+    const start = this.#cursor;
+    const sweep =
+      start === undefined ? undefined : { start, end: lastOfStep(cells.filter(({ end }) => end > start)).end };
+    return this.#sweptLast ? (densest(cells) ?? sweep) : (sweep ?? densest(cells));
   }
 
-  #sweep(cells: readonly Cell[]): Span | undefined {
-    const start = this.#cursor;
-    if (start === undefined) return undefined;
-    const { end } = lastOfStep(cells.filter((cell) => cell.end > start));
-    this.#cursor = end === lastKey ? undefined : end;
-    return { start, end };
+  compacted({ start, end }: Span): void {
+    this.#samples = this.#samples.filter((key) => key <= start || key > end);
+    this.#sweptLast = start === this.#cursor;
+    if (this.#sweptLast) this.#cursor = end === lastKey ? undefined : end;
+  }
+
+  /** What the next process continues from. */
+  encode(): string {
+    return JSON.stringify({ cursor: this.#cursor, samples: this.#samples.map((key) => key.slice(0, savedKeyBytes)) });
+  }
+
+  /** Without a readable plan, as from a release that made none, the garbage could be anywhere. So a sweep begins. */
+  restore(encoded: string): void {
+    try {
+      const { cursor, samples } = JSON.parse(encoded) as { cursor?: unknown; samples: unknown[] };
+      this.#samples = this.#samples.concat(samples.map(String)).sort();
+      this.#cursor = typeof cursor === 'string' && cursor < lastKey ? cursor : undefined;
+    } catch {
+      this.#cursor = '';
+    }
   }
 
   #cells(tables: readonly OpenTable[]): readonly Cell[] {

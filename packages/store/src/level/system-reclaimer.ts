@@ -1,3 +1,4 @@
+import { readFile, writeFile } from 'node:fs/promises';
 import { monotonicNow, pause } from '@coterie/system';
 import type { Garbage } from '../ordered/ordered-store.js';
 import type { SnapshotFence } from '../ordered/snapshot-fence.js';
@@ -9,7 +10,7 @@ import { ReclaimPlan, type Span } from './reclaim-plan.js';
 const restFactor = { sweeping: 1, otherwise: 4 } as const;
 const restMsMax = 2_000;
 /** How often a step is tried while the disk is short of space, or while another store has one running. */
-const retryMs = { noSpace: 1_000, busy: 20 } as const;
+const retryMs = { noSpace: 1_000, busy: 100 } as const;
 
 /** A step blocks one of the four threads of Node's pool, so the stores of a process take turns. */
 let busy = false;
@@ -22,9 +23,15 @@ export class Reclaimer {
   readonly #level: Level;
   readonly #fence: SnapshotFence;
   readonly #closing = new AbortController();
+  /** The plan's file. It is only a hint, so it is not synced. LevelDB and older releases ignore it. */
+  readonly #path: string;
+  /** Its contents. Undefined until they are read. */
+  #saved: string | undefined;
   #running: Promise<void> | undefined;
 
-  constructor(level: Level, fence: SnapshotFence) {
+  constructor(level: Level, fence: SnapshotFence, directory: string, isNew: boolean) {
+    this.#path = `${directory}/RECLAIM`;
+    if (isNew) this.#saved = '';
     this.#level = level;
     this.#fence = fence;
   }
@@ -39,26 +46,40 @@ export class Reclaimer {
       .finally(() => (this.#running = undefined));
   }
 
-  /** Waits for at most one step. The checkpoint of a closing store gets one, or short-lived processes would never. */
+  /** Waits for at most one step. */
   async close(): Promise<void> {
     this.#closing.abort();
     await this.#running;
+    await this.#save();
+  }
+
+  async #save(): Promise<void> {
+    const text = this.plan.encode();
+    if (this.#saved === undefined || text === this.#saved) return;
+    this.#saved = text;
+    await writeFile(this.#path, text).catch(() => undefined);
   }
 
   async #run(hasSpace: Garbage['hasSpace']): Promise<void> {
     const { signal } = this.#closing;
-    for (let span; !signal.aborted && (span ??= this.plan.next(openTables(this.#level))) !== undefined;) {
+    if (this.#saved === undefined)
+      this.plan.restore((this.#saved = await readFile(this.#path, 'utf8').catch(() => '')));
+    // A store that is closing still takes the first step, or short-lived processes would never take any.
+    do {
+      await this.#save();
+      const span = this.plan.next(openTables(this.#level));
+      if (span === undefined) return;
       let restMs: number = retryMs.busy;
       if (!(await hasSpace())) restMs = retryMs.noSpace;
       else if (!busy) {
         const startMs = monotonicNow();
         busy = true;
         await this.#compact(span).finally(() => (busy = false));
-        span = undefined;
+        this.plan.compacted(span);
         restMs = (monotonicNow() - startMs) * restFactor[this.plan.sweeping ? 'sweeping' : 'otherwise'];
       }
       await pause(Math.min(restMs, restMsMax), { signal, ref: false });
-    }
+    } while (!signal.aborted);
   }
 
   /**

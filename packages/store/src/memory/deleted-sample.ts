@@ -8,7 +8,8 @@ const tombstoneBytes = 2 * 1024;
 /** Samples the keys that were deleted since the last checkpoint, one for every `sampledBytes` of garbage. */
 export class DeletedSample {
   readonly #keys: OrderedKey[] = [];
-  #bytes = 0;
+  /** The first delete is sampled, so that those of many short-lived processes add up. */
+  #bytes = sampledBytes - 1;
 
   add(key: BinaryKey, valueBytes: number): void {
     this.#bytes += tombstoneBytes + key.length + valueBytes;

@@ -46,6 +46,7 @@ export interface LeaseOwner {
   noteTerm(lease: KvLease, untilMs: number): void;
   renew(leases: readonly KvLease[], control: CallControl): Promise<void>;
   renewWithOthers(lease: KvLease): Promise<void>;
+  /** Called once, when a handle is lost. */
   forget(lease: KvLease): void;
 }
 
@@ -123,12 +124,12 @@ export class KvLease implements Lease {
   renewed(sent: Moment): void {
     // Two renewals in flight may be answered out of order.
     if (sent.ms >= this.#term.since.ms) this.#term = { since: sent, heldMs: heldMs(this.ttlMs) };
-    this.#keeper.noteTerm(this, sent.ms + this.#term.heldMs);
+    if (this.#lost === undefined) this.#keeper.noteTerm(this, sent.ms + this.#term.heldMs);
   }
 
   /** Marks the lease as lost: it has ended, or may have. */
   lose(why: string): void {
-    this.#keeper.forget(this);
+    if (this.#lost === undefined) this.#keeper.forget(this);
     this.#lost ??= why;
     if (this.#abort?.signal.aborted === false) this.#abort.abort(notFound(this.id, this.#lost));
   }

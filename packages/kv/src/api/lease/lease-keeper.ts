@@ -43,8 +43,8 @@ export class LeaseKeeper implements LeaseOwner {
   #timerMs = 0;
   #sentMs = -Infinity;
   #epoch: Epoch = {};
-  /** Until when a handle that is not tracked may be held. */
-  #untrackedUntilMs = -Infinity;
+  /** How many handles without keep-alive are not known to be lost, and until when any of them may be held. */
+  readonly #passive = { count: 0, untilMs: -Infinity };
   /** The explicit renewals that wait for the next microtask. */
   #merged: MergedRenewals | undefined;
 
@@ -69,17 +69,18 @@ export class LeaseKeeper implements LeaseOwner {
 
   /** Whether any lease may be held. */
   get holding(): boolean {
-    return this.handles.size > 0 || this.#clock.now() < this.#untrackedUntilMs;
+    return this.handles.size > 0 || this.#clock.now() < this.#passive.untilMs;
   }
 
   noteTerm(lease: KvLease, untilMs: number): void {
-    if (!lease.keepAlive) this.#untrackedUntilMs = Math.max(this.#untrackedUntilMs, untilMs);
+    if (!lease.keepAlive) this.#passive.untilMs = Math.max(this.#passive.untilMs, untilMs);
   }
 
   /** The store's history was replaced: all leases are lost, and their ids may now belong to other leases. */
   invalidate(why: string): void {
     this.#epoch.ended = why;
     this.#epoch = {};
+    this.#passive.untilMs = -Infinity;
     for (const lease of [...this.handles]) lease.lose(why);
   }
 
@@ -102,6 +103,7 @@ export class LeaseKeeper implements LeaseOwner {
   }
 
   forget(lease: KvLease): void {
+    if (!lease.keepAlive && --this.#passive.count === 0) this.#passive.untilMs = -Infinity;
     this.handles.delete(lease);
     if (this.handles.size === 0) this.#setTimer(0);
   }
@@ -111,7 +113,8 @@ export class LeaseKeeper implements LeaseOwner {
   }
 
   #hold(lease: KvLease): KvLease {
-    if (lease.keepAlive && !this.closed) this.track(lease);
+    if (!lease.keepAlive) this.#passive.count++;
+    else if (!this.closed) this.track(lease);
     return lease;
   }
 

@@ -26,7 +26,7 @@ export async function checkLevelFiles(directory: string, readBytesMax: number): 
   const version = await currentVersion(directory, names);
   if (version === undefined) return undefined;
   await checkLogs(directory, names, version);
-  const budget = { checked: checkedBytesMax, read: readBytesMax };
+  const budget = { checked: Math.min(checkedBytesMax, readBytesMax), read: readBytesMax };
   const piece = new Uint8Array(levelPieceBytes);
   for (const table of newestFirst([...version.tables].map(([number, { bytes }]) => ({ number, bytes })))) {
     const name = [`${table.digits}.ldb`, `${table.digits}.sst`].find((possible) => names.includes(possible));
