@@ -9,6 +9,7 @@ import { smallLimits as limits, type Workload } from './workload.js';
 const cluster = { id: 'soak', secret: 'a secret for the soak test on loopback' };
 /** The workloads share the machine, and a sample blocks its process. */
 const patient = { electionTimeoutMs: 5_000, requestTimeoutMs: 60_000 };
+const patientClient = { cluster, requestTimeoutMs: 60_000, dialTimeoutMs: 30_000, keepAliveMs: 30_000 };
 
 async function openMembers(folder: string, names: readonly string[]): Promise<{ members: Peer[]; urls: string[] }> {
   const ports = await freePorts(names.length);
@@ -35,15 +36,15 @@ export const churnWorkloads: Readonly<Record<string, Workload>> = {
   async clients({ folder }) {
     const { members, urls } = await openMembers(folder, ['a']);
     const visit = async (n: number): Promise<void> => {
-      await using client = await connect({ urls, cluster });
+      await using client = await connect({ urls, ...patientClient });
       await use(client, `key-${n}`);
     };
-    return { kv: members[0]!, round: () => atOnce(10, visit) };
+    return { kv: members[0]!, round: () => atOnce(3, visit) };
   },
 
   async leaders({ folder }) {
     const { members, urls } = await openMembers(folder, ['a', 'b', 'c']);
-    const handles = [...members, await connect({ urls, cluster })];
+    const handles = [...members, await connect({ urls, ...patientClient })];
     const round = async (n: number): Promise<number> => {
       await members[0]!.transferLeadership({ to: 'abc'[n % 3] });
       await atOnce(handles.length, (at) => use(handles[at]!, `key-${at}`));

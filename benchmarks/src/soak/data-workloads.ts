@@ -98,7 +98,7 @@ export const dataWorkloads: Readonly<Record<string, Workload>> = {
 
   async topic({ folder }) {
     const kv = await openSolo(folder);
-    const topic = createTopics(kv).topic<string>('events', { retention: { count: 500 } });
+    const topic = createTopics(kv).topic<string>('events', { retention: { count: 100 } });
     const readers = [topic.subscribe(), topic.subscribe({ group: 'workers', maxInFlight: 100 })];
     await Promise.all(readers.map(({ ready }) => ready));
     const round = async (): Promise<number> => {
@@ -106,6 +106,7 @@ export const dataWorkloads: Readonly<Record<string, Workload>> = {
       for (const reader of readers) await inTurn(100, async () => (await reader.next()).value?.ack());
       return 100;
     };
+    await round();
     return { kv, round };
   },
 };

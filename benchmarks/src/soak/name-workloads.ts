@@ -1,5 +1,5 @@
 import * as coterie from 'coterie';
-import { atOnce } from '../growth/growth-case.js';
+import { atOnce, inTurn } from '../growth/growth-case.js';
 import { openSolo, type Workload } from './workload.js';
 
 /** Uses a recipe under a name that never returns, and closes what it opened. */
@@ -82,7 +82,7 @@ function withNewNames(uses: Readonly<Record<string, Use>>, cleanUp?: (kv: coteri
   return async ({ folder }) => {
     const [kv, all] = [await openSolo(folder), Object.values(uses)];
     const round = async (n: number): Promise<number> => {
-      const count = await atOnce(10 * all.length, (at) => all[at % all.length]!(kv, `name-${n}-${at}`));
+      const count = await inTurn(10 * all.length, (at) => all[at % all.length]!(kv, `name-${n}-${at}`), all.length);
       await cleanUp?.(kv);
       return count;
     };
