@@ -214,15 +214,15 @@ export class RemoteEngine implements KvEngine {
 
   /** Ends the session behind the last write, within this time, and leaves every member. */
   async close(timeoutMs: number): Promise<void> {
-    const { clock } = this.#ports;
-    const untilMs = clock.now() + timeoutMs;
+    const untilMs = this.#ports.clock.now() + timeoutMs;
     const canEnd = (): boolean => (this.pool.report?.featureLevel ?? 0) >= featureLevels.endings;
+    this.#queue.flush?.(this.#proposer);
     // What waits in the line, or for the first report of a member, is not in the session yet.
     if (this.#writes > 0 && (this.#queue.size > 0 || !canEnd()))
       await this.#deadlines.within(new Promise<void>((resolve) => (this.#written = resolve)), timeoutMs);
     // Below that level no member could read it; the session ends with its time.
     if (canEnd() && (this.#proposer.session !== 0 || this.#proposer.open > 0))
-      await this.#deadlines.within(this.#proposer.end(), Math.max(1, untilMs - clock.now()));
+      await this.#deadlines.within(this.#proposer.end(), Math.max(1, untilMs - this.#ports.clock.now()));
     this.#queue.close(closedError());
     this.#proposer.close(closedError());
     this.pool.close();

@@ -25,6 +25,10 @@ export class CommandWindow {
     return this.#roundEnd;
   }
 
+  endSlowStart(): void {
+    this.#size = Infinity;
+  }
+
   added(count: number): void {
     this.#used = count;
   }

@@ -1,6 +1,6 @@
 import { invariant } from '@coterie/errors';
 import type { WriteTrace } from '@coterie/kv';
-import { commandTag, getU48, isUrgent, replicatedLimits, type WriteRequest } from '@coterie/kv/commands';
+import { commandTag, getU48, isUrgent, readdress, replicatedLimits, type WriteRequest } from '@coterie/kv/commands';
 import type { Call } from './call.js';
 import { CommandWindow } from './command-window.js';
 import { WindowPacer } from './window-pacer.js';
@@ -80,6 +80,10 @@ export class InflightWindow {
     return this.#commands.roundEnd;
   }
 
+  endSlowStart(): void {
+    this.#commands.endSlowStart();
+  }
+
   /** Apply has left the lowest command for a later entry. @returns whether that is the first time */
   postponed(): boolean {
     return this.#commands.postponed(this.#lowest, this.#next);
@@ -139,6 +143,11 @@ export class InflightWindow {
     for (const bytes of batch)
       traces.push(bytes[1] === commandTag.write ? (this.at(getU48(bytes, 8)).trace ?? null) : null);
     return traces;
+  }
+
+  /** Gives all commands the id of the session that has opened. None of them was submitted. */
+  readdress(session: number): void {
+    for (let at = this.#lowest; at < this.#next; at++) readdress(this.at(at).bytes, session, at, this.#lowest);
   }
 
   /** Removes the lowest command, whose outcome is known. */

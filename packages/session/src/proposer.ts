@@ -46,11 +46,9 @@ export class Proposer implements SessionListener {
   readonly #resends: ResendSchedule;
   #session = 0;
   #closed: CoterieError | undefined;
-
   #timer: unknown;
   #timerMs = 0;
   #quiet = 0;
-
   #progressed = false;
   /** The time of the last sweep that saw a write settle. */
   #progressMs = -Infinity;
@@ -81,6 +79,11 @@ export class Proposer implements SessionListener {
     const { openOperations, openBytes } = this.#options.limits;
     const full = count >= openOperations || bytes >= openBytes || this.#window.holdsBack(request);
     return full ? refused.overloadedError(count, bytes) : undefined;
+  }
+
+  /** See `WriteQueue.flush`. */
+  endSlowStart?(): void {
+    this.#window.endSlowStart();
   }
 
   /** The current session id, or 0 without a session. */
@@ -194,13 +197,10 @@ export class Proposer implements SessionListener {
     }
     this.#opening.done();
     this.#session = session;
-    const window = this.#window;
-    for (let sequence = window.lowest; sequence < window.next; sequence++) {
-      readdress(window.at(sequence).bytes, session, sequence, window.lowest);
-    }
+    this.#window.readdress(session);
     this.#resends.sessionOpened();
     this.#progressed = true;
-    this.#submitFrom(window.unsent);
+    this.#submitFrom(this.#window.unsent);
   }
 
   settled(session: number, sequence: number, outcome: KeptOutcome): void {

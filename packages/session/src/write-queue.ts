@@ -125,6 +125,13 @@ export class WriteQueue {
     return full === undefined ? this.#wait(request, control) : refuseLater(turns, full);
   }
 
+  /** Admits as many writes as the session can hold, at once. A closing process has no time for more round trips. */
+  flush?(proposer: { endSlowStart?(): void }): void {
+    proposer.endSlowStart?.();
+    let left = this.#limits.openOperations;
+    this.#admit(() => left-- === 0);
+  }
+
   /** Resolves when the queue is empty. */
   async drain(): Promise<void> {
     while (this.size > 0) await new Promise<void>((resolve) => (this.#emptied = resolve));
@@ -281,11 +288,10 @@ export class WriteQueue {
   };
 
   /** Admits the writes that fit, and yields to the event loop if that takes long. */
-  #admit(): void {
+  #admit(spent = this.#slice()): void {
     if (this.#closed !== undefined) return;
     const { clock, take } = this.#options;
     const now = clock.now();
-    const spent = this.#slice();
     for (const queue of [this.#urgent, this.#writes]) {
       for (const waiting of queue) {
         if (spent()) {

@@ -300,6 +300,7 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     this.#error ??= closed;
     dir.leaving?.();
     if (orderly) {
+      this.#queue.flush?.(this.proposer);
       // The final checkpoint leaves the next start nothing to replay.
       const left = this.#queue.drain().then(() => closeSession(this));
       const written = left.then(() => this.#log.drain());

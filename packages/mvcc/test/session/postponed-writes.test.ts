@@ -45,7 +45,14 @@ async function setUp() {
     Promise.all(Array.from({ length }, (_, at) => queue.write(make(`doc${at % documents}`))));
   await until(queue.write({ kind: 'raiseLevel', level: newestFeatureLevel, members: [] }));
   await until(burst(documents, (key) => ({ kind: 'put', key, value: large, prev: false })));
-  return { clock: cluster.clock, queue, until, burst, counts: Object.assign(counts, { commands: 0, roundTrips: 0 }) };
+  return {
+    clock: cluster.clock,
+    proposer: process.proposer,
+    queue,
+    until,
+    burst,
+    counts: Object.assign(counts, { commands: 0, roundTrips: 0 }),
+  };
 }
 
 test.each([
@@ -71,4 +78,13 @@ test.each([
   await until(queue.write({ kind: 'renewLeases', leases: [] }));
   expect(counts.roundTrips).toBeLessThan(30);
   await until(slow);
+});
+
+test('a closing process sends a whole burst of transactions in one round trip', async () => {
+  const { proposer, queue, until, burst, counts } = await setUp();
+  const all = burst(4_000, () => comparing('missing'));
+  queue.flush!(proposer);
+  expect(queue.size).toBe(0);
+  await until(all);
+  expect(counts).toEqual({ commands: 4_000, roundTrips: 1 });
 });
