@@ -5,6 +5,8 @@ interface Tolerance {
   readonly unit: string;
   readonly floor: number;
   readonly share: number;
+  /** Added to the floor in a quick run, which ends while V8 is still compiling. */
+  readonly warmUp?: number;
   /** It depends on the machine's load or on the C allocator, so a quick run does not judge it. */
   readonly noisy?: true;
   /** The floor applies to each data directory. */
@@ -15,10 +17,11 @@ const disk = (floor: number): Tolerance => ({ unit: 'MiB', floor, share: 0.25, p
 
 /** The floors of files are the steps in which they grow: a write buffer, a segment. */
 export const tolerances = {
-  heap: { unit: 'MiB', floor: 2, share: 0 },
+  heap: { unit: 'MiB', floor: 2, share: 0, warmUp: 2 },
   buffers: { unit: 'MiB', floor: 16, share: 0.25 },
   RSS: { unit: 'MiB', floor: 32, share: 0.25, noisy: true },
-  descriptors: { unit: '', floor: 4, share: 0 },
+  // A running checkpoint has up to eight.
+  descriptors: { unit: '', floor: 8, share: 0 },
   timers: { unit: '', floor: 10, share: 0.1 },
   keys: { unit: '', floor: 50, share: 0.1 },
   files: { unit: '', floor: 16, share: 0.25 },
@@ -51,10 +54,13 @@ export function failuresOf(samples: readonly Sample[], quick: boolean): string[]
   const quarter = (n: number) => samples.slice(((n - 1) * samples.length) / 4, (n * samples.length) / 4);
   const failures: string[] = [];
   for (const name of Object.keys(tolerances) as (keyof typeof tolerances)[]) {
-    const { unit, floor, share, noisy, perStore }: Tolerance = tolerances[name];
+    const { unit, floor, share, noisy, perStore, warmUp = 0 }: Tolerance = tolerances[name];
     const valuesIn = (n: number): number[] => quarter(n).map((sample) => sample[name]);
     const [early, late] = [quantile(valuesIn(2), 3 / 4), quantile(valuesIn(4), 1 / 4)];
-    if (late > early * (1 + share) + floor * (perStore ? samples[0]!.stores : 1) && !(quick && noisy))
+    if (
+      late > early * (1 + share) + floor * (perStore ? samples[0]!.stores : 1) + (quick ? warmUp : 0) &&
+      !(quick && noisy)
+    )
       failures.push(`${name} does not level off: from ${shown(early)} to ${shown(late)} ${unit}`.trim());
   }
   const bound = (name: string, value: number, max: number): void => {
