@@ -3,7 +3,8 @@ import { atOnce, cycling, fill, growthCase, inTurn, type GrowthCase, type Round,
 
 const documented = 'docs/recipes/topics.md';
 
-async function receive(subscription: TopicSubscription<unknown>): Promise<void> {
+/** Takes the next message, and acknowledges it. */
+export async function receive(subscription: TopicSubscription<unknown>): Promise<void> {
   const next = await subscription.next();
   if (next.done !== true) await next.value.ack();
 }

@@ -1,10 +1,11 @@
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '@coterie/examples/free-ports';
 import { connect, createLocks, openPeer, openSharedPeer, type Kv, type Peer } from 'coterie';
 import { atOnce } from '../growth/growth-case.js';
-import { smallLimits as limits, type Workload } from './workload.js';
+import { longSession, smallLimits as limits, type Workload } from './workload.js';
 
 const cluster = { id: 'soak', secret: 'a secret for the soak test on loopback' };
 /** The workloads share the machine, and a sample blocks its process. */
@@ -28,8 +29,9 @@ async function openMembers(folder: string, names: readonly string[]): Promise<{ 
 async function use(kv: Kv, key: string): Promise<void> {
   await kv.put(key, 'v'.repeat(1_000));
   await kv.get(key);
-  for await (const _ of kv.watch(key, { initial: true })) break;
-  await (await createLocks(kv).mutex(key).acquire()).release();
+  await using watch = kv.watch(key, { initial: true });
+  await watch.next();
+  await (await createLocks(kv, longSession).mutex(key).acquire()).release();
 }
 
 export const churnWorkloads: Readonly<Record<string, Workload>> = {
@@ -39,7 +41,14 @@ export const churnWorkloads: Readonly<Record<string, Workload>> = {
       await using client = await connect({ urls, ...patientClient });
       await use(client, `key-${n}`);
     };
-    return { kv: members[0]!, round: () => atOnce(3, visit) };
+    // It stays open, but disconnects in each round.
+    const idle = await connect({ urls, ...patientClient, idleTimeoutMs: 50 });
+    const round = async (): Promise<number> => {
+      await idle.get('key-0');
+      await sleep(150);
+      return atOnce(3, visit);
+    };
+    return { kv: members[0]!, round };
   },
 
   async leaders({ folder }) {

@@ -1,7 +1,9 @@
-import { randomInt } from 'node:crypto';
+import { randomInt, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { hasCode } from '@coterie/errors';
 import { createLocks, createQueue, createTopics, type Kv } from 'coterie';
 import { atOnce, fill, inTurn } from '../growth/growth-case.js';
+import { receive } from '../growth/topic-cases.js';
 import { median } from '../row.js';
 import { MiB, openSolo, type Workload } from './workload.js';
 
@@ -54,6 +56,21 @@ export const dataWorkloads: Readonly<Record<string, Workload>> = {
     return { kv, round };
   },
 
+  /** Watches that start so far back that they read the history's files. */
+  async replay({ folder }) {
+    const kv = await openSolo(folder);
+    const round = async (): Promise<number> => {
+      const { revision } = await kv.put('key', '');
+      await inTurn(48, () => kv.put('key', 'v'.repeat(64 * 1024)));
+      await using watch = kv.watch('key', { fromRevision: revision });
+      await watch.next().catch((error: unknown) => {
+        if (!hasCode(error, 'ERR_COMPACTED')) throw error;
+      });
+      return 48;
+    };
+    return { kv, round };
+  },
+
   /** A sliding session, which each request extends through a new handle. */
   async renewals({ folder }) {
     const kv = await openSolo(folder);
@@ -62,7 +79,7 @@ export const dataWorkloads: Readonly<Record<string, Workload>> = {
     return { kv, round: () => atOnce(100, async () => (await kv.attachLease(id)).renew()) };
   },
 
-  /** One worker for the whole run. Every tenth job is retried. */
+  /** One worker for the whole run. Every tenth job is retried, and every seventh has an id. */
   async queue({ folder }) {
     const kv = await openSolo(folder);
     const queue = createQueue<number>(kv, { name: 'jobs', attempts: 2, backoff: 100 });
@@ -70,9 +87,9 @@ export const dataWorkloads: Readonly<Record<string, Workload>> = {
       concurrency: 50,
     });
     const round = async (): Promise<number> => {
-      await queue.addBulk(jobs(2_000));
+      await queue.addBulk(jobs(500).map(({ data }) => ({ data, id: data % 7 === 0 ? randomUUID() : undefined })));
       while (Object.values(await queue.counts()).some((count) => count > 0)) await sleep(200);
-      return 2_000;
+      return 500;
     };
     return { kv, round };
   },
@@ -103,7 +120,7 @@ export const dataWorkloads: Readonly<Record<string, Workload>> = {
     await Promise.all(readers.map(({ ready }) => ready));
     const round = async (): Promise<number> => {
       await atOnce(100, () => topic.publish('v'.repeat(2_000)));
-      for (const reader of readers) await inTurn(100, async () => (await reader.next()).value?.ack());
+      for (const reader of readers) await inTurn(100, () => receive(reader));
       return 100;
     };
     await round();

@@ -1,6 +1,7 @@
 import * as coterie from 'coterie';
 import { atOnce, inTurn } from '../growth/growth-case.js';
-import { openSolo, type Workload } from './workload.js';
+import { receive } from '../growth/topic-cases.js';
+import { longSession, openSolo, type Workload } from './workload.js';
 
 /** Uses a recipe under a name that never returns, and closes what it opened. */
 type Use = (kv: coterie.Kv, name: string) => Promise<unknown>;
@@ -9,20 +10,20 @@ const nothing = (): undefined => undefined;
 
 /** These must remove their own keys. */
 const transient: Readonly<Record<string, Use>> = {
-  mutex: (kv, name) => atOnce(2, () => coterie.createLocks(kv).mutex(name).run(nothing)),
-  rw: async (kv, name) => (await coterie.createLocks(kv).rw(name).read()).release(),
-  election: async (kv, name) => (await coterie.createElections(kv).election(name).campaign()).resign(),
+  mutex: (kv, name) => atOnce(2, () => coterie.createLocks(kv, longSession).mutex(name).run(nothing)),
+  rw: async (kv, name) => (await coterie.createLocks(kv, longSession).rw(name).read()).release(),
+  election: async (kv, name) => (await coterie.createElections(kv, longSession).election(name).campaign()).resign(),
   async singleton(kv, name) {
-    await using service = coterie.createSingletons(kv).singleton(name, { echo: (n: number) => n });
+    await using service = coterie.createSingletons(kv, longSession).singleton(name, { echo: (n: number) => n });
     await service.call('echo', 1);
   },
   async barrier(kv, name) {
-    const barrier = coterie.createBarriers(kv).barrier(name);
+    const barrier = coterie.createBarriers(kv, longSession).barrier(name);
     await barrier.hold();
     await Promise.all([barrier.wait(), barrier.release()]);
   },
   async latch(kv, name) {
-    const latch = coterie.createBarriers(kv).latch(name);
+    const latch = coterie.createBarriers(kv, longSession).latch(name);
     await latch.init(1);
     await Promise.all([latch.wait(), latch.countDown('party')]);
     await latch.delete();
@@ -51,8 +52,9 @@ const transient: Readonly<Record<string, Use>> = {
 
 /** These store data under their name, by design or until a TTL ends. The workload deletes it. */
 const storing: Readonly<Record<string, Use>> = {
-  semaphore: (kv, name) => coterie.createLocks(kv).semaphore(name, { limit: 2 }).run(nothing),
-  doubleBarrier: async (kv, name) => (await coterie.createBarriers(kv).doubleBarrier(name, 1).enter()).leave(),
+  semaphore: (kv, name) => coterie.createLocks(kv, longSession).semaphore(name, { limit: 2 }).run(nothing),
+  doubleBarrier: async (kv, name) =>
+    (await coterie.createBarriers(kv, longSession).doubleBarrier(name, 1).enter()).leave(),
   counter: (kv, name) => coterie.createCounters(kv).counter(name).add(1),
   sequence: (kv, name) => coterie.createCounters(kv).sequence(name).next(),
   limiter: (kv, name) => coterie.createRateLimiter(kv, { name, rate: 10, perMs: 1_000, timeoutMs: 30_000 }).take(name),
@@ -74,7 +76,7 @@ const storing: Readonly<Record<string, Use>> = {
     const topic = coterie.createTopics(kv).topic(name);
     await topic.publish(1);
     await using subscription = topic.subscribe({ group: name, from: 'earliest' });
-    await (await subscription.next()).value?.ack();
+    await receive(subscription);
   },
 };
 

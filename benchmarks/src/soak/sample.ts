@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
-import { setImmediate } from 'node:timers/promises';
+import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
 import { countTimers } from './count-timers.js';
 import { MiB, type Running } from './workload.js';
 
@@ -59,6 +59,8 @@ export async function measure(
   folder: string,
 ): Promise<Omit<Sample, 'seconds' | 'operations' | 'CPU per operation'>> {
   const { count: keys } = await running.kv.range({ gte: '\0' }, { countOnly: true });
+  // Some timers outlive their work by up to a second.
+  await sleep(1_100);
   const timers = countTimers();
   gc!();
   // Finalizers run between the two collections.

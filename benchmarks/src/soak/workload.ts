@@ -13,6 +13,9 @@ export const smallLimits = {
   trailingBytes: MiB,
 };
 
+/** The workloads share the cores, so a process may get none for seconds. */
+export const longSession = { ttlMs: 60_000 };
+
 /** What a workload runs in. */
 export interface Setting {
   /** All data directories are below it. */
@@ -37,7 +40,8 @@ export type Workload = (setting: Setting) => Promise<Running>;
 
 export async function openSolo(folder: string, name = 'a', checkpointBytes = MiB): Promise<Peer> {
   const limits = { ...smallLimits, checkpointBytes };
-  const peer = await openPeer({ name, dataDir: path.join(folder, name), cluster: { id: 'soak', solo: true }, limits });
+  const cluster = { id: 'soak', solo: true } as const;
+  const peer = await openPeer({ name, dataDir: path.join(folder, name), cluster, limits, requestTimeoutMs: 60_000 });
   await peer.ready();
   return peer;
 }
