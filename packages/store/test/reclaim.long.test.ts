@@ -207,7 +207,7 @@ test('MANIFEST and LOG stay bounded, and no read notices the reopenings or the c
   await member.write(stable, 2_000);
   const manifests = new Set<string>();
   const repeat = async (act: () => Promise<unknown>): Promise<void> => {
-    for (; manifests.size < 8; await sleep(1)) await act();
+    while (manifests.size < 8) await act().then(() => sleep(1));
   };
   await Promise.all([
     repeat(async () => {

@@ -11,6 +11,7 @@ import { ClassicLevel } from 'classic-level';
 import { expect, onTestFinished, vi } from 'vitest';
 import { eventually, Gate } from '../../../client/test/proxied-cluster.js';
 import { RawClient } from '../../../etcd-gateway/test/raw-client.js';
+// eslint-disable-next-line coterie/package-borders -- no public port can delay the read of a page
 import { ClassicPage } from '../../../store/src/level/classic-page.js';
 import { connect, openPeer, openSharedPeer, type CoterieKv, type Peer, type PeerOptions } from '../../src/index.js';
 import { temporaryFolder } from '../thread/threaded.js';

@@ -74,7 +74,7 @@ class Planner {
   /** An empty lease takes the first stored keys of a range and ends, so a read needs all of its prefetched surplus. */
   #endHeadOfRange(): PlannedEntry[] {
     const [prefix, id] = [this.#pick(['h/', 'h/waiting/']), 3];
-    const put = (at: number) => ({ kind: 'put', key: prefix + at, value: { $bytes: 1 }, prev: false });
+    const put = (at: number) => ({ kind: 'put', key: `${prefix}${at}`, value: { $bytes: 1 }, prev: false });
     const attach = txn(this.#list(1, limits.leaseDeletesPerEntry, (at) => ({ ...put(at), lease: id })));
     const read = txn([{ ...this.#read(), range: prefixRange(prefix), limit: 1 }]);
     return [

@@ -57,7 +57,7 @@ export class Reclaimer {
     const text = this.plan.encode();
     if (this.#saved === undefined || text === this.#saved) return;
     this.#saved = text;
-    await writeFile(this.#path, text).catch(() => undefined);
+    await writeFile(this.#path, text).catch(() => (this.#saved = ''));
   }
 
   async #run(hasSpace: Garbage['hasSpace']): Promise<void> {
@@ -84,8 +84,8 @@ export class Reclaimer {
 
   /**
    * `compactRange` merges each level into the next, so it leaves a table alone that has none above it. A flushed
-   * memtable can become such a table, with all its garbage. So this flushes first, and then puts a table above the whole
-   * range, by deleting a key at each end that cannot exist. Each of the three is a write for the fence.
+   * memtable can become such a table, with all its garbage. So this flushes first, and then puts a table above the
+   * whole range, by deleting a key at each end that cannot exist. Each of the three is a write for the fence.
    */
   async #compact({ start, end }: Span): Promise<void> {
     const level = this.#level;
