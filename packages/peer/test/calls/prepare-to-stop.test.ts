@@ -11,7 +11,9 @@ it('gives up the transfer of a leader without a quorum, even if a stall has used
   const parts = { storage: { leaving: () => undefined }, ports: { clock }, options: { electionTimeoutMs: 1_000 } };
   let stopped = false;
   // The first step is checked only after 5 ms.
-  void prepareToStop(replica as never, parts, new Deadlines(clock), 5).then(() => (stopped = true));
+  void prepareToStop({ ...replica, queue: { size: 0 } } as never, parts, new Deadlines(clock), 5).then(
+    () => (stopped = true),
+  );
   do await new Promise((resolve) => setImmediate(resolve));
   while (time.step(100));
   expect(stopped).toBe(true);
