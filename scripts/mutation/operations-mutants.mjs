@@ -80,20 +80,6 @@ export const operationsMutants = [
     world: operating({ runbooks: ['replaceDead'], founders: 1, autopilot: true }),
   },
   {
-    name: 'redo-expects-jumped-revisions',
-    place: ['store/history/history', 'History.read'],
-    broken: (read) =>
-      async function (from, maxBytes, of, compacted) {
-        const changes = await read.call(this, from, maxBytes, of);
-        // Only the redo of a checkpoint passes `compacted`.
-        if (compacted !== undefined && changes.length === 0) throw new Error(`the history ends before ${from}`);
-        return changes;
-      },
-    why: 'a checkpoint that a crash interrupted during a forced recovery cannot be completed (release 0.3.0)',
-    seed: 1,
-    world: operating({ runbooks: ['recover'], crashChance: 0.2 }, { simulatedMs: 20_000, checkpointBatchBytes: 500 }),
-  },
-  {
     name: 'time-file-outlives-cluster',
     place: ['mvcc/data-dir/time-note', 'removeTimeNote'],
     broken: () => () => undefined,
@@ -125,7 +111,7 @@ export const operationsMutants = [
         return follow.call(this, proposer);
       },
     why: 'resends wait for a send window that their lost originals fill, so the client never writes again (release 0.3.0)',
-    seed: 5,
+    seed: 777,
     world: operating({ runbooks: ['backup'], burst: true }),
   },
 ];

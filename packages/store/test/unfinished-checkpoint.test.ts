@@ -119,6 +119,26 @@ describe('a checkpoint of several batches', () => {
     expect(parts).toBeGreaterThan(3);
   });
 
+  // A forced recovery of release 0.4.0 or older wrote such checkpoints.
+  test('that ends with a jump of the revision is completed too', async () => {
+    let parts = 0;
+    for (let steps = 1; steps < 60; steps++) {
+      const life = await Life.begin(1, { ...inSteps, checkpointBytes: 1_000_000 });
+      const { writer, world, model } = life;
+      life.write(before, before + during);
+      const expected = model.hash(writer.revision);
+      writer.compact((writer.revision += 1_000));
+      writer.store.logDurable(writer.index);
+      writer.store.checkpointSoon();
+      await settled();
+      if (!(await life.cutShort(steps))) continue;
+      parts++;
+      const store = await world.open(life.limits);
+      expect(await world.schedule.until(store.contentHash())).toEqual({ ...expected, revision: writer.revision });
+    }
+    expect(parts).toBeGreaterThan(1);
+  });
+
   test('is completed however often the power goes while it is', async () => {
     let again = 0;
     await eachPart(2, async (life) => {
