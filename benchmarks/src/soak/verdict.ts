@@ -5,7 +5,7 @@ interface Tolerance {
   readonly unit: string;
   readonly floor: number;
   readonly share: number;
-  /** Added to the floor in a quick run, which ends while V8 is still compiling. */
+  /** Added to the floor in a quick run, which ends before a process has warmed up. */
   readonly warmUp?: number;
   /** It depends on the machine's load or on the C allocator, so a quick run does not judge it. */
   readonly noisy?: true;
@@ -25,7 +25,8 @@ export const tolerances = {
   timers: { unit: '', floor: 10, share: 0.1 },
   keys: { unit: '', floor: 50, share: 0.1 },
   files: { unit: '', floor: 16, share: 0.25 },
-  'LevelDB tables': disk(24),
+  // Level 0 collects four write buffers, which can take most of a quick run.
+  'LevelDB tables': { ...disk(24), warmUp: 24 },
   'LevelDB logs': disk(12),
   'MANIFEST and LOG': disk(1),
   'Raft log': disk(32),
