@@ -270,7 +270,7 @@ const state = [
     place: ['store/ordered/snapshot-fence', 'SnapshotFence.read'],
     broken: () => () => () => undefined,
     why: 'batches do not wait for old reads, so LevelDB may part two versions of a key (google/leveldb #320)',
-    seed: 3,
+    seed: 779,
     world: practising([], { ...reading, checkpointBytes: 4 * kib, checkpointBatchBytes: 256 }),
   },
   {

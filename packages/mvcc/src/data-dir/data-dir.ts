@@ -268,7 +268,7 @@ export class DataDir {
   }
 
   /**
-   * Starts building a new store, or a successor of the current one: see {@link StoreBuilder}.
+   * Starts building a new store, or a successor of the current one: see `StoreBuilder`.
    *
    * @throws CoterieError ERR_STORAGE
    */
