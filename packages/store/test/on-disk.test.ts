@@ -55,8 +55,9 @@ test('a disk that fails while LevelDB is opened is a fault of the disk', async (
 
 test('on real disks: written, reopened, sent to another member, installed and reopened there', async () => {
   const writer = new Writer(await open('one'));
-  await checkpointed(writer, 1_500);
+  // Before any compaction, which could replace the files that the second open checks.
   await expect(open('one')).rejects.toMatchObject({ code: 'ERR_DATA_DIR_IN_USE' });
+  await checkpointed(writer, 1_500);
   await writer.store.close();
 
   const again = await open('one');
