@@ -80,6 +80,13 @@ const storing: Readonly<Record<string, Use>> = {
   },
 };
 
+/** Any other key stays, and is counted. */
+async function deleteNamedKeys(kv: coterie.Kv): Promise<void> {
+  const deletions: Promise<unknown>[] = [];
+  for await (const { key } of kv.iterate({ gte: '\0' })) if (key.includes('name-')) deletions.push(kv.delete(key));
+  await Promise.all(deletions);
+}
+
 function withNewNames(uses: Readonly<Record<string, Use>>, cleanUp?: (kv: coterie.Kv) => Promise<unknown>): Workload {
   return async ({ folder }) => {
     const [kv, all] = [await openSolo(folder), Object.values(uses)];
@@ -94,5 +101,5 @@ function withNewNames(uses: Readonly<Record<string, Use>>, cleanUp?: (kv: coteri
 
 export const nameWorkloads: Readonly<Record<string, Workload>> = {
   'transient-names': withNewNames(transient),
-  'stored-names': withNewNames(storing, (kv) => kv.delete({ gte: '\0' })),
+  'stored-names': withNewNames(storing, deleteNamedKeys),
 };

@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises';
+import { countTableEntries } from './count-table-entries.js';
 import { countTimers } from './count-timers.js';
 import { MiB, type Running } from './workload.js';
 
@@ -14,7 +15,7 @@ const fileKinds = {
   'other files': /./,
 };
 type FileKind = keyof typeof fileKinds;
-type Memory = 'heap' | 'buffers' | 'RSS';
+type Memory = 'heap' | 'buffers' | 'RSS' | 'table entries';
 
 /** The state of one workload's process between two rounds. Sizes are in MiB. */
 export type Sample = Readonly<Record<FileKind | Memory | 'descriptors' | 'timers' | 'keys' | 'files', number>> & {
@@ -68,7 +69,12 @@ export async function measure(
   gc!();
   const { heapUsed, arrayBuffers, rss } = process.memoryUsage();
   return {
-    ...{ heap: heapUsed / MiB, buffers: arrayBuffers / MiB, RSS: rss / MiB },
+    ...{
+      heap: heapUsed / MiB,
+      buffers: arrayBuffers / MiB,
+      RSS: rss / MiB,
+      'table entries': await countTableEntries(),
+    },
     ...{ descriptors: namesIn('/dev/fd').length, timers, keys, ...measureFiles(folder) },
     ...{
       stores: namesIn(folder).length,

@@ -20,6 +20,7 @@ export const tolerances = {
   heap: { unit: 'MiB', floor: 2, share: 0, warmUp: 2 },
   buffers: { unit: 'MiB', floor: 16, share: 0.25 },
   RSS: { unit: 'MiB', floor: 32, share: 0.25, noisy: true },
+  'table entries': { unit: '', floor: 200, share: 0.1 },
   // A running checkpoint has up to eight.
   descriptors: { unit: '', floor: 8, share: 0 },
   timers: { unit: '', floor: 10, share: 0.1 },
