@@ -1,6 +1,7 @@
 import os from 'node:os';
 import { parseArgs } from 'node:util';
 import { recipeNames } from './recipes/recipe-names.js';
+import { sequenceCount, stepsMax } from './sequences/sequence.js';
 import { runTasks, type SimOutcome } from './sim-jobs.js';
 import type { SimReport } from './sim-report.js';
 import { SimSummary } from './sim-summary.js';
@@ -12,8 +13,10 @@ const usage = `Usage: npm run sim -- [options]
 Runs clusters under faults in virtual time. See docs/simulator.md.
 
   --world W     static (default) has a fixed member list; in membership, members join and leave;
-                in operations, an operator follows the manual's runbooks
-  --seeds N     number of seeds (default: 20, or 1 with --seed)
+                in operations, an operator follows the manual's runbooks;
+                in sequences, each seed is one sequence of runbook steps, without faults
+  --steps N     the length of a sequence (default: 2)
+  --seeds N     number of seeds (default: 20, or 1 with --seed), or "all" sequences
   --seed S      first seed (default: from the clock)
   --minutes M   mean simulated minutes of faults per seed (default: 4, or 1 with --world membership)
   --seconds S   exact simulated seconds of faults per seed, instead of --minutes (default with --world operations: 20)
@@ -30,6 +33,7 @@ function readOptions() {
     return parseArgs({
       options: {
         world: { type: 'string', default: 'static' },
+        steps: { type: 'string', default: '2' },
         seeds: { type: 'string' },
         seed: { type: 'string' },
         minutes: { type: 'string' },
@@ -54,7 +58,7 @@ const defaultSeeds = 20;
 /** One seed in so many is run twice. */
 const repeatEvery = 20;
 /** The other worlds show all their events within this many simulated hours. */
-const batchHours: Readonly<Record<string, number>> = { membership: 4, operations: 2 };
+const batchHours: Readonly<Record<string, number>> = { membership: 4, operations: 2, sequences: Infinity };
 const print = (text: string): void => void process.stdout.write(`${text}\n`);
 const isStatic = values.world === 'static';
 const minutes = values.minutes ?? (isStatic ? '4' : '1');
@@ -64,7 +68,7 @@ const recipeFlags =
   values.recipe?.map((name) => ` --recipe "${name}"`).join('') ?? (values.recipes ? ' --recipes' : '');
 const worlds = isStatic
   ? `${length}${recipeFlags}${values['no-config'] ? ' --no-config' : ''}`
-  : `--world ${values.world} ${length}`;
+  : `--world ${values.world} ${values.world === 'sequences' ? `--steps ${values.steps}` : length}`;
 
 async function main(): Promise<number> {
   if (values.help) {
@@ -76,20 +80,22 @@ async function main(): Promise<number> {
       recipeNames.find((name) => name === given) ??
       refuse(`--recipe takes one of ${recipeNames.join(', ')}, not '${given}'`),
   );
+  const steps = positive('steps', values.steps);
+  if (steps > stepsMax) refuse(`--steps takes at most ${stepsMax}`);
   const workloads = new Map<string, SimOptions>([
     ['static', { recipes: recipeFlags !== '', recipesUsed, config: !values['no-config'] }],
     ['membership', { membership: {} }],
     ['operations', { operations: {} }],
+    ['sequences', { sequence: steps }],
   ]).get(values.world);
-  if (workloads === undefined) refuse(`--world must be static, membership or operations, not '${values.world}'`);
+  if (workloads === undefined) refuse(`--world must be static, membership, operations or sequences, not '${values.world}'`);
   if (!isStatic && recipeFlags !== '') refuse(`recipes are not available with --world ${values.world}`);
   const options =
     seconds === undefined
       ? { ...workloads, meanMs: positive('minutes', minutes) * 60_000 }
       : { ...workloads, simulatedMs: positive('seconds', seconds) * 1000 };
   const first = values.seed === undefined ? 1 + (Date.now() % 1_000_000_000) : positive('seed', values.seed);
-  const count =
-    values.seeds !== undefined ? positive('seeds', values.seeds) : values.seed === undefined ? defaultSeeds : 1;
+  const count = seedCount(steps);
   const cores = values.jobs === undefined ? os.availableParallelism() : positive('jobs', values.jobs);
   const jobs = Math.min(count, cores);
   const tasks = Array.from({ length: count }, (_, i): SimTask => {
@@ -101,6 +107,12 @@ async function main(): Promise<number> {
   for (const line of summary.lines(Number(process.hrtime.bigint() - begun) / 1e9, jobs)) print(line);
   if (summary.vacuous.length > 0) print(`vacuous: never happened: ${summary.vacuous.join(', ')}`);
   return summary.failed.length === 0 && summary.vacuous.length === 0 ? 0 : 1;
+}
+
+function seedCount(steps: number): number {
+  if (values.seeds === undefined) return values.seed === undefined ? defaultSeeds : 1;
+  if (values.seeds !== 'all' || values.world !== 'sequences') return positive('seeds', values.seeds);
+  return steps > 3 ? refuse('--seeds all takes at most 3 steps') : sequenceCount(steps);
 }
 
 function printOutcome(outcome: SimOutcome, summary: SimSummary): void {

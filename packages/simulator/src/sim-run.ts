@@ -17,6 +17,7 @@ import { states } from './member-states.js';
 import { runMembership } from './membership/run-membership.js';
 import { runOperations } from './operations/run-operations.js';
 import { runUntil, type RunUntil } from './run-until.js';
+import { runSequence } from './sequences/run-sequence.js';
 import { checkLiveness } from './sim-liveness.js';
 import { SimNemesis } from './sim-nemesis.js';
 import { reportOf, type SimReport } from './sim-report.js';
@@ -35,6 +36,7 @@ const convergeMs = 60_000;
  */
 export async function runSeed(seed: number, options: SimOptions = {}): Promise<SimReport> {
   if (options.membership !== undefined) return runMembership(seed, options);
+  if (options.sequence !== undefined) return runSequence(seed, options.sequence);
   if (options.operations !== undefined) return runOperations(seed, options);
   const parameters = drawParameters(seed, options);
   const { simulatedMs } = parameters;

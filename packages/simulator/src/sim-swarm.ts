@@ -5,6 +5,7 @@ import { familyNames, type DrillName, type FamilyName } from './faults/fault-nam
 import type { MembershipParameters } from './membership/membership-parameters.js';
 import type { OperationsParameters } from './operations/operations-parameters.js';
 import { recipeNames, type RecipeName } from './recipes/recipe-names.js';
+import type { Sequence } from './sequences/sequence.js';
 
 /** The parameters of one run. Those that the caller does not set are drawn from the seed. */
 export interface SimParameters {
@@ -77,6 +78,8 @@ export interface SimOptions extends Partial<Omit<SimParameters, 'options' | 'cor
   readonly membership?: Partial<MembershipParameters>;
   /** Runs the operations world, in which an operator follows the runbooks. Omitted fields are drawn from the seed. */
   readonly operations?: Partial<OperationsParameters>;
+  /** Runs this sequence of runbook steps, or the seed's sequence of this length. No other option applies. */
+  readonly sequence?: Sequence | number;
 }
 
 const defaultMeanMs = 60_000;

@@ -159,6 +159,13 @@ export class AddressTransport implements Transport {
     });
   }
 
+  /** Dials every link, also those without traffic. @returns the links */
+  dialAll(): readonly TransportPeer[] {
+    const others = [...this.#peers.values()].filter(({ id }) => id !== this.#self.id);
+    for (const { id } of others) this.#dial(id);
+    return others;
+  }
+
   close(): Promise<void> {
     this.#handler = undefined;
     return this.#wire.close();

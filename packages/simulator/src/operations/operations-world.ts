@@ -1,4 +1,5 @@
 import { CoterieError } from '@coterie/errors';
+import type { PeerParts } from '@coterie/peer/parts';
 import type { NodeId } from '@coterie/raft';
 import { AddressSpace, AddressTransport } from '../membership/address-transport.js';
 import { noChecks, type MemberChecks, type SimMember } from '../sim-member.js';
@@ -25,7 +26,7 @@ const pollMs = 20;
 /** A supervisor restarts a crashed process within one of these times. */
 const restartWithinMs = [50, 1000, 3000];
 /** Autopilot's `deadAfterMs`, and the join timeout, in election timeouts. */
-const deadAfterTimeouts = 6;
+export const deadAfterTimeouts = 6;
 const joinTimeouts = 20;
 
 /** Machines with fixed names and addresses, on which an operator runs one cluster after another. */
@@ -38,7 +39,7 @@ export class OperationsWorld extends SimWorld {
   readonly supervised = new Set<string>();
   /** The member that each machine's disk holds. */
   readonly #disks = new Map<string, { readonly history: History; readonly id: NodeId }>();
-  readonly #space = new AddressSpace(this.network, this.time, this.random.chance(0.5));
+  protected readonly space = new AddressSpace(this.network, this.time, this.random.chance(0.5));
 
   constructor(seed: number, parameters: OperationsRun) {
     // A restore accepts other addresses than loopback only with a secret. Nothing is dialed for real.
@@ -46,7 +47,7 @@ export class OperationsWorld extends SimWorld {
     this.operations = parameters.operations;
     this.names.forEach((name, i) => {
       this.links.set(name, i + 1);
-      this.#space.machines.set(this.peers[name]!, i + 1);
+      this.space.machines.set(this.peers[name]!, i + 1);
     });
     this.events.on('raft', (member, event) => this.histories.onEvent(member, event));
     this.events.on('boot', (member) => {
@@ -67,19 +68,21 @@ export class OperationsWorld extends SimWorld {
   }
 
   override boot(name: string): SimMember {
-    const { listed, join, ...build } = this.settings.get(name)!;
     const { electionTimeoutMs } = this.parameters.options;
     const autopilot = { voters: undefined, minVoters: 3, deadAfterMs: deadAfterTimeouts * electionTimeoutMs };
     return this.start(name, this.#checks, {
-      transport: (process) => new AddressTransport(this.#space, this.links.get(name)!, process),
+      transport: (process) => new AddressTransport(this.space, this.links.get(name)!, process),
       parts: () => ({
-        ...build,
-        peers: this.urlsOf(listed),
-        join: join && (() => Object.values(this.urlsOf(join))),
+        ...this.optionsOf(name),
         joinTimeoutMs: joinTimeouts * electionTimeoutMs,
         autopilot: this.operations.autopilot ? autopilot : undefined,
       }),
     });
+  }
+
+  protected optionsOf(name: string): Partial<PeerParts> {
+    const { listed, join, ...build } = this.settings.get(name)!;
+    return { ...build, peers: this.urlsOf(listed), join: join && (() => Object.values(this.urlsOf(join))) };
   }
 
   /** Empties the data directory of a machine on which nothing runs. */

@@ -243,7 +243,7 @@ export class Runbooks implements Record<RunbookName, () => Promise<void>> {
   }
 }
 
-async function readBackup(
+export async function readBackup(
   { engine }: SimMember,
   consistency: Consistency = 'linearizable',
 ): Promise<readonly Uint8Array[]> {

@@ -118,7 +118,7 @@ export class Steps {
 }
 
 /** The `Peer` that an application holds, which has the steps of `leave()`. */
-function handleOf({ name, engine }: SimMember): PeerHandle {
+export function handleOf({ name, engine }: SimMember): PeerHandle {
   const ignore = (): void => undefined;
   const parts = { limits: {}, closeTimeoutMs: callTimeoutMs, onHandlerError: ignore, keepAlive: ignore };
   return new PeerHandle({ ...parts, name, engine, initial: engine.status });

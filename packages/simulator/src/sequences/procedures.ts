@@ -1,0 +1,252 @@
+import type { MemberChange } from '@coterie/peer';
+import { OfflineTools } from '../operations/offline-tools.js';
+import { deadAfterTimeouts } from '../operations/operations-world.js';
+import { readBackup } from '../operations/runbooks.js';
+import { handleOf } from '../operations/steps.js';
+import type { SimMember } from '../sim-member.js';
+import type { Intent, Options } from './intent.js';
+import type { SequenceWorld } from './sequence-world.js';
+import type { Addition, Beginning, Change } from './sequence.js';
+
+const control = { timeoutMs: 20_000 };
+
+/**
+ * The procedures of `docs/membership.md`. The operator waits only for what the manual says, changes options only where
+ * it says so, and repeats no call: without faults, each must succeed.
+ */
+export class Procedures implements Record<Beginning | Addition | Change, (member: Intent) => Promise<unknown>> {
+  readonly #world: SequenceWorld;
+
+  constructor(world: SequenceWorld) {
+    this.#world = world;
+  }
+
+  // -------------------------------------------------------------------------------------------------------- beginnings
+
+  static(): Promise<void> {
+    return this.start(...this.#listed());
+  }
+
+  discovery(): Promise<void> {
+    return this.start(...[1, 2, 3].map(() => this.#world.provision({ discovery: true })));
+  }
+
+  solo(): Promise<void> {
+    return this.#grow(() => this.addVoter());
+  }
+
+  promoted(): Promise<void> {
+    return this.#grow(async () => this.promote(await this.addLearnerByOption()));
+  }
+
+  async restore(): Promise<void> {
+    const world = this.#world;
+    const all = this.#listed();
+    const first = world.random.pick(all);
+    await this.#startSolo(first);
+    const backup = await readBackup(this.#process(first));
+    world.histories.current.abandoned = true;
+    this.#loseDisk(first);
+    world.histories.of(await new OfflineTools(world, world.random).restore(first.name, backup, first.options.peers));
+    await this.start(first);
+    await this.start(...all.filter((member) => member !== first));
+  }
+
+  // ------------------------------------------------------------------------------------------------------------- steps
+
+  async addVoter(): Promise<Intent> {
+    const member = this.#world.provision(this.#joinOptions());
+    // The announcement is optional.
+    if (this.#world.random.chance(0.3)) await this.#call({ kind: 'add', name: member.name, url: member.address });
+    await this.start(member);
+    return member;
+  }
+
+  async addLearnerByOption(): Promise<Intent> {
+    const member = this.#world.provision({ ...this.#joinOptions(), learner: true });
+    await this.start(member);
+    return member;
+  }
+
+  async addLearnerByCall(): Promise<Intent> {
+    const member = this.#world.provision(this.#joinOptions());
+    await this.#call({ kind: 'add', name: member.name, url: member.address, learner: true });
+    member.role = 'learner';
+    await this.start(member);
+    return member;
+  }
+
+  async promote(member: Intent): Promise<void> {
+    await this.#call({ kind: 'promote', name: member.name });
+    member.role = 'voter';
+  }
+
+  async demote(member: Intent): Promise<void> {
+    await this.#call({ kind: 'demote', name: member.name });
+    member.role = 'learner';
+  }
+
+  async remove(member: Intent): Promise<void> {
+    this.#forget(member);
+    await this.#call({ kind: 'remove', name: member.name });
+    await this.#close(member);
+  }
+
+  async leave(member: Intent): Promise<void> {
+    this.#forget(member);
+    await handleOf(this.#process(member)).leave(control);
+    this.#world.die(member.name, 'kill');
+  }
+
+  async restart(member: Intent): Promise<void> {
+    await this.#close(member);
+    await this.start(member);
+  }
+
+  /** On a removed member, this uses its machine and its name again. */
+  async replaceDisk(member: Intent): Promise<void> {
+    if (this.#world.random.chance(0.5)) await this.#close(member);
+    this.#loseDisk(member);
+    if (!member.isMember) {
+      if (member.options.join !== undefined || !this.#listsMember(member))
+        Object.assign(member.options, this.#joinOptions());
+      this.#advertise(member);
+      member.isMember = true;
+    }
+    await this.start(member);
+  }
+
+  async moveByList(member: Intent): Promise<void> {
+    const world = this.#world;
+    await this.#close(member);
+    world.route(member.address, undefined);
+    world.route((member.address = world.newAddress()), member);
+    this.#advertise(member);
+    world.boot(member.name);
+    await this.#editLists(member);
+    await this.start(member);
+  }
+
+  /** The member is put behind a proxy, and keeps its options. */
+  async moveByCall(member: Intent): Promise<void> {
+    const [world, direct] = [this.#world, member.address];
+    world.route((member.address = world.newAddress()), member);
+    await this.#call({ kind: 'update', name: member.name, url: member.address });
+    await this.#editLists(member);
+    world.route(direct, undefined);
+  }
+
+  /** Only a voter is replaced by its address. */
+  async newName(old: Intent): Promise<Intent> {
+    const { voters } = this;
+    this.#loseDisk(old);
+    if (old.isMember && !voters.includes(old.name)) await this.remove(old);
+    this.#forget(old);
+    const member = this.#world.provision(this.#joinOptions(), old.address);
+    await this.start(member);
+    return member;
+  }
+
+  /** It leaves time for an election, after which autopilot starts to count. */
+  async outage(member: Intent): Promise<void> {
+    const world = this.#world;
+    world.die(member.name, 'power');
+    await world.sleep((deadAfterTimeouts + 4) * world.parameters.options.electionTimeoutMs);
+    if (world.leader?.engine.status.members.every(({ name }) => name !== member.name) === true)
+      world.counts.add('member removed in an outage');
+    await this.start(member);
+  }
+
+  // ------------------------------------------------------------------------------------------------------------- parts
+
+  /** The names of the voters, in the leader's status. */
+  get voters(): readonly string[] {
+    return this.#world.leader!.engine.status.members.flatMap(({ name, voter }) => (voter ? [name] : []));
+  }
+
+  /** A running member, on which the operator makes a call. */
+  get any(): SimMember {
+    const { members, running, random } = this.#world;
+    return this.#process(random.pick(members.filter(({ name }) => running.has(name))));
+  }
+
+  /** Starts the members that are down, and waits for `ready()`. */
+  async start(...members: readonly Intent[]): Promise<void> {
+    for (const { name } of members) this.#world.bootIfDown(name);
+    for (const member of members) await this.#process(member).engine.ready(null, control);
+  }
+
+  #listed(): readonly Intent[] {
+    const all = [1, 2, 3].map(() => this.#world.provision());
+    for (const { options } of all) options.peers = Object.fromEntries(all.map(({ name, address }) => [name, address]));
+    return all;
+  }
+
+  async #startSolo(member: Intent): Promise<void> {
+    const listening = { ...member.options };
+    Object.assign(member.options, { advertise: '', peers: { [member.name]: '' } });
+    await this.start(member);
+    Object.assign(member.options, listening);
+  }
+
+  async #grow(add: () => Promise<unknown>): Promise<void> {
+    const world = this.#world;
+    const first = world.provision();
+    first.options.peers = { [first.name]: first.address };
+    await this.#startSolo(first);
+    await this.restart(first);
+    await add();
+    await add();
+    first.options.join = world.members.slice(1).map(({ address }) => address);
+    if (world.random.chance(0.5)) delete first.options.peers;
+    await this.restart(first);
+  }
+
+  #joinOptions(): Partial<Options> {
+    const { members, intents } = this.#world;
+    return intents[0]!.options.discovery ? { discovery: true } : { join: members.map(({ address }) => address) };
+  }
+
+  #listsMember({ options }: Intent): boolean {
+    return this.#world.members.some(({ name }) => options.peers?.[name] !== undefined);
+  }
+
+  #advertise({ name, address, options }: Intent): void {
+    options.advertise = address;
+    if (options.peers !== undefined) options.peers[name] = address;
+  }
+
+  /** With two voters, the first one that restarts may be ready only after the second. */
+  async #editLists(moved: Intent): Promise<void> {
+    const others = this.#world.members.filter((each) => each !== moved && each.options.peers?.[moved.name]);
+    for (const member of others) {
+      member.options.peers![moved.name] = moved.address;
+      await this.#close(member);
+      this.#world.boot(member.name);
+    }
+    await this.start(...others);
+  }
+
+  #forget(member: Intent): void {
+    member.isMember = false;
+    member.role = undefined;
+  }
+
+  #call(change: MemberChange): Promise<null> {
+    return this.any.engine.changeMembers(change, control);
+  }
+
+  async #close({ name }: Intent): Promise<void> {
+    await this.#world.running.get(name)?.engine.close();
+    this.#world.die(name, 'kill');
+  }
+
+  #loseDisk({ name }: Intent): void {
+    this.#world.die(name, 'kill');
+    this.#world.empty(name);
+  }
+
+  #process({ name }: Intent): SimMember {
+    return this.#world.running.get(name)!;
+  }
+}
