@@ -78,6 +78,15 @@ describe('a cluster with a gateway on every member', () => {
     expect(peer.status().role).not.toBe('learner');
   });
 
+  it("passes kubeadm's liveness probe at a first start, while the other members are not up yet", async () => {
+    await using cluster = new GrowingCluster();
+    const first = await cluster.open('a', { cluster: { peers: await cluster.list(['a', 'b', 'c']) } });
+    const { url } = await serveEtcd(first, { port: 0, open: true });
+    const probe = await fetch(`${url}/health?exclude=NOSPACE&serializable=true`);
+    expect([probe.status, await probe.json()]).toMatchObject([200, { health: 'true' }]);
+    expect((await fetch(`${url}/health`)).status).toBe(503);
+  });
+
   it('answers probes and serializable reads on a member that was restarted without a quorum', async () => {
     await using cluster = new GrowingCluster({ electionTimeoutMs: 1_000, requestTimeoutMs: 4_000 });
     const peers = await cluster.found(['a', 'b', 'c']);
