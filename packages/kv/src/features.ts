@@ -21,7 +21,10 @@ export const featureLevels = {
   expiry: 6,
   /** An add can give a new key a TTL. Reads of a command or an entry are limited (`scanBytes`). Jobs are queued. */
   counters: 7,
-  /** Leases record which keys are jobs, and no quota stops a job's return. Ranges are limited by `scanKeys`. */
+  /**
+   * Leases record which keys are jobs, and no quota stops a job's return. Ranges are limited by `scanKeys`. Member
+   * records distinguish an operator's calls from the member's options.
+   */
   jobRecords: 8,
 } as const;
 

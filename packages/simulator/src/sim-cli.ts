@@ -88,7 +88,8 @@ async function main(): Promise<number> {
     ['operations', { operations: {} }],
     ['sequences', { sequence: steps }],
   ]).get(values.world);
-  if (workloads === undefined) refuse(`--world must be static, membership, operations or sequences, not '${values.world}'`);
+  if (workloads === undefined)
+    refuse(`--world must be static, membership, operations or sequences, not '${values.world}'`);
   if (!isStatic && recipeFlags !== '') refuse(`recipes are not available with --world ${values.world}`);
   const options =
     seconds === undefined

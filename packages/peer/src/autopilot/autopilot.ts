@@ -1,6 +1,7 @@
 import type { Logger } from '@coterie/kv';
 import type { CoreStatus, NodeId } from '@coterie/raft';
-import { mayVote, type MembershipPolicy, type MemberState } from '../membership/membership-policy.js';
+import type { MembershipPolicy, MemberState } from '../membership/membership-policy.js';
+import { mayVote } from '../network/member-intent.js';
 import { isListed } from '../network/member-record.js';
 import type { AutopilotSettings } from '../options/autopilot-options.js';
 import type { Condition, Observed, Step } from './observed.js';

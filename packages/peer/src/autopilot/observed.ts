@@ -18,7 +18,7 @@ export interface Observed {
   readonly zone?: string | undefined;
   /** It is in a static `cluster.peers` list. */
   readonly listed?: boolean | undefined;
-  /** The role that an operator (`voter`, `demoted`) or the member itself (`learner`) asked for. */
+  /** The role in its record. */
   readonly wanted?: 'voter' | 'learner' | 'demoted' | undefined;
   /** It was demoted by its own `leave()`, and not by an operator. */
   readonly leaving?: boolean | undefined;
@@ -36,7 +36,8 @@ export interface Observed {
 
 /** One configuration change. All its parts take effect together. */
 export interface Step {
-  readonly reason: 'dead' | 'silent' | 'closing' | 'too few voters' | 'too many voters' | 'listed' | 'zones';
+  readonly reason:
+    'dead' | 'silent' | 'closing' | 'too few voters' | 'too many voters' | 'listed' | 'promoted' | 'zones';
   readonly promote?: NodeId[];
   readonly demote?: NodeId[];
   readonly remove?: NodeId[];

@@ -1,5 +1,6 @@
-import { mayVote } from '../membership/membership-policy.js';
+import { intentOf, mayVote } from '../network/member-intent.js';
 import type { AutopilotSettings } from '../options/autopilot-options.js';
+import { votersMax } from '../options/value-checks.js';
 import { responds, type Observed, type Step } from './observed.js';
 import { keepsQuorum } from './quorum-guard.js';
 
@@ -7,6 +8,7 @@ import { keepsQuorum } from './quorum-guard.js';
 const largeCluster = 7;
 
 const stays = (member: Observed): boolean => responds(member) && !member.closing;
+const alwaysVotes = (member: Observed): boolean => intentOf(member).votes === 'always';
 const isCandidate = (member: Observed): boolean => !member.voter && mayVote(member) && member.caughtUp && stays(member);
 
 /** The most urgent step that is safe now, or undefined if there is none. */
@@ -53,8 +55,9 @@ function* steps(members: readonly Observed[], settings: AutopilotSettings): Gene
   );
   if (standby && absent !== undefined && successor !== undefined)
     yield { reason: 'silent', promote: [successor.id], demote: [absent.id] };
-  const listed = candidates.find((member) => member.listed);
-  if (listed !== undefined) yield { reason: 'listed', promote: [listed.id] };
+  const pinned = candidates.find((member) => alwaysVotes(member) && (member.listed === true || !member.standby));
+  if (pinned !== undefined && voters.length < votersMax)
+    yield { reason: pinned.listed === true ? 'listed' : 'promoted', promote: [pinned.id] };
   if (free !== undefined && voters.length < least) yield { reason: 'too few voters', promote: [free.id] };
 
   const dead = members.filter(isDeadLearner);
@@ -62,7 +65,7 @@ function* steps(members: readonly Observed[], settings: AutopilotSettings): Gene
 
   // The remaining steps retire a healthy voter, so they wait until every voter is stable.
   if (!voters.every(({ condition, closing }) => condition === 'stable' && !closing)) return;
-  const spare = unlisted.filter(({ wanted, leader }) => wanted !== 'voter' && !leader);
+  const spare = voters.filter((member) => !alwaysVotes(member) && !member.leader);
   const crowded = spare.toSorted((a, b) => inZone(voters, b) - inZone(voters, a) || b.id - a.id)[0];
   if (crowded === undefined) return;
   if (voters.length > most) yield { reason: 'too many voters', demote: [crowded.id] };
@@ -70,13 +73,9 @@ function* steps(members: readonly Observed[], settings: AutopilotSettings): Gene
     yield { reason: 'zones', promote: [next.id], demote: [crowded.id] };
 }
 
-/**
- * A member that an operator demoted stays: after a removal it would rejoin as a candidate. A joining member is silent
- * until it learns of its admission, and has the join timeout instead.
- */
-function isDeadLearner({ voter, condition, listed, wanted, leaving, joining }: Observed): boolean {
-  const demoted = wanted === 'demoted' && leaving !== true;
-  return !voter && condition === 'dead' && listed !== true && !demoted && joining !== true;
+/** A joining member is silent until it learns of its admission, and has the join timeout instead. */
+function isDeadLearner(member: Observed): boolean {
+  return !member.voter && member.condition === 'dead' && !intentOf(member).isKept && member.joining !== true;
 }
 
 function wantedVoters(members: number, { voters, minVoters }: AutopilotSettings): number {

@@ -87,15 +87,15 @@ export class MembershipCalls {
   }
 
   /**
-   * Waits until a new member has its lasting role, and the previous id of its name has left the configuration. It
-   * returns early if the member stops running.
+   * Waits until a member has its lasting role and address, and the previous id of its name has left the configuration.
+   * It returns early if the member stops running.
    */
   async untilSettled(control: CallControl): Promise<void> {
     const { view, stage } = this.#lifecycle;
     const settled = (): boolean => {
       if (this.#lifecycle.stage !== stage || stage.replica === undefined) return true;
       const { id, conf } = stage.replica.node.status();
-      return hasFinishedJoining(id, view.directory.members, conf);
+      return hasFinishedJoining(id, view.directory.members, conf) && this.#running?.changes?.isMoving !== true;
     };
     if (stage.replica === undefined || settled()) return;
     const { id, conf } = stage.replica.node.status();

@@ -1,4 +1,4 @@
-import { flag, listOf, shape, text } from '../options/shapes.js';
+import { flag, listOf, optional, shape, text } from '../options/shapes.js';
 
 /** A member's entry in an {@link AddressBook}. */
 export interface BookEntry {
@@ -21,10 +21,17 @@ export interface AddressBook {
   readonly members: readonly BookEntry[];
   /** The founders that were removed. Static lists still name them, but they are not dialed. */
   readonly retired: readonly string[];
+  /** The founders that the cluster has dropped. They are not dialed either, but may rejoin. */
+  readonly dropped?: readonly string[];
 }
 
 const id = Number.isSafeInteger;
 const entry = shape({ id, name: text, url: text, incarnation: text, link: id, voter: flag });
 
 /** Checks a book that was received from another peer. */
-export const isAddressBook = shape({ version: Number.isSafeInteger, members: listOf(entry), retired: listOf(text) });
+export const isAddressBook = shape({
+  version: Number.isSafeInteger,
+  members: listOf(entry),
+  retired: listOf(text),
+  dropped: optional(listOf(text)),
+});

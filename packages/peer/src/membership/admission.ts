@@ -4,10 +4,12 @@ import type { TransportCaller } from '@coterie/raft';
 import type { Founder } from '../data-dir/identity.js';
 import type { ControlMessageOf } from '../network/control-message.js';
 import { founderLink, linkIdOf } from '../network/link-table.js';
+import { assignedBeforeDrop, intentLevel, intentOf } from '../network/member-intent.js';
+import type { Assignment } from '../network/removals.js';
 import { holderOfUrl, whyNotAdd } from './change-plan.js';
 import type { ConfEdit } from './conf-edit.js';
 import { isJoining, type TrackedMember } from './member-states.js';
-import { isSameUrl, isZone, whyBadUrl } from './member-url.js';
+import { isSameUrl, isZone, storableUrl, whyBadUrl } from './member-url.js';
 
 /** What the leader knows when it judges a join. */
 export interface AdmissionContext {
@@ -114,12 +116,13 @@ function addLearner(
   const { name, incarnation } = join;
   const { electionTimeoutMs, featureLevel } = context;
   const last = previous.at(-1);
+  const others = context.members.filter((member) => !previous.includes(member));
+  const assigned = last === undefined ? assignedBeforeDrop(name, others) : intentOf(last).assigned;
   // The operator's address wins over the sender's, and a certificate for a host cannot move a member away from it.
   const pinned = last?.incarnation === '' || ('credential' in route && route.credential === 'host');
-  const url = pinned && last !== undefined ? last.url : join.url;
+  const url = pinned && last !== undefined ? last.url : (assignedUrl(join, assigned, others) ?? join.url);
   if (previous.some((member) => holdsName(member, join.url, electionTimeoutMs)))
     return { refusal: `a member named '${name}' is running: each process needs its own name`, remedy: 'wait' };
-  const others = context.members.filter((member) => !previous.includes(member));
   const holder = holderOfUrl({ name, url }, others);
   if (position === undefined && holder !== undefined && holdsName(holder, '', electionTimeoutMs))
     return { refusal: `'${holder.name}' has the address ${url}: set advertise to this peer's own`, remedy: 'wait' };
@@ -127,12 +130,23 @@ function addLearner(
   const refusal = position === undefined ? whyNotUnlisted({ name, url, link }, others, context) : undefined;
   if (refusal !== undefined) return { refusal };
   const zone = isZone(join.zone) ? join.zone : undefined;
-  const wanted = join.learner === true ? 'learner' : last?.leaving === true ? undefined : last?.wanted;
+  const wanted = assigned?.wanted ?? (join.learner === true ? 'learner' : undefined);
+  const byOption = (assigned?.wanted === undefined && featureLevel >= intentLevel) || undefined;
+  const intent = { url, advertised: storableUrl(join.url), wanted, byOption };
   const basic = position !== undefined && (featureLevel < featureLevels.membership || (wanted ?? zone) === undefined);
   const listed = join.hasList !== false;
-  const learner = { id: 0, name, url, incarnation, link, listed, zone, wanted, joining: true as const, voter: false };
+  const learner = { id: 0, name, incarnation, link, listed, zone, ...intent, joining: true as const, voter: false };
   // A peer that repeatedly loses its disk before it catches up must leave only one learner behind.
   return { edit: { basic, write: [learner], remove: previous.filter(({ voter }) => !voter).map(({ id }) => id) } };
+}
+
+/** The address that an operator has set, unless the sender has moved since, or another member has taken it. */
+function assignedUrl(
+  join: Join,
+  { url, advertised }: Assignment = {},
+  others: readonly TrackedMember[],
+): string | undefined {
+  return advertised === join.url && others.every((member) => member.url !== url) ? url : undefined;
 }
 
 function whyNotUnlisted(

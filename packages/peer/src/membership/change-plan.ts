@@ -1,12 +1,12 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import { linkIdOf } from '../network/link-table.js';
+import { intentOf, mayVote } from '../network/member-intent.js';
 import { membersMax, type Member } from '../network/member-record.js';
 import { votersMax } from '../options/value-checks.js';
 import type { ConfEdit } from './conf-edit.js';
 import type { ChangeRequest } from './member-change.js';
 import { arrived, isJoining, type TrackedMember } from './member-states.js';
 import { isSameUrl } from './member-url.js';
-import { mayVote } from './membership-policy.js';
 import { whyNoQuorum } from './quorum-check.js';
 
 /** The edit for a change, or its refusal. A `transient` refusal depends on health, and may pass in a moment. */
@@ -50,21 +50,32 @@ export function planChange(
     case 'update': {
       const holder = holderOfUrl(change, members);
       if (holder !== undefined) return refused(change, `'${holder.name}' has the address ${change.url}`);
-      return { edit: { write: [{ ...member, joining, url: change.url }] } };
+      return {
+        edit: { write: [{ ...member, joining, url: change.url, advertised: member.advertised ?? member.url }] },
+      };
     }
     case 'describe': {
-      const { url, zone, listed = member.listed, staying } = change;
+      const {
+        url,
+        zone,
+        listed = member.listed,
+        staying,
+        advertised = url === member.url ? member.advertised : url,
+      } = change;
       const returned = staying === true && member.leaving === true;
-      const marks = returned ? { wanted: undefined, leaving: undefined, returning: true as const } : {};
-      return { edit: { write: [{ ...member, joining, url, zone, listed, ...marks }] } };
+      const { wanted } = intentOf(member).assigned;
+      const marks = returned ? { wanted, leaving: undefined, returning: true as const } : {};
+      return {
+        edit: { basic: zone === undefined, write: [{ ...member, joining, url, advertised, zone, listed, ...marks }] },
+      };
     }
   }
 }
 
 /** A leaving member is marked as demoted too, so that a leader of release 0.3.0 does not promote it. */
-function demotion(member: Member, leaving: boolean): Pick<Member, 'wanted' | 'leaving'> {
+function demotion(member: Member, leaving: boolean): Pick<Member, 'wanted' | 'leaving' | 'promoted'> {
   if (!leaving) return { wanted: 'demoted', leaving: undefined };
-  return mayVote(member) ? { wanted: 'demoted', leaving } : {};
+  return mayVote(member) ? { wanted: 'demoted', leaving, promoted: member.wanted === 'voter' || undefined } : {};
 }
 
 /** The member of another name that has this address. */
@@ -97,6 +108,8 @@ function planAdd(
   const { name, url } = change;
   const link = linkIdOf(name, url);
   const present = members.findLast((member) => member.name === name);
+  if (present?.byOption === true && isSameUrl(present.url, url))
+    return { edit: { write: [{ ...present, byOption: undefined }] } };
   if (present !== undefined)
     return refused(change, `it is already a member at ${present.url}; use update, demote or remove`);
   const holder = holderOfUrl(change, members);

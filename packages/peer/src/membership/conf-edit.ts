@@ -2,6 +2,7 @@ import { invariant } from '@coterie/errors';
 import type { ConfChange, CoreStatus, NodeId } from '@coterie/raft';
 import type { Founder } from '../data-dir/identity.js';
 import { founderLink } from '../network/link-table.js';
+import { intentOf, mayVote } from '../network/member-intent.js';
 import { encodeMember, type Member } from '../network/member-record.js';
 import { removalsOf, wasRemoved, withDrop, withRemoval, type Removals } from '../network/removals.js';
 import { isJoining } from './member-states.js';
@@ -38,7 +39,7 @@ export interface EncodedEdit {
 }
 
 /**
- * Encodes an edit. A cluster that only replaces wiped founders keeps the basic format, which older builds can read.
+ * Encodes an edit. A cluster that only moves or replaces founders keeps the basic format, which older builds can read.
  *
  * Every other edit rewrites the record of one remaining voter, normally the leader. That record then has the highest
  * `rev`, which is the configuration's version, and the current removals.
@@ -52,7 +53,8 @@ export function encodeEdit(edit: ConfEdit, context: EditContext): EncodedEdit {
     ...written.map(({ id, voter }) => ({ op: voter ? ('addVoter' as const) : ('addLearner' as const), id })),
     ...remove.map((id) => ({ op: 'remove' as const, id })),
   ];
-  const records = written.map((member) => (basic && member.id !== 0 ? undefined : encodeMember(member)));
+  const isRecorded = ({ id, url }: Member): boolean => context.members.some((m) => m.id === id && m.url === url);
+  const records = written.map((member) => (basic && isRecorded(member) ? undefined : encodeMember(member)));
   return { change: { transition: 'auto', steps }, records };
 }
 
@@ -79,8 +81,8 @@ function withCarrier(
   const listed = founders.filter(({ link }) => link === undefined).map(({ name }) => name);
   const past = removalsOf(members);
   const gone = members.filter(({ id }) => remove.includes(id));
-  const removals =
-    retire === undefined ? gone.reduce<Removals>(withDrop, past) : withRemoval(past, retire, rev, listed);
+  const drop = (all: Removals, member: Member): Removals => withDrop(all, member, intentOf(member).assigned, listed);
+  const removals = retire === undefined ? gone.reduce(drop, past) : withRemoval(past, retire, rev, listed);
   const after = members
     .filter(({ id }) => !remove.includes(id))
     .map((member) => write.find(({ id }) => id === member.id) ?? member);
@@ -92,8 +94,8 @@ function withCarrier(
     const link = member.link ?? first;
     const founder = listed.includes(member.name) && link === first;
     const stillListed = member.id === status.id ? hasList : member.listed !== false;
-    // A forced recovery makes a learner the voter without rewriting its record.
-    const wanted = member.wanted === 'demoted' ? undefined : member.wanted;
+    // A forced recovery makes a learner the voter without rewriting its record. That counts as a promotion.
+    const wanted = mayVote(member) ? member.wanted : 'voter';
     return {
       ...member,
       rev,

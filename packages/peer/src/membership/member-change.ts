@@ -2,17 +2,19 @@ import { CoterieError, invalidWrite } from '@coterie/errors';
 import { checkName, shown } from '@coterie/kv';
 import type { ConfState } from '@coterie/raft';
 import type { MemberChange } from '@coterie/session';
+import { mayVote } from '../network/member-intent.js';
 import { isListed, type Member } from '../network/member-record.js';
 import { removalsOf } from '../network/removals.js';
 import { isObject } from '../options/value-checks.js';
-import { isSameUrl, isZone, whyBadUrl } from './member-url.js';
-import { mayVote } from './membership-policy.js';
+import { isSameUrl, isZone, storableUrl, whyBadUrl } from './member-url.js';
 
 /** A member's update of its own record, after it has restarted with other options or during `leave()`. */
 export interface Description {
   readonly kind: 'describe';
   readonly name: string;
   readonly url: string;
+  /** The address in its options. Undefined leaves the record as it is, unless `url` changes. */
+  readonly advertised?: string | undefined;
   readonly zone?: string | undefined;
   /** Whether its options have a static list. Undefined leaves the record as it is. */
   readonly listed?: boolean | undefined;
@@ -56,7 +58,15 @@ export function checkedRequest(given: unknown, sender: string, checkAddress: (ad
   // A sole member that does not listen has no address.
   if (url !== '') checkedChange({ kind: 'update', name: sender, url }, checkAddress);
   const flags = { listed: typeof listed === 'boolean' ? listed : undefined, staying: staying === true };
-  return { kind: 'describe', name: sender, url: url as string, zone: isZone(zone) ? zone : undefined, ...flags };
+  const advertised = storableUrl(given['advertised']);
+  return {
+    kind: 'describe',
+    name: sender,
+    url: url as string,
+    advertised,
+    zone: isZone(zone) ? zone : undefined,
+    ...flags,
+  };
 }
 
 /**
@@ -73,11 +83,14 @@ export function isApplied(change: ChangeRequest, members: readonly Member[], con
   if (newest === undefined) return false;
   switch (change.kind) {
     case 'add':
-      return isSameUrl(newest.url, change.url) && (change.learner !== true || newest.wanted !== undefined);
+      return (
+        isSameUrl(newest.url, change.url) &&
+        (change.learner !== true || (newest.wanted !== undefined && !newest.byOption))
+      );
     case 'promote':
       return conf.voters.includes(newest.id);
     case 'demote':
-      if (newest.leaving === true && !('leaving' in change)) return false;
+      if ((newest.leaving ?? newest.byOption) === true && !('leaving' in change)) return false;
       return !mayVote(newest) && named.every(({ id }) => !conf.voters.includes(id));
     case 'update':
       return newest.url === change.url;
@@ -87,7 +100,8 @@ export function isApplied(change: ChangeRequest, members: readonly Member[], con
 }
 
 /** Whether a record agrees with a description. Only a founder of a static list can be listed. */
-export function isDescribed(member: Member, { url, zone, listed, staying }: Description): boolean {
+export function isDescribed(member: Member, { url, advertised, zone, listed, staying }: Description): boolean {
+  if (advertised !== undefined && advertised !== (member.advertised ?? member.url)) return false;
   const listDiffers = isListed(member) ? listed === false : member.listed === false && listed === true;
   return member.url === url && member.zone === zone && !listDiffers && !(staying === true && member.leaving === true);
 }

@@ -4,10 +4,12 @@ import type { CoreStatus, NodeId } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
 import { senderOf, type ControlMessage, type HealthReport, type Sender } from '../network/control-message.js';
 import { revOf } from '../network/link-table.js';
+import { intentLevel } from '../network/member-intent.js';
 import type { Member } from '../network/member-record.js';
 import { ChangeLeader, type ChangeLeaderHost } from './change-leader.js';
 import { ChangeRequests, type PendingChange } from './change-requests.js';
 import { isDescribed, type ChangeRequest, type Description } from './member-change.js';
+import { storableUrl } from './member-url.js';
 
 /** The dependencies of {@link MemberChanges}. */
 export interface MemberChangesHost extends Omit<ChangeLeaderHost, 'movedTo'> {
@@ -33,6 +35,8 @@ export class MemberChanges {
   #reported = '';
   /** The pending update of this member's record, and the revision of the record that it is based on. */
   #describing: (PendingChange & Pick<Member, 'rev'>) | undefined;
+  /** Whether the leader has refused that update. */
+  #isRefused = false;
   /** Whether `leave()` is under way in this process. */
   #leaving = false;
 
@@ -63,6 +67,11 @@ export class MemberChanges {
         pending.close();
       },
     };
+  }
+
+  /** Whether this member's new address has yet to be recorded. Until then, no new name could replace it there. */
+  get isMoving(): boolean {
+    return this.#unrecordedUrl !== undefined && !this.#isRefused;
   }
 
   /** Asks the leader for a health report. */
@@ -137,9 +146,17 @@ export class MemberChanges {
     const { url, founders, name } = this.#host.stored();
     const { url: now, members } = this.#host.directory;
     if (now === '') return undefined;
-    // A directory that was restored without a peer list has no address in its record.
-    if (members.findLast((member) => member.name === name)?.url === '') return now;
+    const own = members.findLast((member) => member.name === name);
+    // A directory that was restored without a peer list has no address, and no operator has set one in a basic record.
+    if (own !== undefined && (own.url === '' || (own.rev === undefined && own.url !== now))) return now;
     return now === (url ?? founders?.find((founder) => founder.name === name)?.url) ? undefined : now;
+  }
+
+  /** The new address, if the leader can record it. A static list may name its own peer by an address such as 0.0.0.0. */
+  get #unrecordedUrl(): string | undefined {
+    const isStatic = this.#host.directory.version === 0;
+    if (this.#host.featureLevel() < (isStatic ? intentLevel : featureLevels.membership)) return undefined;
+    return isStatic ? storableUrl(this.#movedTo) : this.#movedTo;
   }
 
   /** Updates this member's record when it differs from this process's options, or shows a `leave()` that has ended. */
@@ -148,14 +165,14 @@ export class MemberChanges {
     const own = directory.members.find(({ id }) => id === status.id);
     const current = directory.version === (directory.book?.version ?? 0) && status.applied === status.commit;
     if (own === undefined || status.leader === 0 || this.#host.featureLevel() < featureLevels.membership) return;
-    // Without an address book, the static lists alone decide the addresses.
-    const movedTo = directory.version === 0 ? undefined : this.#movedTo;
+    const movedTo = this.#unrecordedUrl;
     if (this.#describing === undefined && current) {
       const description = this.#descriptionOf(own, movedTo);
       if (movedTo !== undefined || !isDescribed(own, description))
         this.#describing = { ...this.#requests.begin(description), rev: own.rev };
     }
     const result = this.#describing?.poll() ?? false;
+    this.#isRefused = result instanceof CoterieError;
     if (result instanceof CoterieError) this.#host.problem(result, { name: own.name, reason: 'not-admitted' });
     // A description of an earlier record would undo the change that rewrote it.
     if (result === true || own.rev !== this.#describing?.rev) this.#stopDescribing();
@@ -170,7 +187,8 @@ export class MemberChanges {
     const { directory, zone } = this.#host;
     const place = { kind: 'describe', name: own.name, url: movedTo ?? own.url, zone } as const;
     if (movedTo !== undefined || own.zone !== zone || directory.version === 0) return place;
-    return { ...place, listed: this.#host.hasList, staying: !this.#leaving };
+    const advertised = this.#host.featureLevel() < intentLevel ? undefined : storableUrl(directory.url);
+    return { ...place, advertised, listed: this.#host.hasList, staying: !this.#leaving };
   }
 
   #stopDescribing(): void {

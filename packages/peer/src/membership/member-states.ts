@@ -1,9 +1,10 @@
 import type { CoreStatus, NodeId } from '@coterie/raft';
 import { linkIdOf } from '../network/link-table.js';
 import type { MemberHealth } from '../network/member-health.js';
+import { mayVote } from '../network/member-intent.js';
 import type { Member } from '../network/member-record.js';
 import { isSameUrl } from './member-url.js';
-import { mayVote, type MemberState } from './membership-policy.js';
+import type { MemberState } from './membership-policy.js';
 
 /** A {@link MemberState} with what only the leader's own rules need. */
 export interface TrackedMember extends MemberState {

@@ -23,6 +23,11 @@ export function whyBadUrl(url: unknown, check: (address: string) => void): strin
   }
 }
 
+/** The address, if a record may hold it. */
+export function storableUrl(url: unknown): string | undefined {
+  return whyBadUrl(url, () => undefined) === undefined ? (url as string) : undefined;
+}
+
 /** Whether two addresses differ at most in spelling, such as a trailing slash. */
 export function isSameUrl(a: string, b: string): boolean {
   return a === b || (parseUrl(a)?.href ?? a) === (parseUrl(b)?.href ?? b);

@@ -1,4 +1,5 @@
 import type { NodeId } from '@coterie/raft';
+import { mayVote } from '../network/member-intent.js';
 import { type Member } from '../network/member-record.js';
 import { votersMax } from '../options/value-checks.js';
 
@@ -42,8 +43,3 @@ export const promoteAll: MembershipPolicy = {
     return next === undefined ? undefined : { promote: [next.id] };
   },
 };
-
-/** Whether a member may be promoted without an operator's request. */
-export function mayVote({ wanted }: Pick<Member, 'wanted'>): boolean {
-  return wanted !== 'learner' && wanted !== 'demoted';
-}

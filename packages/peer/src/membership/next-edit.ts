@@ -1,8 +1,9 @@
+import { mayVote } from '../network/member-intent.js';
 import { votersMax } from '../options/value-checks.js';
 import { holdsName } from './admission.js';
 import type { ConfEdit } from './conf-edit.js';
 import { arrived, isJoinExpired, isJoining, tookAddressOf, type TrackedMember } from './member-states.js';
-import { mayVote, type MembershipPolicy, type MembershipStep } from './membership-policy.js';
+import type { MembershipPolicy, MembershipStep } from './membership-policy.js';
 import { whyNoQuorum } from './quorum-check.js';
 
 /** The rules by which a leader changes the configuration on its own. */

@@ -283,8 +283,12 @@ export class LinkDirectory {
     this.#others = [...this.#withHints(wanted), ...this.#linger(wanted)];
     this.#byLink = new Map([self, ...this.#others].map((link) => [link.id, link]));
     const entries = this.#entries;
-    // Before any configuration is known, the founders' ids are their positions.
-    const first = (this.#founders ?? []).map(({ name }, i) => ({ id: i + 1, link: founderLink(founders, name)! }));
+    // Before any configuration is known, the founders' ids are their positions. A restored member has any id.
+    const isRestored = founders.some(({ incarnation }) => incarnation === '');
+    const first = (isRestored ? [] : founders).map(({ name }, i) => ({
+      id: i + 1,
+      link: founderLink(founders, name)!,
+    }));
     this.#linkOf = new Map((entries.length > 0 ? entries : first).map(({ id, link }) => [id, link]));
     this.onLinks();
   }

@@ -1,6 +1,7 @@
 import type { ConfState, NodeId, TransportPeer } from '@coterie/raft';
 import type { AddressBook, BookEntry } from '../data-dir/address-book.js';
 import type { Founder } from '../data-dir/identity.js';
+import { assignedBeforeDrop } from './member-intent.js';
 import type { Member } from './member-record.js';
 import { removalsOf } from './removals.js';
 import { crc32c } from '@coterie/wal';
@@ -44,10 +45,13 @@ export function bookOf(
     return { id, name, url, incarnation, link: link ?? founderLink(founders, name) ?? 0, voter };
   });
   const removed = removalsOf(members).names.map(([name]) => name);
+  const names = founders.map(({ name }) => name);
+  const dropped = names.filter((name) => assignedBeforeDrop(name, members) !== undefined);
   return {
     version: rev === 0 ? 0 : 2 * rev + (joint ? 0 : 1),
     members: entries,
-    retired: founders.map(({ name }) => name).filter((name) => removed.includes(name)),
+    retired: names.filter((name) => removed.includes(name)),
+    ...(dropped.length > 0 && { dropped }),
   };
 }
 
@@ -89,15 +93,17 @@ export function wantedLinks(sources: LinkSources): readonly Link[] {
 
 /** Listed founders are dialed even while they are not members: after a restore or a recovery, they have yet to join. */
 function founderLinks({ listed, founders, applied, book, sparse }: LinkSources): readonly Link[] {
+  // A book that an earlier release has stored or sent does not name the dropped founders.
+  const { members = [], retired = [], dropped = [] } = (applied?.version === book?.version ? applied : book) ?? {};
   return founders.flatMap((founder): Link[] => {
     const { name, url } = founder;
     const id = founderLink(founders, name)!;
     const link = { id, name, address: configuredAddress({ name, url, link: id }, { listed, founders }) };
     if (applied === undefined && book === undefined) return [link];
     if (!Object.hasOwn(listed, name) || founder.link !== undefined) return [];
-    const holders = book?.members.filter((member) => member.name === name) ?? [];
-    const replaced = holders.length > 0 && holders.every((member) => member.link !== id);
-    if (!replaced && (holders.length > 0 || book?.retired.includes(name) !== true)) return [link];
+    const isTaken = members.some((member) => member.name === name || member.url === link.address);
+    const isGone = isTaken || retired.includes(name) || dropped.includes(name);
+    if (!isGone || members.some((member) => member.link === id)) return [link];
     // Without requests, only the link can tell a returning founder that it was removed.
     return sparse ? [] : [{ ...link, quiet: true }];
   });

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { MemberRecord, NodeId } from '@coterie/raft';
-import type { Removals } from './removals.js';
+import type { Assignment, Removals } from './removals.js';
 
 /** The most members of a cluster, not counting previous ids of a name that are about to be removed. */
 export const membersMax = 64;
@@ -18,8 +18,14 @@ export interface Member {
   readonly rev?: number | undefined;
   /** Set on founders of a static list. False while their own options have no such list, as after a restore. */
   readonly listed?: boolean | undefined;
-  /** `voter` and `demoted` were set by `promote` and `demote`, and `learner` by the option of that name. */
-  readonly wanted?: 'voter' | 'learner' | 'demoted' | undefined;
+  /** `voter` and `demoted` were set by `promote` and `demote`, and `learner` by `add` or the option of that name. */
+  readonly wanted?: Assignment['wanted'];
+  /** `wanted` comes from the option. Records from below feature level 8 do not distinguish that from a call. */
+  readonly byOption?: true | undefined;
+  /** With `leaving`: `wanted` was `voter` before. */
+  readonly promoted?: true | undefined;
+  /** The address in its options, if an operator has set another as `url`. */
+  readonly advertised?: string | undefined;
   /** It was demoted by its own `leave()`, and not by an operator. The demotion ends with that process. */
   readonly leaving?: true | undefined;
   /** It gave up its vote in order to stop, and the leader has not decided its role since it is back. */
@@ -39,8 +45,10 @@ export function isListed({ listed, rev }: Pick<Member, 'listed' | 'rev'>): boole
 /** A record without `rev` is encoded in the format of feature levels 1 to 4. */
 export function encodeMember(member: Omit<Member, 'id'>): Uint8Array {
   const { name, url, incarnation, link, rev, listed, wanted, leaving, returning, zone, joining, removals } = member;
-  const extension =
-    rev === undefined ? [] : [{ link, rev, listed, wanted, leaving, returning, zone, joining, removals }];
+  const advertised = member.advertised === url ? undefined : member.advertised;
+  const intent = { byOption: wanted === 'learner' ? member.byOption : undefined, promoted: leaving && member.promoted };
+  const fields = { link, rev, listed, wanted, leaving, returning, zone, joining, removals, advertised, ...intent };
+  const extension = rev === undefined ? [] : [fields];
   return Buffer.from(JSON.stringify([1, name, url, incarnation, ...extension]), 'utf8');
 }
 

@@ -1,5 +1,13 @@
 import type { NodeId } from '@coterie/raft';
 
+/** The fields of a member's record that an operator's calls have set. */
+export interface Assignment {
+  readonly wanted?: 'voter' | 'learner' | 'demoted' | undefined;
+  /** It applies while the member advertises `advertised`. */
+  readonly url?: string | undefined;
+  readonly advertised?: string | undefined;
+}
+
 /**
  * The names that were removed on request, with `members.remove` or `leave`. Their members must never come back. Any
  * other member that is missing from the configuration was dropped automatically, and may rejoin under a new id.
@@ -10,12 +18,12 @@ export interface Removals {
   /** The index of the newest removal that `names` has lost. A missing member up to it may have been removed. */
   readonly horizon: number;
   /** The newest dropped id of each name, oldest first. Only these members may rejoin if their ids precede `horizon`. */
-  readonly dropped?: readonly (readonly [name: string, id: NodeId])[] | undefined;
+  readonly dropped?: readonly (readonly [name: string, id: NodeId, assigned?: Assignment])[] | undefined;
 }
 
 const noRemovals: Removals = { names: [], horizon: 0 };
 
-/** The number of removals that are kept by name, besides those of the founders, and the number of dropped names. */
+/** The number of removed names that are kept, and of dropped ones, besides those of the founders. */
 const namesMax = 128;
 
 /** The current removals. Each change writes them to one record, so the newest record with removals has them. */
@@ -37,15 +45,22 @@ export function withRemoval(removals: Removals, name: string, index: number, fou
 }
 
 /** Records that a member leaves the configuration without a request, so that it may rejoin. */
-export function withDrop(removals: Removals, { name, id }: { readonly name: string; readonly id: NodeId }): Removals {
+export function withDrop(
+  removals: Removals,
+  { name, id }: { readonly name: string; readonly id: NodeId },
+  assigned: Assignment = {},
+  founders: readonly string[] = [],
+): Removals {
   const { dropped = [] } = removals;
   const newest = Math.max(id, dropped.find(([each]) => each === name)?.[1] ?? 0);
-  const others = dropped.filter(([each]) => each !== name).slice(1 - namesMax);
-  return { ...removals, dropped: [...others, [name, newest]] };
+  const entry = Object.keys(assigned).length === 0 ? ([name, newest] as const) : ([name, newest, assigned] as const);
+  const all = [...dropped.filter(([each]) => each !== name), entry];
+  const forgotten = all.filter(([each]) => !founders.includes(each)).slice(0, -namesMax);
+  return { ...removals, dropped: all.filter((each) => !forgotten.includes(each)) };
 }
 
 /** Whether a member that is missing from the configuration was removed on request. */
 export function wasRemoved({ names, horizon, dropped = [] }: Removals, name: string, id: NodeId): boolean {
-  const covers = ([each, index]: readonly [string, number]): boolean => each === name && id <= index;
+  const covers = ([each, index]: readonly [string, number, unknown?]): boolean => each === name && id <= index;
   return names.some(covers) || (id <= horizon && !dropped.some(covers));
 }

@@ -29,7 +29,8 @@ export interface Reported {
 /** The default of autopilot for fewer than seven members. */
 const autopilotVoters = 3;
 
-export const mayVote = ({ role, options }: Intent): boolean => (role ?? (options.learner ? 'learner' : 'voter')) === 'voter';
+export const mayVote = ({ role, options }: Intent): boolean =>
+  (role ?? (options.learner ? 'learner' : 'voter')) === 'voter';
 
 /** Autopilot may take the vote of any other member. */
 const isPinned = (member: Intent): boolean =>

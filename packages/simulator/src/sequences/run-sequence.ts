@@ -124,7 +124,10 @@ class SequenceRun {
     while (faults().length > 0 && world.time.now < untilMs);
     for (const fault of faults().slice(0, 1)) world.report(fault);
     for (const { name, engine } of world.alive) {
-      const { entries } = await engine.range({ ...wholeRange, range: { start: 'k', end: 'l' }, consistency: 'linearizable' }, {});
+      const { entries } = await engine.range(
+        { ...wholeRange, range: { start: 'k', end: 'l' }, consistency: 'linearizable' },
+        {},
+      );
       this.reads++;
       if (entries.length !== this.writes) world.report(`lost write: ${name} has ${entries.length} of ${this.writes}`);
     }

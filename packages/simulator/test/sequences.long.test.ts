@@ -1,0 +1,38 @@
+import { expect, test } from 'vitest';
+import { runSeed } from '../src/index.js';
+import { describeSequence, sequenceCount, sequenceOf, type Sequence } from '../src/sequences/sequence.js';
+
+test('consecutive seeds give each sequence once', () => {
+  const all = Array.from({ length: sequenceCount(2) }, (_, at) => describeSequence(sequenceOf(1_000_000 + at, 2)));
+  expect(new Set(all).size).toBe(all.length);
+});
+
+test.each([
+  ['promoted learners keep their votes on new disks', 'promoted', false, 'replaceDisk follower, replaceDisk follower'],
+  ['a new name replaces a founder that has moved', 'static', false, 'moveByList follower, newName previous'],
+  [
+    'an added learner returns from an outage as a learner',
+    'discovery',
+    true,
+    'demote follower, addLearnerByCall, outage previous',
+  ],
+  [
+    'a promoted learner returns from an outage as a voter',
+    'static',
+    true,
+    'addLearnerByOption, promote previous, outage previous',
+  ],
+  ['a replaced founder is not dialed', 'static', false, 'newName follower, moveByList previous'],
+  [
+    'a member behind a proxy keeps its address',
+    'discovery',
+    true,
+    'addVoter, moveByCall previous, outage previous, replaceDisk previous',
+  ],
+  ['a removal ends a role', 'restore', false, 'addLearnerByCall, remove previous, replaceDisk previous'],
+] as const)('%s', async (_, beginning, autopilot, steps) => {
+  const sequence = { beginning, autopilot, steps: steps.split(', ').map((step) => step.split(' ')) };
+  const { problems, counts } = await runSeed(1, { sequence: sequence as unknown as Sequence });
+  expect(problems).toEqual([]);
+  expect(counts).not.toHaveProperty('step skipped');
+});
