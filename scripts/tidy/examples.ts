@@ -9,7 +9,7 @@ export interface Example {
   readonly at: string;
   readonly language: 'js' | 'ts';
   readonly code: string;
-  /** The words after the language on the fence: `run`, `no-run`. */
+  /** The words after the language on the fence: `run`, `no-run`, `multi-process`. */
   readonly words: readonly string[];
 }
 
@@ -172,9 +172,13 @@ const emitted: ts.CompilerOptions = {
   verbatimModuleSyntax: false,
 };
 
-/** The examples marked `run` and every `@example` of an index. JavaScript runs unchanged; TypeScript is transpiled. */
+/**
+ * The examples that run alone: those marked `run` but not `multi-process`, and every `@example` of an index. JavaScript
+ * runs unchanged; TypeScript is transpiled.
+ */
 export function runnableExamples(): { at: string; code: string }[] {
   return allExamples()
+    .filter(({ words }) => !words.includes('multi-process'))
     .filter(({ at, words }) => words.includes('run') || (/\/index\.ts:\d+$/.test(at) && !words.includes('no-run')))
     .map(({ at, language, code }) => ({
       at,
