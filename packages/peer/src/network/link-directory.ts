@@ -14,6 +14,8 @@ const heardMax = 64;
 /** An address at which a member says it is, in place of the configured one. */
 interface Hint {
   readonly configured: string;
+  readonly reported: string;
+  /** The one of the two that is dialed now. */
   readonly url: string;
   readonly sinceTick: number;
 }
@@ -226,7 +228,8 @@ export class LinkDirectory {
 
   /**
    * Dials a member at the address that it reports itself. Call it only while the link's address fails. If the reported
-   * address fails too, a later call returns to the configured one.
+   * address fails too, a later call returns to the configured one. Each gets the same time: the fault of the other one
+   * is still known at first, and a member behind a proxy can be reached only at the configured one.
    *
    * The static list is overridden only where it still has a founder's first address.
    */
@@ -238,17 +241,18 @@ export class LinkDirectory {
     const outdated = founders.some((each) => each.name === name && each.url === configured);
     const listed = Object.hasOwn(this.listed, name) && configured === this.listed[name];
     const past = this.#hints.get(entry.link);
-    if (past?.url === url && this.#ticks - past.sinceTick < hintTicks) return;
-    if (url === configured || past?.url === url) this.#hints.delete(entry.link);
-    else if (!listed || outdated) this.#hints.set(entry.link, { configured, url, sinceTick: this.#ticks });
+    if (past?.reported === url && this.#ticks - past.sinceTick < hintTicks) return;
+    const next = { configured, reported: url, url: past?.url === url ? configured : url, sinceTick: this.#ticks };
+    if (url === configured) this.#hints.delete(entry.link);
+    else if (!listed || outdated) this.#hints.set(entry.link, next);
     if (this.#hints.get(entry.link) !== past) this.#refresh();
   }
 
   /** The voters that are reached at an address that they reported, instead of the configured one. */
   movedVoters(reached: (link: NodeId) => boolean): (readonly [name: string, incarnation: string, url: string])[] {
     return (this.#book?.members ?? []).flatMap(({ name, incarnation, link, voter }) => {
-      const url = this.#hints.get(link)?.url;
-      return voter && url !== undefined && reached(link) ? [[name, incarnation, url] as const] : [];
+      const { url = '', configured = '' } = this.#hints.get(link) ?? {};
+      return voter && url !== configured && reached(link) ? [[name, incarnation, url] as const] : [];
     });
   }
 
