@@ -5,7 +5,7 @@ export interface Options {
   peers?: Record<string, string>;
   join?: readonly string[];
   discovery?: true;
-  learner?: true;
+  learner?: true | undefined;
 }
 
 /** What the operator intends for one name. This is the oracle, and shares no code with the product. */

@@ -99,14 +99,24 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
   }
 
   async restart(member: Intent): Promise<void> {
-    await this.#close(member);
-    await this.start(member);
+    await this.#maybeDieLeaving(member);
+    await this.#reopen(member);
   }
 
-  /** On a removed member, this uses its machine and its name again. */
+  /** It may return at another address, or with `learner` changed. On a removed member, this uses its name again. */
   async replaceDisk(member: Intent): Promise<void> {
-    if (this.#world.random.chance(0.5)) await this.#close(member);
+    const { random } = this.#world;
+    await this.#maybeDieLeaving(member);
+    if (random.chance(0.5)) await this.#close(member);
     this.#loseDisk(member);
+    if (member.options.peers === undefined) {
+      if (random.chance(0.3)) {
+        // Nobody dials the new address, so its own `join` must be current.
+        this.#relocate(member);
+        Object.assign(member.options, this.#joinOptions());
+      }
+      if (random.chance(0.3)) member.options.learner = member.options.learner ? undefined : true;
+    }
     if (!member.isMember) {
       if (member.options.join !== undefined || !this.#listsMember(member))
         Object.assign(member.options, this.#joinOptions());
@@ -119,9 +129,7 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
   async moveByList(member: Intent): Promise<void> {
     const world = this.#world;
     await this.#close(member);
-    world.route(member.address, undefined);
-    world.route((member.address = world.newAddress()), member);
-    this.#advertise(member);
+    this.#relocate(member);
     world.boot(member.name);
     await this.#editLists(member);
     await this.start(member);
@@ -194,12 +202,12 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
     const first = world.provision();
     first.options.peers = { [first.name]: first.address };
     await this.#startSolo(first);
-    await this.restart(first);
+    await this.#reopen(first);
     await add();
     await add();
     first.options.join = world.members.slice(1).map(({ address }) => address);
     if (world.random.chance(0.5)) delete first.options.peers;
-    await this.restart(first);
+    await this.#reopen(first);
   }
 
   #joinOptions(): Partial<Options> {
@@ -209,6 +217,13 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
 
   #listsMember({ options }: Intent): boolean {
     return this.#world.members.some(({ name }) => options.peers?.[name] !== undefined);
+  }
+
+  #relocate(member: Intent): void {
+    const world = this.#world;
+    world.route(member.address, undefined);
+    world.route((member.address = world.newAddress()), member);
+    this.#advertise(member);
   }
 
   #advertise({ name, address, options }: Intent): void {
@@ -234,6 +249,22 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
 
   #call(change: MemberChange): Promise<null> {
     return this.any.engine.changeMembers(change, control);
+  }
+
+  /** The hooks of `leave()` run after the member has given up its vote, and before it is removed. */
+  async #maybeDieLeaving(member: Intent): Promise<void> {
+    if (!member.isMember || this.voters.length < 2 || !this.#world.random.chance(0.3)) return;
+    const peer = handleOf(this.#process(member));
+    await new Promise<void>((resolve, reject) => {
+      peer.onClose(() => new Promise(() => resolve()));
+      peer.leave(control).catch(reject);
+    });
+    this.#world.die(member.name, 'kill');
+  }
+
+  async #reopen(member: Intent): Promise<void> {
+    await this.#close(member);
+    await this.start(member);
   }
 
   async #close({ name }: Intent): Promise<void> {
