@@ -30,6 +30,8 @@ test.each([
     'addVoter, moveByCall previous, outage previous, replaceDisk previous',
   ],
   ['a removal ends a role', 'restore', false, 'addLearnerByCall, remove previous, replaceDisk previous'],
+  ['a recovery revives no earlier role', 'static', false, 'addLearnerByCall, promote previous, recover'],
+  ['the promotion of a voter is recorded', 'discovery', true, 'promote follower, addVoter, restart follower'],
 ] as const)('%s', async (_, beginning, autopilot, steps) => {
   const sequence = { beginning, autopilot, steps: steps.split(', ').map((step) => step.split(' ')) };
   const { problems, counts } = await runSeed(1, { sequence: sequence as unknown as Sequence });

@@ -106,6 +106,7 @@ export class MembershipCalls {
     const own = view.directory.members.find((member) => member.id === id);
     if ((own?.leaving ?? own?.returning) === true)
       remedy ||= ` (this member gave up its vote to stop: if it stays a learner, call members.promote('${this.#parts.name}'))`;
+    if (this.#running?.changes?.isMoving === true) remedy ||= ' (the leader has not recorded the new address yet)';
     await this.#deadlines.until(`the end of the join${remedy}`, control, 0, pollMs, settled);
   }
 

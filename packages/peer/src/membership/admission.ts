@@ -131,7 +131,8 @@ function addLearner(
   if (refusal !== undefined) return { refusal };
   const zone = isZone(join.zone) ? join.zone : undefined;
   const wanted = assigned?.wanted ?? (join.learner === true ? 'learner' : undefined);
-  const byOption = (assigned?.wanted === undefined && featureLevel >= intentLevel) || undefined;
+  const inherited = last === undefined ? false : last.byOption;
+  const byOption = assigned?.wanted === undefined ? featureLevel >= intentLevel || undefined : inherited;
   const intent = { url, advertised: storableUrl(join.url), wanted, byOption };
   const basic = position !== undefined && (featureLevel < featureLevels.membership || (wanted ?? zone) === undefined);
   const listed = join.hasList !== false;

@@ -7,7 +7,7 @@ import { admit, type Admission, type JoinRoute } from './admission.js';
 import { planChange } from './change-plan.js';
 import { encodeEdit, type ConfEdit } from './conf-edit.js';
 import { checkedRequest, isApplied } from './member-change.js';
-import { type MemberContext } from './member-context.js';
+import type { MemberContext } from './member-context.js';
 import { isJoining, type MemberTracker, type TrackedMember } from './member-states.js';
 import { promoteAll, type MembershipPolicy } from './membership-policy.js';
 import { nextEdit } from './next-edit.js';
@@ -162,7 +162,7 @@ export class ChangeLeader {
   #decide(message: ControlMessageOf<'change'>, request: Request, status: CoreStatus): CoterieError | undefined {
     const host = this.#host;
     const change = checkedRequest(message.change, message.name, (address) => host.checkAddress(address));
-    if (isApplied(change, host.directory.members, status.conf, status.applied)) return undefined;
+    if (isApplied(change, host.directory.members, status.conf, status.applied, host.featureLevel())) return undefined;
     const members = this.#states(status).map((member) =>
       member.leader || request.answered.has(member.id) ? member : { ...member, healthy: false, caughtUp: false },
     );

@@ -1,6 +1,6 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import { linkIdOf } from '../network/link-table.js';
-import { intentOf, mayVote } from '../network/member-intent.js';
+import { assignedBeforeDrop, intentOf, mayVote } from '../network/member-intent.js';
 import { membersMax, type Member } from '../network/member-record.js';
 import { votersMax } from '../options/value-checks.js';
 import type { ConfEdit } from './conf-edit.js';
@@ -37,6 +37,7 @@ export function planChange(
   const joining = isJoining(member) || undefined;
   switch (change.kind) {
     case 'promote': {
+      if (member.voter) return { edit: { write: [{ ...member, wanted: 'voter' }] } };
       const voters = members.filter(({ id, voter }) => voter && !older.includes(id));
       if (voters.length >= votersMax) return refused(change, `the cluster has ${votersMax} voters, which is the limit`);
       if (!member.caughtUp) return refused(change, whyBehind(member), true);
@@ -108,16 +109,17 @@ function planAdd(
   const { name, url } = change;
   const link = linkIdOf(name, url);
   const present = members.findLast((member) => member.name === name);
-  if (present?.byOption === true && isSameUrl(present.url, url))
-    return { edit: { write: [{ ...present, byOption: undefined }] } };
+  if (present?.wanted === 'learner' && isSameUrl(present.url, url))
+    return { edit: { write: [{ ...present, byOption: false }] } };
   if (present !== undefined)
     return refused(change, `it is already a member at ${present.url}; use update, demote or remove`);
   const holder = holderOfUrl(change, members);
   if (holder !== undefined) return refused(change, `'${holder.name}' has the address ${url}`);
   const why = whyNotAdd({ name, link }, members, clientNames);
   if (why !== undefined) return refused(change, why);
-  const wanted = change.learner === true ? 'learner' : undefined;
-  return { edit: { write: [{ id: 0, name, url, link, wanted, incarnation: '', joining: true, voter: false }] } };
+  const wanted = change.learner === true ? 'learner' : assignedBeforeDrop(name, members)?.wanted;
+  const role = { wanted, byOption: false, voter: false };
+  return { edit: { write: [{ id: 0, name, url, link, ...role, incarnation: '', joining: true }] } };
 }
 
 function whyBehind({ incarnation, healthy, lag }: TrackedMember): string {

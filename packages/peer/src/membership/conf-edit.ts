@@ -2,7 +2,7 @@ import { invariant } from '@coterie/errors';
 import type { ConfChange, CoreStatus, NodeId } from '@coterie/raft';
 import type { Founder } from '../data-dir/identity.js';
 import { founderLink } from '../network/link-table.js';
-import { intentOf, mayVote } from '../network/member-intent.js';
+import { intentOf } from '../network/member-intent.js';
 import { encodeMember, type Member } from '../network/member-record.js';
 import { removalsOf, wasRemoved, withDrop, withRemoval, type Removals } from '../network/removals.js';
 import { isJoining } from './member-states.js';
@@ -81,21 +81,24 @@ function withCarrier(
   const listed = founders.filter(({ link }) => link === undefined).map(({ name }) => name);
   const past = removalsOf(members);
   const gone = members.filter(({ id }) => remove.includes(id));
-  const drop = (all: Removals, member: Member): Removals => withDrop(all, member, intentOf(member).assigned, listed);
+  const drop = (all: Removals, member: Member): Removals => withDrop(all, member, intentOf(member).remembered, listed);
   const removals = retire === undefined ? gone.reduce(drop, past) : withRemoval(past, retire, rev, listed);
   const after = members
     .filter(({ id }) => !remove.includes(id))
     .map((member) => write.find(({ id }) => id === member.id) ?? member);
   const voters = after.filter(({ voter }) => voter);
   const carrier = voters.find(({ id }) => id === status.id) ?? voters[0];
-  const all = carrier === undefined || write.includes(carrier) ? write : [...write, carrier];
-  return all.map((member) => {
+  // No outdated copy of a role may remain: after a forced recovery, the survivor's record is the only one.
+  const names = [...after, ...write].map(({ name }) => name);
+  const dropped = removals.dropped?.map((each) => (names.includes(each[0]) ? ([each[0], each[1]] as const) : each));
+  const holders = after.filter((member) => member === carrier || member.removals?.dropped?.some((each) => each[2]));
+  return [...new Set([...write, ...holders])].map((member) => {
     const first = founderLink(founders, member.name);
     const link = member.link ?? first;
     const founder = listed.includes(member.name) && link === first;
     const stillListed = member.id === status.id ? hasList : member.listed !== false;
-    // A forced recovery makes a learner the voter without rewriting its record. That counts as a promotion.
-    const wanted = mayVote(member) ? member.wanted : 'voter';
+    // A forced recovery makes a learner the voter without rewriting its record. Its option must not undo that.
+    const wanted = member.wanted === 'demoted' ? undefined : member.wanted && 'voter';
     return {
       ...member,
       rev,
@@ -103,7 +106,7 @@ function withCarrier(
       listed: founder ? stillListed : undefined,
       ...(member.voter && { wanted, leaving: undefined, returning: undefined }),
       url: member.id === status.id && !write.includes(member) ? (movedTo ?? member.url) : member.url,
-      removals: member === carrier ? removals : undefined,
+      removals: member === carrier ? { ...removals, dropped } : undefined,
     };
   });
 }

@@ -166,7 +166,10 @@ export class MemberChanges {
     const current = directory.version === (directory.book?.version ?? 0) && status.applied === status.commit;
     if (own === undefined || status.leader === 0 || this.#host.featureLevel() < featureLevels.membership) return;
     const movedTo = this.#unrecordedUrl;
-    if (this.#describing === undefined && current) {
+    // A description of an earlier record would undo the change that rewrote it.
+    const isOutdated = this.#describing !== undefined && own.rev !== this.#describing.rev;
+    if (isOutdated) this.#stopDescribing();
+    if (this.#describing === undefined && (current || isOutdated)) {
       const description = this.#descriptionOf(own, movedTo);
       if (movedTo !== undefined || !isDescribed(own, description))
         this.#describing = { ...this.#requests.begin(description), rev: own.rev };
@@ -174,8 +177,7 @@ export class MemberChanges {
     const result = this.#describing?.poll() ?? false;
     this.#isRefused = result instanceof CoterieError;
     if (result instanceof CoterieError) this.#host.problem(result, { name: own.name, reason: 'not-admitted' });
-    // A description of an earlier record would undo the change that rewrote it.
-    if (result === true || own.rev !== this.#describing?.rev) this.#stopDescribing();
+    if (result === true) this.#stopDescribing();
     if (result === true && movedTo === own.url) this.#host.saveUrl(movedTo);
   }
 

@@ -13,6 +13,8 @@ export interface Intent {
   readonly isKept: boolean;
   /** What the operator's calls have set. The next member of this name inherits it, whatever its options are. */
   readonly assigned: Assignment;
+  /** The same, if the cluster has dropped the name in between. */
+  readonly remembered: Assignment;
 }
 
 type Recorded = Partial<Pick<Member, 'url' | 'advertised' | 'wanted' | 'byOption' | 'promoted' | 'listed'>> & {
@@ -22,10 +24,13 @@ type Recorded = Partial<Pick<Member, 'url' | 'advertised' | 'wanted' | 'byOption
 export function intentOf({ url, advertised, wanted, byOption, leaving, promoted, listed }: Recorded): Intent {
   const role = leaving === true ? promoted && 'voter' : byOption === true ? undefined : wanted;
   const isLearner = wanted === 'learner' || wanted === 'demoted';
+  const address = advertised === undefined ? {} : { url, advertised };
+  const assigned = { ...(role && { wanted: role }), ...address };
   return {
     votes: isLearner ? 'never' : wanted === 'voter' || listed === true ? 'always' : 'by policy',
     isKept: listed === true || role === 'demoted',
-    assigned: { ...(role && { wanted: role }), ...(advertised !== undefined && { url, advertised }) },
+    assigned,
+    remembered: role === 'learner' && byOption === undefined ? address : assigned,
   };
 }
 

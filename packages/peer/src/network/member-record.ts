@@ -20,8 +20,8 @@ export interface Member {
   readonly listed?: boolean | undefined;
   /** `voter` and `demoted` were set by `promote` and `demote`, and `learner` by `add` or the option of that name. */
   readonly wanted?: Assignment['wanted'];
-  /** `wanted` comes from the option. Records from below feature level 8 do not distinguish that from a call. */
-  readonly byOption?: true | undefined;
+  /** Whether `learner` comes from the option. Older records do not say: that role outlasts a disk, but not a drop. */
+  readonly byOption?: boolean | undefined;
   /** With `leaving`: `wanted` was `voter` before. */
   readonly promoted?: true | undefined;
   /** The address in its options, if an operator has set another as `url`. */

@@ -65,13 +65,14 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
   async addLearnerByOption(): Promise<Intent> {
     const member = this.#world.provision({ ...this.#joinOptions(), learner: true });
     await this.start(member);
+    // The process may start before its announcement.
+    if (this.#world.random.chance(0.2)) await this.#addLearner(member);
     return member;
   }
 
   async addLearnerByCall(): Promise<Intent> {
     const member = this.#world.provision(this.#joinOptions());
-    await this.#call({ kind: 'add', name: member.name, url: member.address, learner: true });
-    member.role = 'learner';
+    await this.#addLearner(member);
     await this.start(member);
     return member;
   }
@@ -160,9 +161,32 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
     const world = this.#world;
     world.die(member.name, 'power');
     await world.sleep((deadAfterTimeouts + 4) * world.parameters.options.electionTimeoutMs);
-    if (world.leader?.engine.status.members.every(({ name }) => name !== member.name) === true)
+    if (world.leader?.engine.status.members.every(({ name }) => name !== member.name) === true) {
       world.counts.add('member removed in an outage');
+      // As with certificates and no secret.
+      if (world.random.chance(0.3)) await this.#call({ kind: 'add', name: member.name, url: member.address });
+    }
     await this.start(member);
+  }
+
+  /** A forced recovery of one voter. It ends what calls have set for the other members. */
+  async recover(): Promise<Intent> {
+    const [world, { voters }] = [this.#world, this];
+    const survivor = world.random.pick(world.members.filter(({ name }) => voters.includes(name)));
+    const others = world.members.filter((member) => member !== survivor);
+    await this.start(survivor);
+    world.histories.current.abandoned = true;
+    world.die(survivor.name, 'kill');
+    for (const member of others) {
+      this.#loseDisk(member);
+      this.#advertise(member);
+      member.role = undefined;
+      if (!member.options.discovery && !member.options.peers?.[survivor.name]) member.options.join = [survivor.address];
+    }
+    world.histories.of(await new OfflineTools(world, world.random).recover(survivor.name, true));
+    await this.start(survivor);
+    await this.start(...others);
+    return survivor;
   }
 
   // ------------------------------------------------------------------------------------------------------------- parts
@@ -182,6 +206,11 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
   async start(...members: readonly Intent[]): Promise<void> {
     for (const { name } of members) this.#world.bootIfDown(name);
     for (const member of members) await this.#process(member).engine.ready(null, control);
+  }
+
+  async #addLearner(member: Intent): Promise<void> {
+    await this.#call({ kind: 'add', name: member.name, url: member.address, learner: true });
+    member.role = 'learner';
   }
 
   #listed(): readonly Intent[] {

@@ -20,7 +20,7 @@ const settleMs = 15_000;
 
 /** The voters that a change needs if its member is one of them. */
 const votersNeeded: Partial<Record<Step[0], number>> = {
-  ...{ promote: Infinity, demote: 2, remove: 2, leave: 2 },
+  ...{ demote: 2, remove: 2, leave: 2 },
   ...{ replaceDisk: 3, newName: 3, outage: 3 },
 };
 
@@ -101,7 +101,8 @@ class SequenceRun {
     if (target === 'previous') return this.#previous;
     if (target === 'leader') return members.find(({ name }) => name === leader!.name);
     const others = members.filter((m) => m.name !== leader!.name && m !== this.#previous && this.#isAllowed(kind, m));
-    return others.length === 0 ? undefined : random.pick(others);
+    const learner = others.find(({ name }) => kind === 'promote' && !this.#procedures.voters.includes(name));
+    return learner ?? (others.length === 0 ? undefined : random.pick(others));
   }
 
   /** The operator relies on the voters that the earlier steps must have left, and does not count them again. */

@@ -1,6 +1,7 @@
 /** `promoted` is etcd's way: members join a sole one with `learner: true`, and are then promoted. */
 const beginnings = ['static', 'solo', 'promoted', 'discovery', 'restore'] as const;
-const additions = ['addVoter', 'addLearnerByOption', 'addLearnerByCall'] as const;
+/** The steps without a target. */
+const additions = ['addVoter', 'addLearnerByOption', 'addLearnerByCall', 'recover'] as const;
 const changes = [
   ...(['promote', 'demote', 'remove', 'leave', 'restart', 'replaceDisk'] as const),
   ...(['moveByList', 'moveByCall', 'newName', 'outage'] as const),
