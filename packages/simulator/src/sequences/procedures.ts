@@ -177,6 +177,10 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
     await this.start(survivor);
     world.histories.current.abandoned = true;
     world.die(survivor.name, 'kill');
+    // The manual's way to continue with other names than the founders'.
+    for (const { options } of world.members)
+      if (world.intents.some(({ name, isMember }) => !isMember && options.peers?.[name] !== undefined))
+        Object.assign(options, { peers: undefined }, this.#joinOptions());
     for (const member of others) {
       this.#loseDisk(member);
       this.#advertise(member);
