@@ -55,10 +55,9 @@ export class CloseInOrder {
     const closing: Promise<void>[] = [];
     const alone: Promise<void>[] = [];
     for (const { thing, name, tracker } of this.#things) {
-      open.add(name);
       this.#reach.get(thing)?.();
       const barrier = tracker === undefined ? barriers.get(thing) : undefined;
-      const done = this.#close(thing, name, barrier).then(() => void open.delete(name));
+      const done = this.#close(thing, name, barrier, () => open.add(name)).then(() => void open.delete(name));
       closing.push(done);
       if (tracker === undefined) alone.push(done);
       await this.#until(done, tracker);
@@ -74,9 +73,11 @@ export class CloseInOrder {
     await Promise.all(closing);
   }
 
-  async #close(thing: Closing, name: string, barrier: Promise<unknown> | undefined): Promise<void> {
+  async #close(thing: Closing, name: string, barrier: Promise<unknown> | undefined, begin: () => void): Promise<void> {
     try {
-      if (barrier !== undefined) await this.#until(barrier);
+      // Also when this list is late: another one may have more time. Each list reaches all its resources in the end.
+      if (barrier !== undefined) await barrier;
+      begin();
       await closeThing(thing);
     } catch (error) {
       this.#logger.error({ error, thing: name }, 'close failed');

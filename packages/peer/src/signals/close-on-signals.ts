@@ -41,7 +41,8 @@ const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder
  * closed last. After 80 % of the timeout, everything still open is closed regardless of order.
  *
  * Calls with the same signals close their lists side by side, each with its own timeout. An item of several lists,
- * other than a server, is closed when all of them have reached it.
+ * other than a server, is closed when all of them have reached it. The process ends when each list is closed or has
+ * timed out.
  *
  * The application's own handlers for these signals keep working. They receive the signal again once everything is
  * closed, and then decide whether the process exits.
@@ -84,18 +85,20 @@ export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsO
     logger.info({ signal }, 'closing');
     const lists = [...group.lists];
     const barriers = CloseInOrder.barriers(lists);
+    const open = new Set(lists);
     const run = async (list: CloseInOrder): Promise<void> => {
-      const timers = [
-        after(list.timeoutMs * inOrderShare, () => list.hurry()),
-        after(list.timeoutMs, () => {
-          if (!ending) logger.warn({ signal, timeoutMs: list.timeoutMs }, 'closing took too long: exiting');
-          end(signal);
-        }),
-      ];
-      await list.run(barriers);
+      const timers = [after(list.timeoutMs * inOrderShare, () => list.hurry())];
+      const late = new Promise<void>((resolve) => timers.push(after(list.timeoutMs, resolve)));
+      await Promise.race([list.run(barriers).then(() => open.delete(list)), late]);
       for (const timer of timers) clearTimeout(timer);
     };
-    void Promise.all(lists.map(run)).then(() => end(signal));
+    void Promise.all(lists.map(run)).then(async () => {
+      // A list that timed out on a shared resource ends just after the others.
+      await new Promise((resolve) => setImmediate(resolve));
+      for (const { timeoutMs } of ending ? [] : open)
+        logger.warn({ signal, timeoutMs }, 'closing took too long: exiting');
+      end(signal);
+    });
   };
   const stopListening = onStopRequest(signals, onSignal);
   group.stopListening?.();

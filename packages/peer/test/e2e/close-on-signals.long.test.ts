@@ -66,6 +66,14 @@ const attached = `
 const patient = '{ timeoutMs: Infinity, logger }';
 
 describe.skipIf(lacks('signals'))('closeOnSignals', () => {
+  it("lets no list's timeout end the process or close a shared item under another list", async () => {
+    const code = `
+      const store = { close: () => (store.closed ??= say('store closed')) };
+      closeOnSignals([store], { timeoutMs: 100, logger });
+      closeOnSignals([{ close: () => sleep(600).then(() => say('job done')) }, store], ${patient});`;
+    expect(await closes(code)).toEqual({ lines: ['job done', 'store closed'], by: 'SIGTERM' });
+  });
+
   it.each([
     ['before', '[...servers, a, b]'],
     ['after', '[a, b, ...servers]'],
