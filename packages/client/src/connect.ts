@@ -161,6 +161,7 @@ export async function openClient(parts: ClientParts): Promise<ClusterClient> {
     sharedName: true,
     closeTimeoutMs,
     trackLeases: (leases) => engine.trackLeases(leases),
+    logger,
     onHandlerError: (error) => logger.error({ error: String(error) }, 'an onClose handler failed'),
     keepAlive: (on) => {
       for (const each of [holder, clock, dialler]) {

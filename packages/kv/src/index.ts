@@ -40,7 +40,7 @@ export { expireKey } from './api/update/expire-key.js';
 export { KvHandle, type KvHandleParts } from './api/kv-handle.js';
 export type { AttachLeaseOptions, Lease, LeaseInfo, LeaseOptions, NewLeaseOptions } from './api/lease/lease.js';
 export { leaseAgeMs } from './api/lease/lease.js';
-export { KvLifecycle } from './api/runtime/lifecycle.js';
+export { KvLifecycle, type ClosePhase } from './api/runtime/lifecycle.js';
 export { defaultKvLimits, resolveKvLimits, type KvLimits } from './api/limits.js';
 export { guardedLogger, type Logger } from './api/logger.js';
 export { claimOp, enqueueOp } from './api/txn/operations.js';
@@ -75,6 +75,7 @@ export type {
   TxnSpec,
   Unbound,
 } from './api/txn/transaction.js';
+export { inTurn } from './api/update/update-turns.js';
 export { updateChoice, updateLoop, type UpdateFn, type UpdateSteps } from './api/update/update-loop.js';
 export type { DeleteReason, Watch, WatchBatch, WatchEvent, WatchOptions } from './api/watch/watch.js';
 export {

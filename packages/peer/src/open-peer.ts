@@ -50,6 +50,7 @@ export async function openPeerHandle(
     limits: limits.kv,
     closeTimeoutMs,
     initial: open.status,
+    kv: { logger },
     onHandlerError: (error) => logger.error({ error: String(error) }, 'an onClose handler failed'),
     keepAlive: (on) => open.keepAlive(on),
   });

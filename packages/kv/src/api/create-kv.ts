@@ -4,6 +4,7 @@ import type { CoterieKv } from './coterie-kv.js';
 import type { ExtendedKv } from './extended-kv.js';
 import { LeaseKeeper } from './lease/lease-keeper.js';
 import type { Lease } from './lease/lease.js';
+import { silentLogger, type Logger } from './logger.js';
 import { KvLifecycle } from './runtime/lifecycle.js';
 import { resolveKvLimits, type KvLimits } from './limits.js';
 import { Pacer } from './runtime/pacing.js';
@@ -21,6 +22,8 @@ export interface CreateKvOptions {
   readonly clock?: KvClock | undefined;
   /** The default clock of the recipes on the `Kv` and its views. Default: the system clock, also with `clock`. */
   readonly recipeClock?: KvClock | undefined;
+  /** The default logger of the recipes on the `Kv` and its views. */
+  readonly logger?: Logger | undefined;
   /** Yields to the event loop. Default: `setImmediate`. */
   readonly scheduler?: KvScheduler | undefined;
   /** The jitter for `update` backoff. Default: `Math.random`. */
@@ -71,6 +74,7 @@ class RootView extends KvView {
       leases: new LeaseKeeper(traced, clock, lifecycle),
       random: options.random ?? systemRandom,
       recipeClock: options.recipeClock,
+      logger: options.logger === silentLogger ? undefined : options.logger,
       member: options.member,
       sharedName: options.sharedName,
       answeredWrites: () => answered,

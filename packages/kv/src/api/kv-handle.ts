@@ -60,7 +60,8 @@ export class KvHandle extends KvRoot implements AsyncDisposable {
   /** Handlers first, while everything still serves; half of the time is theirs at the most. */
   async #close(): Promise<void> {
     const [clock, timeout] = [this.#parts.clock?.forCalls ?? systemClock, new AbortController()];
-    const timer = clock.setInterval(() => timeout.abort(), Math.ceil(this.#parts.closeTimeoutMs / 2));
+    this.lifecycle.timeoutMs = Math.ceil(this.#parts.closeTimeoutMs / 2);
+    const timer = clock.setInterval(() => timeout.abort(), this.lifecycle.timeoutMs);
     await this.lifecycle.runHandlers(this.#parts.onHandlerError, timeout.signal);
     clock.clearInterval(timer);
     this.lifecycle.close();

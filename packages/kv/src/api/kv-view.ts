@@ -16,7 +16,7 @@ import type { ExpireOptions } from './extended-kv.js';
 import { readKeys, readTtl } from './key-reads.js';
 import type { AnyKv, GetOptions, PutOptions, RangeOptions, Updated, UpdateOptions } from './kv.js';
 import { KvWatch, type InvalidWatch } from './watch/kv-watch.js';
-import { type AttachLeaseOptions, type Lease, type LeaseInfo, type NewLeaseOptions } from './lease/lease.js';
+import type { AttachLeaseOptions, Lease, LeaseInfo, NewLeaseOptions } from './lease/lease.js';
 import type { LeaseKeeper } from './lease/lease-keeper.js';
 import { listLeases } from './lease/list-leases.js';
 import type { KvLifecycle } from './runtime/lifecycle.js';
@@ -45,6 +45,7 @@ export interface SharedContext {
   readonly pacer: Pacer;
   readonly leases: LeaseKeeper;
   readonly random: () => number;
+  readonly logger?: Place['logger'];
   readonly recipeClock?: Place['clock'];
   /** The peer's name, if the store is a peer. */
   readonly member: string | undefined;
@@ -79,6 +80,8 @@ export class KvView implements Placed {
       clock: this.#core.recipeClock,
       scheduler: this.#core.pacer.scheduler,
       closing: this.#core.lifecycle.closing,
+      lifecycle: this.#core.lifecycle,
+      logger: this.#core.logger,
       answeredWrites: this.#core.answeredWrites,
     };
   }

@@ -6,13 +6,19 @@ export interface Logger {
   error(obj: object, msg?: string): void;
 }
 
+const ignore = (): void => undefined;
+
+/** Stands for a missing logger. */
+export const silentLogger: Logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+
 /** A logger that throws is the application's fault, and must not become one of ours: what it throws is dropped. */
 export function guardedLogger(logger: Logger | undefined): Logger {
+  if (logger === undefined || logger === silentLogger) return silentLogger;
   const guarded =
     (level: keyof Logger) =>
     (fields: object, message?: string): void => {
       try {
-        logger?.[level](fields, message);
+        logger[level](fields, message);
       } catch {
         // There is nobody left to tell.
       }

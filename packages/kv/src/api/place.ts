@@ -1,4 +1,6 @@
 import type { AnyKv } from './kv.js';
+import type { Logger } from './logger.js';
+import type { KvLifecycle } from './runtime/lifecycle.js';
 import type { KvClock, KvScheduler } from './runtime/system-time.js';
 
 /** The symbol under which a view keeps its place. Views of another copy of this package are views, too. */
@@ -20,6 +22,9 @@ export interface Place {
   readonly scheduler?: KvScheduler | undefined;
   /** Aborts when the store begins to close, before any of its hooks. */
   readonly closing?: AbortSignal | undefined;
+  readonly lifecycle?: Pick<KvLifecycle, 'enlist' | 'timeoutMs'> | undefined;
+  /** The default logger of the recipes on the store. */
+  readonly logger?: Logger | undefined;
   /** Counts the writes, lease renewals included, that the store has answered through any of its views. */
   readonly answeredWrites?: (() => number) | undefined;
 }

@@ -65,6 +65,7 @@ export class LocalStore extends KvHandle implements KvStore {
     super(engine, {
       limits,
       closeTimeoutMs,
+      logger,
       onHandlerError: (error) => logger.error({ error: String(error) }, 'an onClose handler failed'),
       keepAlive: (on) => parts.keepAlive(on),
       closeEngine: () => engine.close(null, {}),

@@ -8,18 +8,39 @@ export interface CloseListener {
 }
 
 /**
+ * When a closing store ends a task of a recipe. The tasks of one phase end together.
+ *
+ * - `work` finishes or is handed back. It ends after the handlers that were registered later, which may use it, and
+ *   before the earlier ones, which may close what it uses.
+ * - `sessions` then refuse new locks, and wait for the last holders.
+ * - `resources`, such as caches, serve until then.
+ */
+export type ClosePhase = (typeof phases)[number];
+
+const phases = ['work', 'sessions', 'resources'] as const;
+
+interface Handler {
+  readonly fn: () => unknown;
+  readonly order: number;
+}
+
+/**
  * The open or closed state of a store. Its owner controls it, and its views check it.
  *
  * Closing has two steps. `runHandlers` runs while calls are still served. After `close`, calls are refused and watches
  * end.
  */
 export class KvLifecycle {
-  readonly #handlers: { fn: () => unknown }[] = [];
+  readonly #handlers: Handler[] = [];
+  readonly #tasks = new Set<Handler & { readonly phase: ClosePhase }>();
+  #registered = 0;
   readonly #lastly = new Set<(signal: AbortSignal | undefined) => Promise<void>>();
   readonly #running = new Set<CloseListener>();
   readonly #closing = new AbortController();
   /** Aborts before the first handler runs. Optional, so that the type of earlier releases stays assignable. */
   readonly closing?: AbortSignal = this.#closing.signal;
+  /** The time that `runHandlers` gets, if its caller has set a limit. */
+  timeoutMs?: number;
   #closed = false;
 
   get closed(): boolean {
@@ -35,7 +56,7 @@ export class KvLifecycle {
   onClose(fn: () => unknown): Disposable {
     if (typeof fn !== 'function') throw invalid('fn', `must be a function, not ${kindOf(fn)}`);
     this.assertOpen();
-    const handler = { fn };
+    const handler = { fn, order: ++this.#registered };
     this.#handlers.push(handler);
     return {
       [Symbol.dispose]: () => {
@@ -45,23 +66,43 @@ export class KvLifecycle {
     };
   }
 
+  /** Registers a task of a recipe. Optional, as `closing` is. */
+  enlist?(phase: ClosePhase, fn: () => unknown): Disposable {
+    this.assertOpen();
+    const task = { fn, phase, order: ++this.#registered };
+    this.#tasks.add(task);
+    return { [Symbol.dispose]: () => void this.#tasks.delete(task) };
+  }
+
   /**
-   * Runs the handlers one by one, newest first, because later objects may depend on earlier ones.
+   * Runs the handlers one by one, newest first, because later objects may depend on earlier ones. The tasks run in
+   * their phases.
    *
    * @param onError receives a handler's error; the other handlers still run
    * @param signal stops waiting for the current handler, and calls the remaining ones without waiting
    */
   async runHandlers(onError: (error: unknown) => void, signal?: AbortSignal): Promise<void> {
     this.#closing.abort();
-    while (signal?.aborted !== true && this.#handlers.length > 0)
-      await runHandler(this.#handlers.pop()!.fn, onError, signal);
+    const left = (): number => this.#handlers.length + this.#tasks.size;
+    const runNext = (until?: AbortSignal): Promise<unknown> =>
+      Promise.all(this.#takeNext().map(({ fn }) => runHandler(fn, onError, until)));
+    while (signal?.aborted !== true && left() > 0) await runNext(signal);
     if (signal?.aborted === true) {
       // They may hold ports or timers. The count is fixed, because a handler can add another one.
-      for (let left = this.#handlers.length; left > 0; left--)
-        void runHandler(() => this.#handlers.pop()?.fn(), onError);
+      for (let steps = left(); steps > 0; steps--) void runNext();
       return;
     }
     for (const fn of this.#lastly) await runHandler(() => fn(signal), onError, signal);
+  }
+
+  #takeNext(): readonly Handler[] {
+    const newest = this.#handlers.at(-1)?.order ?? 0;
+    for (const phase of newest > 0 ? ['work'] : phases) {
+      const due = [...this.#tasks].filter((task) => task.phase === phase && task.order > newest);
+      for (const task of due) this.#tasks.delete(task);
+      if (due.length > 0) return due.reverse();
+    }
+    return this.#handlers.splice(-1);
   }
 
   /** Registers a function that runs after all handlers, while calls are still served. Idempotent. */
@@ -74,6 +115,7 @@ export class KvLifecycle {
     if (this.#closed) return;
     this.#closed = true;
     this.#handlers.length = 0;
+    this.#tasks.clear();
     this.#lastly.clear();
     // A watch that is notified in a later slice refuses its next call meanwhile.
     drainInSlices(this.#running, (running) => running.storeClosed());

@@ -13,7 +13,7 @@ const stride = 32;
  * concurrent loops share one time budget.
  */
 export class Pacer {
-  readonly #clock: KvClock;
+  readonly clock: KvClock;
   readonly scheduler: KvScheduler;
   /**
    * The time of the first `pause` in this event-loop iteration. A deferred function clears it, so that idle time does
@@ -23,7 +23,7 @@ export class Pacer {
   #waiting: (() => void)[] = [];
 
   constructor(clock: KvClock, scheduler: KvScheduler) {
-    this.#clock = clock;
+    this.clock = clock;
     this.scheduler = scheduler;
   }
 
@@ -33,7 +33,7 @@ export class Pacer {
    * Waiters resume in order, as many as fit into one time slice. Resuming all at once would block the event loop again.
    */
   pause(): Promise<void> | undefined {
-    const now = this.#clock.now();
+    const now = this.clock.now();
     if (this.#since === undefined) this.#begin(now);
     else if (this.#waiting.length > 0 || now - this.#since >= sliceMs)
       return new Promise((resolve) => void this.#waiting.push(resolve));
@@ -51,11 +51,11 @@ export class Pacer {
   };
 
   async #wake(): Promise<void> {
-    const began = this.#clock.now();
+    const began = this.clock.now();
     this.#begin(began);
     const waiting = this.#waiting;
     let woken = 0;
-    while (woken < waiting.length && this.#clock.now() - began < sliceMs) {
+    while (woken < waiting.length && this.clock.now() - began < sliceMs) {
       for (const until = Math.min(woken + stride, waiting.length); woken < until; woken++) waiting[woken]!();
       // Lets the resumed waiters run before the clock is read again.
       await Promise.resolve();
@@ -82,7 +82,7 @@ export class Pacer {
 
   /** Waits for `ms`, or until the signal fires. */
   sleep(ms: number, signal: AbortSignal | undefined): Promise<void> {
-    const clock = this.#clock.forCalls ?? this.#clock;
+    const clock = this.clock.forCalls ?? this.clock;
     return new Promise((resolve) => {
       let unlisten: (() => void) | undefined;
       const done = () => {
@@ -97,6 +97,6 @@ export class Pacer {
   }
 
   now(): number {
-    return this.#clock.now();
+    return this.clock.now();
   }
 }

@@ -8,6 +8,7 @@ import { beforeSending, notSent } from '../outcome.js';
 import type { Pacer } from '../runtime/pacing.js';
 import { updateLoop, type Seen, type UpdateFn, type UpdateSteps } from './update-loop.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
+import { inTurn } from './update-turns.js';
 
 /** What an update needs from its store. */
 export interface UpdateContext {
@@ -51,7 +52,12 @@ export function updateKey(context: UpdateContext, call: UpdateCall): Promise<Upd
     pause: (ms) => pacer.sleep(ms, control.signal),
     random,
   };
-  return updateLoop(steps, call.fn, call.attempts);
+  const turn = { ...control, store: codec.store, key, clock: pacer.clock };
+  return inTurn(
+    turn,
+    () => steps.read(),
+    () => updateLoop(steps, call.fn, call.attempts),
+  );
 }
 
 function seenBy(

@@ -1,0 +1,87 @@
+import { CoterieError } from '@coterie/errors';
+import { startInterval } from '@coterie/system';
+import type { CallControl } from '../../engine/engine.js';
+import { throwIfAborted } from '../options/call-control.js';
+import { beforeSending } from '../outcome.js';
+import { onceAborted } from '../runtime/abort-listeners.js';
+import type { KvClock } from '../runtime/system-time.js';
+
+/** The updates that take turns with each other, and the limits of one of them. */
+export interface Turn extends CallControl {
+  readonly store: object;
+  readonly key: string;
+  readonly clock: KvClock;
+}
+
+/** The most updates of one key that wait in one process. */
+const waitingMax = 100_000;
+/** After a turn of this length, the waiting updates check whether the cluster still answers. */
+const stalledMs = 1_000;
+
+interface Waiter {
+  end(error?: Error): void;
+  probe(): void;
+}
+
+interface Lane {
+  readonly waiting: Set<Waiter>;
+  /** Kept, because a new iterator would walk over all deleted entries again. */
+  next?: Iterator<Waiter, undefined>;
+  hasMoved?: boolean;
+  stopTimer?: () => void;
+}
+
+const lanesByStore = new WeakMap<object, Map<string, Lane>>();
+
+/**
+ * Runs an update after this process's earlier ones of its key. Otherwise `n` of them would need up to `n²` writes.
+ *
+ * @param read fails as the update would in an outage. The default timeouts of the waiting updates must not add up.
+ */
+export async function inTurn<T>(turn: Turn, read: () => Promise<unknown>, update: () => Promise<T>): Promise<T> {
+  const lanes = lanesByStore.get(turn.store) ?? new Map<string, Lane>();
+  const busy = lanes.get(turn.key);
+  const lane: Lane = busy ?? { waiting: new Set() };
+  if (busy === undefined) lanesByStore.set(turn.store, lanes.set(turn.key, lane));
+  else await waitIn(lane, turn, read);
+  try {
+    return await update();
+  } finally {
+    lane.hasMoved = true;
+    const { value: next } = (lane.next ??= lane.waiting.values()).next();
+    if (next !== undefined) next.end();
+    else if (lanes.delete(turn.key)) lane.stopTimer?.();
+  }
+}
+
+function waitIn(lane: Lane, { signal, timeoutMs, clock }: Turn, read: () => Promise<unknown>): Promise<void> {
+  const refusal = (code: 'ERR_OVERLOADED' | 'ERR_TIMEOUT', why: string): CoterieError =>
+    new CoterieError(code, { message: `the update waited for others of its key ${why}`, outcome: 'not-applied' });
+  beforeSending(() => throwIfAborted(signal));
+  if (lane.waiting.size >= waitingMax) throw refusal('ERR_OVERLOADED', `beyond the limit of ${waitingMax}`);
+  lane.stopTimer ??= every(clock, stalledMs, () => {
+    if (lane.hasMoved !== true) for (const waiter of lane.waiting) waiter.probe();
+    lane.hasMoved = false;
+  });
+  return new Promise((resolve, reject) => {
+    let probing: unknown;
+    const end = (error?: Error): void => {
+      lane.waiting.delete(waiter);
+      stopTimer?.();
+      unlisten?.();
+      if (error === undefined) resolve();
+      else reject(error);
+    };
+    const waiter = { end, probe: () => (probing ??= read().then(() => (probing = undefined), end)) };
+    const stopTimer = timeoutMs ? every(clock, timeoutMs, () => end(refusal('ERR_TIMEOUT', 'too long'))) : undefined;
+    // With an aborted signal, the read fails at once.
+    const unlisten = signal && onceAborted(signal, () => void read().catch(end));
+    lane.waiting.add(waiter);
+  });
+}
+
+function every(given: KvClock, ms: number, fn: () => void): () => void {
+  const clock = given.forCalls ?? given;
+  const timer = startInterval((step, stepMs) => clock.setInterval(step, stepMs), fn, ms);
+  return () => clock.clearInterval(timer);
+}
