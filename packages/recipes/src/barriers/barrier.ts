@@ -33,7 +33,7 @@ export interface Barrier {
 async function keepSession(kv: Kv, key: string, revision: number, session: Session): Promise<void> {
   const { clock, lease } = session;
   const id = session.nextId();
-  session.enter(id, { lost: () => undefined, stop: () => Promise.resolve() });
+  session.enter(id, { lost: () => undefined });
   const gone = (entries: Entries<string>) => (entries.get(key)?.createRevision === revision ? undefined : true);
   try {
     await until(kv, { gte: key, lte: key }, gone, new Call({ signal: lease.signal }, clock), clock, { since: 'now' });

@@ -1,9 +1,7 @@
 import type { Kv } from '@coterie/kv';
-import { Backoff } from '@coterie/system';
 import { startIdleTimer } from '../kernel/background.js';
-import { isForbidden, storeIsClosed, storeIsFull } from '../kernel/errors.js';
-import { warn } from '../kernel/report.js';
-import { sleep } from '../kernel/waiting.js';
+import { isForbidden, storeIsFull } from '../kernel/errors.js';
+import { again, retry } from '../kernel/retry.js';
 import type { CacheSettings } from './cache-options.js';
 import { allKeys, logTtlMs, noKey } from './invalidation-log.js';
 
@@ -13,7 +11,6 @@ export interface FeedListener {
   invalidated(id: string, revision: number): void;
   /** The feed has become current, or has been refused. */
   settled(): void;
-  storeClosed(): void;
 }
 
 const heartbeatMsMax = 1_000;
@@ -63,31 +60,28 @@ export class InvalidationFeed {
       this.#watching?.abort();
     };
     signal.addEventListener('abort', stop);
-    const backoff = new Backoff();
-    while (!signal.aborted) {
-      try {
-        await this.#follow(signal, backoff);
-      } catch (error) {
-        if (storeIsClosed(error)) this.#listener.storeClosed();
-        if (signal.aborted) break;
-        this.refusal = isForbidden(error) ? error : undefined;
-        if (this.refusal !== undefined) this.#listener.settled();
-        warn(logger, { cache: name, error: String(error) }, 'the cache cannot follow invalidations, and will retry');
-      }
-      this.#watching = this.#awaited = undefined;
-      this.currentAtMs = -Infinity;
-      this.#listener.invalidated(allKeys, Infinity);
-      await sleep(backoff.next(), clock, signal);
-    }
+    const onError = (error: unknown): void => {
+      this.refusal = isForbidden(error) ? error : undefined;
+      if (this.refusal !== undefined) this.#listener.settled();
+    };
+    await retry(
+      { clock, logger, signal, what: 'following invalidations', fields: { cache: name }, onError },
+      (progress) =>
+        this.#follow(signal, progress).finally(() => {
+          this.#watching = this.#awaited = undefined;
+          this.currentAtMs = -Infinity;
+          this.#listener.invalidated(allKeys, Infinity);
+        }),
+    );
     stop();
   }
 
   /** Starts at the present revision. The watch itself resumes after a reconnect. */
-  async #follow(signal: AbortSignal, backoff: Backoff): Promise<void> {
+  async #follow(signal: AbortSignal, progress: () => void): Promise<typeof again> {
     const sentMs = this.#settings.clock.now();
     const { revision, entries } = await this.#read(signal);
     if (entries.length === 0) await this.#keepKey(0, signal, keepTimeoutMs);
-    if (signal.aborted) return;
+    if (signal.aborted) return again;
     this.#watching = new AbortController();
     // Loads that began without a watch may have missed invalidations.
     this.#listener.invalidated(allKeys, revision);
@@ -95,7 +89,7 @@ export class InvalidationFeed {
     this.refusal = undefined;
     this.currentAtMs = sentMs;
     this.#listener.settled();
-    backoff.reset();
+    progress();
     const opts = { fromRevision: revision + 1, signal: this.#watching.signal };
     for await (const batch of this.#kv.watch(this.#key, opts)) {
       for (const event of batch.events) {
@@ -106,6 +100,7 @@ export class InvalidationFeed {
       this.revision = batch.revision;
       this.#confirm();
     }
+    return again;
   }
 
   #read(signal: AbortSignal) {

@@ -6,6 +6,7 @@ import { Call } from '../kernel/call.js';
 import { closedError } from '../kernel/errors.js';
 import { report } from '../kernel/report.js';
 import { systemRandom } from '../kernel/system-random.js';
+import { TaskScope } from '../kernel/task-scope.js';
 import { placeIn } from '../kernel/unfenced.js';
 import { idOfKey } from '../kernel/user-keys.js';
 import type { CacheSettings } from './cache-options.js';
@@ -58,8 +59,7 @@ export class TwoLevelCache {
   readonly #flights = new Map<string, Flight>();
   /** Each key's running flights, including outdated ones. `ended` wakes the calls that are queued behind them. */
   readonly #active = new Map<string, { count: number; ended?: Wakeup | undefined }>();
-  readonly #closing = new AbortController();
-  #onClose: Disposable | undefined;
+  readonly #scope = new TaskScope(() => this.#release());
   #running: Promise<void> | undefined;
   #starting: Promise<unknown> | undefined;
   #settled: Wakeup | undefined;
@@ -83,7 +83,6 @@ export class TwoLevelCache {
         this.#invalidated(id, revision);
       },
       settled: () => this.#wake(),
-      storeClosed: () => void this.close(),
     });
   }
 
@@ -155,13 +154,14 @@ export class TwoLevelCache {
   }
 
   close(): Promise<void> {
-    this.#closing.abort();
-    this.#onClose?.[Symbol.dispose]();
+    return this.#scope.close();
+  }
+
+  #release(): void {
     this.#feed.currentAtMs = -Infinity;
     this.#l1.invalidate(allKeys, Infinity);
     this.#wake();
     for (const { ended } of this.#active.values()) ended?.resolve();
-    return Promise.resolve();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -170,12 +170,12 @@ export class TwoLevelCache {
 
   #call(opts: CallOptions | undefined): Call {
     const call = new Call(callOptions(opts), this.#settings.clock);
-    if (this.#closing.signal.aborted) throw closedError(`the cache '${this.name}'`);
+    if (this.#scope.closed) throw closedError(`the cache '${this.name}'`);
     return call;
   }
 
   #assertUsable(): void {
-    if (this.#closing.signal.aborted) throw closedError(`the cache '${this.name}'`);
+    if (this.#scope.closed) throw closedError(`the cache '${this.name}'`);
     if (this.#feed.refusal !== undefined) throw this.#feed.refusal;
   }
 
@@ -183,8 +183,8 @@ export class TwoLevelCache {
   #start(): Promise<unknown> {
     if (this.#running !== undefined) return this.#starting!;
     const { clock, logger } = this.#settings;
-    this.#onClose = this.#kv.onClose(() => this.close());
-    this.#running = inRootContext(() => this.#l1.open().then(() => this.#feed.run(this.#closing.signal)));
+    const { signal, close } = this.#scope.closeWith(this.#kv, 'resources');
+    this.#running = inRootContext(() => this.#l1.open().then(() => this.#feed.run(signal).then(close)));
     this.#running.catch((error: unknown) => report(logger, `the cache '${this.name}' cannot start`, error));
     this.#starting = new Call({ timeoutMs: firstWaitMs }, clock).wait(this.#nextSettled()).catch(() => undefined);
     return this.#starting;

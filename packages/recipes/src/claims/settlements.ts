@@ -1,6 +1,7 @@
 import type { AnyOp, Kv, TxnOp } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { batchIsRefused } from '../kernel/errors.js';
+import { TaskScope } from '../kernel/task-scope.js';
 
 export type AnyTxnOp = TxnOp<readonly AnyOp[], readonly AnyOp[]>;
 
@@ -24,6 +25,8 @@ const batchMax = 100;
 export class Settlements {
   readonly #kv: Kv;
   readonly #queue: Settlement[] = [];
+  /** A closing store completes the writes that it has been given, in order, and refuses later ones. */
+  readonly #scope = new TaskScope(() => this.flush());
   #sending = false;
 
   constructor(kv: Kv) {
@@ -33,8 +36,10 @@ export class Settlements {
   /** @param id of the claimed item. Two operations on one item never share a transaction. */
   write(id: string, operation: AnyTxnOp): Promise<Settled> {
     return new Promise((resolve, reject) => {
+      this.#scope.closeWith(this.#kv, 'resources');
       this.#queue.push({ id, operation, resolve, reject });
-      if (!this.#sending) void inRootContext(() => this.#sendAll());
+      if (this.#scope.closed) this.flush();
+      else if (!this.#sending) void inRootContext(() => this.#sendAll());
     });
   }
 
@@ -45,22 +50,11 @@ export class Settlements {
 
   async #sendAll(): Promise<void> {
     this.#sending = true;
-    const onClose = this.#flushOnClose();
     // Consumers that were resumed together join the same batch.
     await Promise.resolve();
     while (this.#queue.length > 0) await this.#send(this.#nextBatch());
-    onClose?.[Symbol.dispose]();
+    this.#scope.detach();
     this.#sending = false;
-  }
-
-  /** A closing store completes the writes that it has been given, in order, and refuses later ones. */
-  #flushOnClose(): Disposable | undefined {
-    try {
-      return this.#kv.onClose(() => this.flush());
-    } catch {
-      // The store is closed, which the write will report.
-      return undefined;
-    }
   }
 
   #nextBatch(): Settlement[] {

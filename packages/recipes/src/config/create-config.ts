@@ -1,5 +1,6 @@
-import { guardedLogger, type AnyKv, type CallOptions, type Kv } from '@coterie/kv';
+import { guardedLogger, type AnyKv, type CallOptions, type Kv, type Logger } from '@coterie/kv';
 import { callOptions, checkFlag, checkFunction, endlessOptions, optionsOf } from '../kernel/arguments.js';
+import { loggerOf } from '../kernel/background.js';
 import { Deadline } from '../kernel/call.js';
 import { checkInteger } from '../kernel/numbers.js';
 import { sessionsOf, type SessionOptions } from '../kernel/sessions.js';
@@ -118,7 +119,7 @@ export function createConfig(kv: AnyKv, opts?: ConfigOptions): ConfigCentre {
     clock,
     randomBytes,
     wallNow: () => Math.floor(wallTime(clock)),
-    logger: guardedLogger(logger),
+    logger: guardedLogger(loggerOf(kv, logger)),
   };
 
   function namespace<C extends object>(name: string, own?: ConfigNamespaceOptions<C>): ConfigNamespace<C> {
@@ -133,7 +134,7 @@ export function createConfig(kv: AnyKv, opts?: ConfigOptions): ConfigCentre {
     return new Namespace<C>({ ...shared, name, readerId, keys: keysOf(name), schema, secrets, policy, keep });
   }
 
-  return {
+  const centre: ConfigCentre = {
     namespace,
     namespaces: (call) => listNamespaces(view, clock, call),
     async *audit(query) {
@@ -142,4 +143,9 @@ export function createConfig(kv: AnyKv, opts?: ConfigOptions): ConfigCentre {
       yield* namespace(name).audit(rest);
     },
   };
+  loggers.set(centre, shared.logger);
+  return centre;
 }
+
+/** The default logger of the HTTP handlers of a centre. */
+export const loggers = new WeakMap<ConfigCentre, Logger>();

@@ -1,9 +1,9 @@
 import type { AnyKv, CallOptions } from '@coterie/kv';
 import { callOptions, checkFunction } from '../kernel/arguments.js';
+import { loggerOf } from '../kernel/background.js';
 import { Call } from '../kernel/call.js';
 import { keyOf } from '../kernel/names.js';
 import { paced, pauseOf } from '../kernel/pacing.js';
-import { report, warn } from '../kernel/report.js';
 import { sessionsOf, type SessionOptions } from '../kernel/sessions.js';
 import { wallTime } from '../kernel/system-clock.js';
 import { jobOptions, policyOf, type JobOptions } from './job-options.js';
@@ -64,7 +64,7 @@ export interface Cron<T extends AnyKv> {
  */
 export function createCron<T extends AnyKv>(kv: T, opts?: SessionOptions): Cron<T> {
   const sessions = sessionsOf(kv, opts);
-  const { clock } = sessions;
+  const [{ clock }, logger] = [sessions, loggerOf(kv, opts?.logger)];
   return {
     async schedule(name, expression, fn, options) {
       const { signal, timeoutMs, tz, ...how } = callOptions(options, jobOptions);
@@ -87,11 +87,10 @@ export function createCron<T extends AnyKv>(kv: T, opts?: SessionOptions): Cron<
         history: new RunHistory(kv, name),
         wallNow: () => wallTime(clock),
         run: (run) => fn(run),
-        report: (error) => report(opts?.logger, `job '${name}'`, error),
-        warn: (message) => warn(opts?.logger, { job: name }, `job '${name}': ${message}`),
+        logger,
       });
       await paced(kv, call, () => job.begin(call));
-      job.onClose(registerJob(kv, name, { order, close: () => job.close() }, opts?.logger));
+      job.onClose(registerJob(kv, name, { order, close: () => job.close() }, logger));
       return job;
     },
     remove: async (name, call) => removeJob(kv, sessions, name, callOptions(call)),

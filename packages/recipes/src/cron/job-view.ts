@@ -1,12 +1,6 @@
-import { CoterieError } from '@coterie/errors';
-import type { Entry, Kv } from '@coterie/kv';
-import { Backoff } from '@coterie/system';
-import { storeIsClosed } from '../kernel/errors.js';
-import { pauseOf } from '../kernel/pacing.js';
+import type { Entry } from '@coterie/kv';
 import type { QueueEntry, Ticket } from '../kernel/queue.js';
-import { readRange, type RangeState } from '../kernel/read-range.js';
-import type { RecipeClock } from '../kernel/system-clock.js';
-import { sleep } from '../kernel/waiting.js';
+import type { State } from '../kernel/states.js';
 import type { JobPlace } from './job-place.js';
 import type { JobState, Schedule } from './job-state.js';
 
@@ -26,55 +20,7 @@ export interface JobSnapshot {
   readonly runs: readonly QueueEntry[];
 }
 
-/** The job to follow. */
-export interface FollowedJob {
-  readonly kv: Kv<string, unknown>;
-  readonly place: JobPlace;
-  readonly clock: RecipeClock;
-  readonly signal: AbortSignal;
-}
-
-/**
- * Reports a job at `revision` and after every later change, until the signal fires or the store closes. Revisions are
- * skipped only when the store no longer has them.
- */
-export async function followJob(
-  { kv, place, clock, signal }: FollowedJob,
-  revision: number,
-  onSnapshot: (snapshot: JobSnapshot) => void,
-): Promise<void> {
-  const ranges = [{ prefix: place.prefix }, { prefix: place.participants }];
-  const backoff = new Backoff();
-  let at: number | undefined = revision;
-  while (!signal.aborted) {
-    try {
-      const entries = new Map<string, Entry<string, unknown>>();
-      for (const range of ranges) {
-        const read: RangeState<unknown> = await readRange(kv, range, { signal, revision: at });
-        at ??= read.revision;
-        for (const entry of read.entries) entries.set(entry.key, entry);
-      }
-      await pauseOf(kv);
-      onSnapshot(snapshotOf(place, at!, entries));
-      for await (const batch of kv.watch({ anyOf: ranges }, { fromRevision: at! + 1, signal })) {
-        for (const { type, entry } of batch.events) {
-          if (type === 'put') entries.set(entry.key, entry);
-          else entries.delete(entry.key);
-        }
-        at = batch.revision;
-        onSnapshot(snapshotOf(place, at, entries));
-        backoff.reset();
-      }
-      return;
-    } catch (error) {
-      if (storeIsClosed(error)) return;
-      if (!(error instanceof CoterieError && error.retryable)) at = undefined;
-      await sleep(backoff.next(), clock, signal);
-    }
-  }
-}
-
-function snapshotOf(place: JobPlace, revision: number, entries: Map<string, Entry<string, unknown>>): JobSnapshot {
+export function snapshotOf(place: JobPlace, entries: State<unknown>): JobSnapshot {
   const participants = new Map<string, Schedule & { readonly rank: number }>();
   const runs: QueueEntry[] = [];
   for (const { key, value, createRevision } of entries.values()) {
@@ -85,5 +31,5 @@ function snapshotOf(place: JobPlace, revision: number, entries: Map<string, Entr
     participants.set(key, { expression, tz, rank: Math.min(rank, createRevision) });
   }
   const state = entries.get(place.stateKey) as Entry<string, JobState> | undefined;
-  return { revision, state, participants, runs };
+  return { revision: entries.revision, state, participants, runs };
 }

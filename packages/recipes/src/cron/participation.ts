@@ -56,7 +56,7 @@ export class Participation {
         });
         this.#value = { ...this.#value, rank: this.#value.rank ?? revision };
         this.#announced = { session, id, revision };
-        session.enter(id, { lost: this.#onLost, stop: () => Promise.resolve() });
+        session.enter(id, { lost: this.#onLost });
         return;
       } catch (error) {
         if (mayBeApplied(error)) session.remove(this.#kv.op.delete(this.#prefix + id));

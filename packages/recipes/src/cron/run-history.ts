@@ -1,6 +1,8 @@
 import type { AnyKv, CallOptions, Compare, Kv } from '@coterie/kv';
-import { revisionIsGone } from '../kernel/errors.js';
+import { isLasting, revisionIsGone } from '../kernel/errors.js';
+import { follow } from '../kernel/follow.js';
 import { keyOf } from '../kernel/names.js';
+import type { Loop } from '../kernel/retry.js';
 
 /** A run that has completed or failed. */
 export interface EndedRun {
@@ -97,20 +99,11 @@ export class RunHistory {
   }
 
   /** Yields runs as they end from now on, on any peer. */
-  async *follow(signal: AbortSignal): AsyncGenerator<EndedRun, undefined> {
-    for (;;) {
-      try {
-        for await (const { events } of this.#kv.watch({ prefix: this.#prefix }, { only: 'put', signal })) {
-          for (const event of events) {
-            if (event.type === 'put') yield endedOf(event.entry.value);
-          }
-        }
-        return undefined;
-      } catch (error) {
-        // The next watch starts at the current revision, so this cannot repeat at once.
-        if (!revisionIsGone(error)) throw error;
-      }
-    }
+  async *follow(loop: Loop): AsyncGenerator<EndedRun, undefined> {
+    const following = { ...loop, since: 'changes', isFatal: isLasting } as const;
+    for await (const { events } of follow(this.#kv, () => [{ prefix: this.#prefix }], following))
+      for (const event of events) if (event.type === 'put') yield endedOf(event.entry.value);
+    return undefined;
   }
 }
 

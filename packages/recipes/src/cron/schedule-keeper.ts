@@ -1,13 +1,13 @@
-import { CoterieError } from '@coterie/errors';
 import { onceAborted, type Kv } from '@coterie/kv';
-import { Backoff, inRootContext } from '@coterie/system';
 import { Call } from '../kernel/call.js';
-import { storeIsClosed } from '../kernel/errors.js';
+import { pauseOf } from '../kernel/pacing.js';
+import { repeat, type Loop } from '../kernel/retry.js';
 import type { Sessions } from '../kernel/sessions.js';
+import { statesOf } from '../kernel/states.js';
 import { sleep } from '../kernel/waiting.js';
 import type { JobPlace } from './job-place.js';
 import { sameSchedule, type JobState, type Schedule } from './job-state.js';
-import { followJob, type JobSnapshot } from './job-view.js';
+import { snapshotOf, type JobSnapshot } from './job-view.js';
 import { Participation } from './participation.js';
 import type { RunHistory } from './run-history.js';
 import { timesOf } from './times.js';
@@ -19,9 +19,10 @@ export interface KeeperParts {
   readonly schedule: Schedule;
   readonly history: RunHistory;
   readonly wallNow: () => number;
-  readonly report: (error: unknown) => void;
+  /** Its signal aborts when the job closes. */
+  readonly loop: Loop;
   readonly warn: (message: string) => void;
-  /** Called when `snapshot` or `closed` has changed. */
+  /** Called when `snapshot` has changed. */
   readonly onChange: () => void;
 }
 
@@ -52,7 +53,6 @@ interface Deletion {
 export class ScheduleKeeper {
   readonly #parts: KeeperParts;
   readonly #participation: Participation;
-  readonly #closing = new AbortController();
   #changed = new AbortController();
   #snapshot: JobSnapshot | undefined;
   #deletion: Deletion | undefined;
@@ -63,30 +63,24 @@ export class ScheduleKeeper {
   #abandonedWallMs: number | undefined;
   /** Since when the stored schedule has differed from this one, by the monotonic clock. */
   #differsSinceMs: number | undefined;
-  #keeping: Promise<void> | undefined;
 
   constructor(parts: KeeperParts) {
     this.#parts = parts;
     const { kv, sessions, place, schedule } = parts;
     this.#participation = new Participation(kv, sessions, place.participants, schedule, () => this.#changed.abort());
-    onceAborted(this.#closing.signal, parts.onChange);
   }
 
   get snapshot(): JobSnapshot | undefined {
     return this.#snapshot;
   }
 
-  /** Whether it or its store is closed. */
-  get closed(): boolean {
-    return this.#closing.signal.aborted;
-  }
-
   /**
    * Sets this process's schedule for all.
+   * @returns the revision at which it was set
    * @throws CoterieError the errors of any write
    */
-  async begin(call: Call): Promise<void> {
-    const { kv, place, schedule, sessions, wallNow } = this.#parts;
+  async begin(call: Call): Promise<number> {
+    const { kv, place, schedule, wallNow } = this.#parts;
     const stateOf = (value: unknown): JobState | undefined => {
       const state = value as JobState | undefined;
       if (state !== undefined && sameSchedule(state, schedule))
@@ -95,21 +89,21 @@ export class ScheduleKeeper {
     };
     await this.#participation.announce(call);
     try {
-      const { revision } = await kv.update(place.stateKey, stateOf, call.rest());
-      const followed = { kv, place, clock: sessions.clock, signal: this.#closing.signal };
-      void inRootContext(() =>
-        followJob(followed, revision, (snapshot) => this.#onSnapshot(snapshot)).then(() => this.#closing.abort()),
-      );
+      return (await kv.update(place.stateKey, stateOf, call.rest())).revision;
     } catch (error) {
       this.#participation.withdraw();
       throw error;
     }
-    this.#keeping = inRootContext(() => this.#keep());
   }
 
-  async close(): Promise<void> {
-    this.#closing.abort();
-    await this.#keeping;
+  /** Reads the job at `revision` and after every later change, until it or its store closes. */
+  async follow(revision: number | undefined): Promise<void> {
+    const { kv, place, loop } = this.#parts;
+    const ranges = [{ prefix: place.prefix }, { prefix: place.participants }];
+    for await (const state of statesOf(kv, ranges, { ...loop, since: 'now', revision })) {
+      if (state.isWhole) await pauseOf(kv);
+      this.#onSnapshot(snapshotOf(place, state));
+    }
   }
 
   #onSnapshot(snapshot: JobSnapshot): void {
@@ -134,23 +128,15 @@ export class ScheduleKeeper {
     this.#abandonedWallMs = served ? undefined : (this.#abandonedWallMs ?? wallNow());
   }
 
-  async #keep(): Promise<void> {
-    const { sessions, report } = this.#parts;
-    const { signal } = this.#closing;
+  /** Runs until the job or its store closes. */
+  async keep(): Promise<void> {
+    const { signal, clock } = this.#parts.loop;
     const unlisten = onceAborted(signal, () => this.#changed.abort());
-    const backoff = new Backoff();
-    while (!signal.aborted) {
+    await repeat(this.#parts.loop, async () => {
       const changed = (this.#changed = new AbortController());
-      try {
-        const waitMs = await this.#reconcile(new Call({ signal }, sessions.clock));
-        backoff.reset();
-        await sleep(Math.min(waitMs, sleepMsMax), sessions.clock, changed.signal);
-      } catch (error) {
-        if (storeIsClosed(error) || signal.aborted) break;
-        if (!(error instanceof CoterieError && error.retryable)) report(error);
-        await sleep(backoff.next(), sessions.clock, signal);
-      }
-    }
+      const waitMs = await this.#reconcile(new Call({ signal }, clock));
+      await sleep(Math.min(waitMs, sleepMsMax), clock, changed.signal);
+    });
     unlisten();
     this.#participation.withdraw();
   }

@@ -1,23 +1,26 @@
 import { CoterieError } from '@coterie/errors';
-import type { AnyKv, CallOptions, Closable, EndlessOptions, Kv } from '@coterie/kv';
-import { Backoff, inRootContext } from '@coterie/system';
-import { tryAcquire, type Wanted } from '../kernel/acquire.js';
+import type { AnyKv, AnyOp, CallOptions, Closable, EndlessOptions, Kv, Logger } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
 import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
+import { isLasting } from '../kernel/errors.js';
 import { fencedKv, type FencedKv } from '../kernel/fenced-kv.js';
 import type { Holding } from '../kernel/holding.js';
 import { meterOf } from '../kernel/meters.js';
 import { endless } from '../kernel/observing.js';
-import { ticketsOf, type QueueEntry, type Ticket } from '../kernel/queue.js';
+import type { QueueEntry, Ticket } from '../kernel/queue.js';
+import { report, warn } from '../kernel/report.js';
+import { repeat, retry, type Loop } from '../kernel/retry.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { startTimer } from '../kernel/system-clock.js';
 import { pauseOf } from '../kernel/pacing.js';
-import { sleep } from '../kernel/waiting.js';
+import { isClosing, TaskScope } from '../kernel/task-scope.js';
 import { removalOps } from '../locks/release.js';
 import type { JobPolicy } from './job-options.js';
 import { placeOfJob, type JobPlace } from './job-place.js';
 import { dueOf, type Due, type JobState, type RunningRun } from './job-state.js';
 import type { JobSnapshot } from './job-view.js';
+import { claimRun } from './run-claim.js';
 import type { EndedRun, RunHistory } from './run-history.js';
 import { ScheduleKeeper } from './schedule-keeper.js';
 import type { Times } from './times.js';
@@ -65,9 +68,7 @@ export interface JobParts<T extends AnyKv> {
   readonly history: RunHistory;
   readonly wallNow: () => number;
   readonly run: (run: CronRun<T>) => unknown;
-  /** Receives background errors. */
-  readonly report: (error: unknown) => void;
-  readonly warn: (message: string) => void;
+  readonly logger: Logger | undefined;
 }
 
 /** The longest sleep, so that the wall clock is checked soon after a system suspend. */
@@ -89,9 +90,10 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
   readonly #kv: Kv<string, Ticket | JobState>;
   readonly #place: JobPlace;
   readonly #keeper: ScheduleKeeper;
-  readonly #closing = new AbortController();
+  readonly #scope = new TaskScope(() => this.#leave());
+  readonly #loop: Loop;
   readonly #running = new Map<Holding, Promise<void>>();
-  #looping: Promise<void> | undefined;
+  #looping: Promise<unknown> | undefined;
   #wake: (() => void) | undefined;
 
   constructor(parts: JobParts<T>) {
@@ -99,10 +101,16 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     this.#parts = parts;
     this.#kv = parts.kv.withEncoding<Ticket | JobState>({ value: 'json' }).withEncoding({ key: 'utf8' });
     this.#place = placeOfJob(parts.name);
-    const { expression, tz } = parts;
+    const { expression, tz, logger, sessions } = parts;
+    const [what, fields] = [this.#place.runs.name, { job: parts.name }];
+    this.#loop = { clock: sessions.clock, signal: this.#scope.signal, logger, what: `${what}: a store call`, fields };
     const kv = parts.kv.withEncoding<unknown>({ value: 'json' }).withEncoding({ key: 'utf8' });
     const onChange = () => this.#wake?.();
-    this.#keeper = new ScheduleKeeper({ ...parts, kv, place: this.#place, schedule: { expression, tz }, onChange });
+    this.#keeper = new ScheduleKeeper({
+      ...parts,
+      ...{ kv, place: this.#place, schedule: { expression, tz }, onChange, loop: this.#loop },
+      warn: (message) => warn(logger, fields, `${what}: ${message}`),
+    });
   }
 
   #idOf(at: number): string {
@@ -114,56 +122,48 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
    * @throws CoterieError the errors of any write
    */
   async begin(call: Call): Promise<void> {
-    await this.#keeper.begin(call);
-    this.#looping = inRootContext(() => this.#loop());
+    const [{ kv }, { close }, keeper] = [this.#parts, this.#scope, this.#keeper];
+    const first = [await keeper.begin(call)];
+    if (isClosing(kv)) void close();
+    else this.#scope.closeWith(kv, 'work', close);
+    // After a malformed record, it starts again from the current state.
+    inRootContext(() => void retry(this.#loop, () => keeper.follow(first.pop())).then(close));
+    this.#looping = inRootContext(() => Promise.all([keeper.keep(), repeat(this.#loop, () => this.#step())]));
   }
 
   onClose(fn: () => void): void {
-    if (this.#closing.signal.aborted) fn();
-    else this.#closing.signal.addEventListener('abort', fn, { once: true });
+    if (this.#scope.closed) fn();
+    else this.#scope.signal.addEventListener('abort', fn, { once: true });
   }
 
   next(): Date | undefined {
-    if (this.#closing.signal.aborted) return undefined;
+    if (this.#scope.closed) return undefined;
     const at = this.#parts.times.next(this.#parts.wallNow());
     return at === undefined ? undefined : new Date(at);
   }
 
   runs(opts?: EndlessOptions): AsyncIterableIterator<EndedRun> {
-    return endless(opts, (signal) => this.#parts.history.follow(signal), this.#closing.signal);
+    return endless(opts, (signal) => this.#parts.history.follow({ ...this.#loop, signal }), this.#scope.signal);
   }
 
   async history(opts?: CallOptions): Promise<readonly EndedRun[]> {
     return this.#parts.history.latest(callOptions(opts));
   }
 
-  async #loop(): Promise<void> {
-    const { kv, sessions, report } = this.#parts;
-    const { signal } = this.#closing;
-    const backoff = new Backoff();
-    while (!this.#keeper.closed) {
-      try {
-        // Many jobs may be due in the same second.
-        await pauseOf(kv);
-        const { snapshot } = this.#keeper;
-        const nowMs = this.#parts.wallNow();
-        const action = snapshot && this.#actionOf(snapshot, nowMs);
-        if (action !== undefined) await this.#act(action);
-        // An action changes the job, or fails because another process did. Either way a new snapshot follows.
-        if (this.#keeper.snapshot === snapshot) await this.#sleep(nowMs);
-        backoff.reset();
-      } catch (error) {
-        const { code, retryable } = error as Partial<CoterieError>;
-        if (code === 'ERR_CLOSED' || signal.aborted) return;
-        if (retryable !== true) report(error);
-        await sleep(backoff.next(), sessions.clock, signal);
-      }
-    }
+  async #step(): Promise<void> {
+    // Many jobs may be due in the same second.
+    await pauseOf(this.#parts.kv);
+    const { snapshot } = this.#keeper;
+    const nowMs = this.#parts.wallNow();
+    const action = snapshot && this.#actionOf(snapshot, nowMs);
+    if (action !== undefined) await this.#act(action);
+    // An action changes the job, or fails because another process did. Either way a new snapshot follows.
+    if (this.#keeper.snapshot === snapshot) await this.#sleep(nowMs);
   }
 
   /** Waits until the job changes, or its first run after `sinceMs` is due. */
   async #sleep(sinceMs: number): Promise<void> {
-    if (this.#keeper.closed) return;
+    if (this.#scope.closed) return;
     const { times, wallNow, sessions } = this.#parts;
     const waitMs = Math.max(1, Math.min(sleepMsMax, (times.next(sinceMs) ?? Infinity) - wallNow()));
     let timer: unknown;
@@ -177,7 +177,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
   #actionOf({ state: entry, runs }: JobSnapshot, nowMs: number): Action | undefined {
     const { expression, tz, times, policy } = this.#parts;
     // Another process has set a different schedule, so this one stands by.
-    if (this.#keeper.closed || entry?.value.expression !== expression || entry.value.tz !== tz) return undefined;
+    if (this.#scope.closed || entry?.value.expression !== expression || entry.value.tz !== tz) return undefined;
     const due = dueOf(entry.value, new Set(runs.map(({ ticket }) => ticket.data as number)), times, policy, nowMs);
     return due === undefined ? undefined : { due, state: entry.value, stateRevision: entry.modRevision, runs };
   }
@@ -199,7 +199,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
   }
 
   /** Starts a run, unless another process is first. */
-  async #claim({ stateRevision, runs }: Action, at: number, state: JobState): Promise<void> {
+  async #claim({ state: before, stateRevision, runs }: Action, at: number, state: JobState): Promise<void> {
     const { kv, sessions, policy, history } = this.#parts;
     const { op, cmp } = this.#kv;
     const replaced = policy.overlap === 'replace' ? runs : [];
@@ -209,31 +209,28 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     const over = new Map(replaced.map(({ ticket }) => [ticket.data as number, ticket.member]));
     const running = state.running.filter(({ at: due }) => !over.has(due));
     const records = [...over].map(([due, by]) => history.putOf({ id: this.#idOf(due), at: due, by, ok: false, error }));
-    const wanted: Wanted = {
-      kv: ticketsOf(kv),
-      sessions,
-      name: this.#place.runs.name,
-      queues: [this.#place.runs],
-      ticket: { data: at },
-      exclusive: policy.overlap === 'forbid',
-      extra: {
-        compare: [cmp.modRevision(this.#place.stateKey, '==', stateRevision)],
-        success: [
-          op.put(this.#place.stateKey, { ...state, running }),
-          ...replaced.flatMap((run) => removalOps(kv, this.#place.runs, run, why)),
-          ...records,
-        ],
-      },
-    };
-    const holding = await tryAcquire(wanted, new Call({ signal: this.#closing.signal }, sessions.clock));
-    if (holding === undefined) return;
+    const { stateKey, runs: queue } = this.#place;
+    const isAlone = policy.overlap === 'forbid' ? [cmp.version({ prefix: queue.prefix }, '==', 0)] : [];
+    const compare = [...isAlone, cmp.modRevision(stateKey, '==', stateRevision)];
+    const removals = replaced.flatMap((run) => removalOps(kv, queue, run, why));
+    const success = [op.put(stateKey, { ...state, running }), ...removals, ...records];
+    const call = new Call({ signal: this.#scope.signal }, sessions.clock);
+    const holding = await claimRun(kv, sessions, { runs: queue, at, compare, success }, call, this.#loop);
+    if (holding?.held !== true) return;
+    if (this.#scope.closed || isClosing(kv)) return this.#handBack(holding, at, before.last);
     const work = holding.during(this.#run(holding, at)).finally(() => this.#running.delete(holding));
     this.#running.set(holding, work);
     sessions.clock.waitFor?.(work);
   }
 
+  /** Makes a run that has not started due again. If a later one has overtaken it, it counts as missed. */
+  #handBack(holding: Holding, at: number, last: number): Promise<void> {
+    if (this.#parts.policy.again) return holding.close();
+    return this.#end(holding, at, [], (state) => (state.last === at ? { ...state, last } : state));
+  }
+
   async #run(holding: Holding, at: number): Promise<void> {
-    const { kv, run, report, sessions, policy } = this.#parts;
+    const { kv, run, sessions, policy, history } = this.#parts;
     const scheduledAt = new Date(at);
     const id = this.#idOf(at);
     const startedMs = sessions.clock.now();
@@ -243,44 +240,43 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
       await run({ id, scheduledAt, signal, token, kv: fencedKv(kv, holding) });
     } catch (reason) {
       // A run that was stopped because this process is closing is repeated elsewhere, as after a crash.
-      if (policy.again && holding.held && holding.signal.aborted) return holding.close();
+      if (policy.again && holding.held && (holding.signal.aborted || isClosing(kv))) return holding.close();
       error = String(reason);
-      report(reason);
+      this.#report(reason);
     }
     const meter = meterOf(kv).cronRuns.of(this.name);
     meter.record(error === undefined, sessions.clock.now() - startedMs);
-    try {
-      const outcome = error === undefined ? { ok: true } : { ok: false, error };
-      await this.#finish(holding, at, { id, at, by: sessions.member, ...outcome });
-    } catch (reason) {
-      // A run whose end is not stored counts as the run of a dead process.
-      report(reason);
-      await holding.close();
-    }
+    const outcome = error === undefined ? { ok: true } : { ok: false, error };
+    await this.#end(holding, at, [history.putOf({ id, at, by: sessions.member, ...outcome })]);
   }
 
-  /** Records a run and releases its entry, in one revision. */
-  async #finish(holding: Holding, at: number, record: Parameters<RunHistory['putOf']>[0]): Promise<void> {
-    const { history } = this.#parts;
-    const { op, cmp } = this.#kv;
-    for (let attempt = 0; attempt < writeAttempts && holding.held; attempt++) {
-      const entry = await this.#kv.get(this.#place.stateKey);
-      const state = entry?.value as JobState | undefined;
-      const rest = state && { ...state, running: state.running.filter((run) => run.at !== at) };
-      const { succeeded } = await this.#kv.txn({
-        compare: [holding.cmp(), cmp.modRevision(this.#place.stateKey, '==', entry?.modRevision ?? 0)],
-        success: [
-          ...(rest === undefined ? [] : [op.put(this.#place.stateKey, rest)]),
-          ...holding.entries.keys.map((key) => op.delete(key)),
-          history.putOf(record),
-        ],
-      });
-      if (!succeeded) continue;
-      holding.lost('the run has ended');
-      await history.prune();
-      return;
+  /** Removes a run and its entry, in one revision. If that fails for good, it counts as the run of a dead process. */
+  async #end(holding: Holding, at: number, records: AnyOp[], change = (state: JobState) => state): Promise<void> {
+    const [{ op, cmp }, { stateKey }, { signal }] = [this.#kv, this.#place, holding.session.lease];
+    const key = holding.entries.keys[0]!;
+    const write = async (): Promise<boolean> => {
+      for (let attempt = 0; attempt < writeAttempts && holding.held; attempt++) {
+        const entry = await this.#kv.get(stateKey, { signal });
+        const state = entry?.value as JobState | undefined;
+        const rest = state && change({ ...state, running: state.running.filter((run) => run.at !== at) });
+        const compare = [holding.cmp(), cmp.modRevision(stateKey, '==', entry?.modRevision ?? 0)];
+        const success = [...(rest === undefined ? [] : [op.put(stateKey, rest)]), op.delete(key), ...records];
+        const done = await this.#kv.txn({ compare, success, failure: [op.get(key)] }, { signal });
+        if (done.succeeded || done.results[0] === undefined) holding.lost('the run has ended');
+        if (done.succeeded) return true;
+      }
+      return false;
+    };
+    try {
+      if (await retry({ ...this.#loop, signal, isFatal: isLasting }, write)) await this.#parts.history.prune();
+    } catch (error) {
+      this.#report(error);
     }
     await holding.close();
+  }
+
+  #report(error: unknown): void {
+    report(this.#parts.logger, this.#place.runs.name, error);
   }
 
   /** Records a run whose process has died. */
@@ -296,12 +292,16 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     });
   }
 
+  close(): Promise<void> {
+    return this.#scope.close();
+  }
+
   /** Leaves the job, and waits for this process's runs. */
-  async close(): Promise<void> {
-    this.#closing.abort();
+  async #leave(): Promise<void> {
+    this.#wake?.();
     const reason = new CoterieError('ERR_CLOSED', { message: `${this.#place.runs.name} is closed here` });
     for (const holding of this.#running.keys()) holding.stopWork(reason);
-    await Promise.allSettled([...this.#running.values(), this.#looping, this.#keeper.close()]);
+    await Promise.allSettled([...this.#running.values(), this.#looping]);
   }
 
   [Symbol.asyncDispose](): Promise<void> {

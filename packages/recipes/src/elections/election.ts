@@ -1,9 +1,9 @@
 import { type AnyKv, type CallOptions, type EndlessOptions, jsonText, type Logger } from '@coterie/kv';
 import { acquire, type Wanted } from '../kernel/acquire.js';
 import { callOptions } from '../kernel/arguments.js';
+import { loggerOf } from '../kernel/background.js';
 import { Call } from '../kernel/call.js';
 import { ticketsOf, type Queue } from '../kernel/queue.js';
-import { report } from '../kernel/report.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { HeldLead, type Lead } from './lead.js';
 import { observeLeader, type Leader } from './observe.js';
@@ -54,7 +54,7 @@ export interface ElectionParts<T extends AnyKv> {
 export function electionAt<T extends AnyKv, D>({ kv, sessions, queue, logger }: ElectionParts<T>): Election<T, D> {
   const { clock, ttlMs } = sessions;
   const tickets = ticketsOf(kv);
-  const reportFailure = (error: unknown): void => report(logger, `${queue.name}: the work of the leader failed`, error);
+  const work = { kv, clock, ttlMs, name: queue.name, logger: loggerOf(kv, logger) };
   const campaign = async (opts?: CallOptions & { value?: D | undefined }): Promise<HeldLead<T, D>> => {
     const { value, ...call } = callOptions(opts, ['value']);
     if (value !== undefined) jsonText(value, 'value');
@@ -66,6 +66,6 @@ export function electionAt<T extends AnyKv, D>({ kv, sessions, queue, logger }: 
   return {
     campaign,
     observe: (call) => observeLeader<D>({ kv: tickets, prefix: queue.prefix, clock }, call),
-    runWhileLeader: (fn, work) => runWhileLeader({ clock, ttlMs, campaign, report: reportFailure }, fn, work),
+    runWhileLeader: (fn, opts) => runWhileLeader({ ...work, campaign }, fn, opts),
   };
 }

@@ -1,9 +1,11 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
-import type { AnyKv, EndlessOptions } from '@coterie/kv';
-import { Backoff } from '@coterie/system';
+import { onceAborted, type AnyKv, type EndlessOptions } from '@coterie/kv';
 import { checkDuration, checkFunction, endlessOptions } from '../kernel/arguments.js';
-import { storeIsClosed } from '../kernel/errors.js';
+import type { Background } from '../kernel/background.js';
+import { report } from '../kernel/report.js';
+import { again, retry } from '../kernel/retry.js';
 import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
+import { TaskScope } from '../kernel/task-scope.js';
 import { sleep } from '../kernel/waiting.js';
 import type { HeldLead, Lead } from './lead.js';
 
@@ -23,12 +25,11 @@ export interface WorkOptions<D> extends EndlessOptions {
   onError?: 'reject' | 'retry' | undefined;
 }
 
-export interface WorkParts<T extends AnyKv, D> {
-  readonly clock: RecipeClock;
+export interface WorkParts<T extends AnyKv, D> extends Background {
+  readonly kv: T;
+  readonly name: string;
   readonly ttlMs: number;
   campaign(opts: EndlessOptions & { value: D | undefined }): Promise<HeldLead<T, D>>;
-  /** Receives an error of the work before it is retried. */
-  report(error: unknown): void;
 }
 
 const defaultDrainMs = 10_000;
@@ -58,26 +59,45 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
   } = endlessOptions(opts, ['value', 'drainMs', 'onError']);
   checkDuration(drainMs, 'drainMs');
   if (onError !== 'reject' && onError !== 'retry') throw invalidWrite('onError', "must be 'reject' or 'retry'");
-  const backoff = new Backoff();
-  while (!signal.aborted) {
-    let lead: HeldLead<T, D>;
-    try {
-      lead = await parts.campaign({ signal, value });
-    } catch (error) {
-      if (storeIsClosed(error)) return undefined;
-      if (!signal.aborted && !mayCampaignAgain(error)) throw error;
-      await sleep(backoff.next(), forCalls(parts.clock), signal);
-      continue;
+  const { kv, name, logger } = parts;
+  const campaigning = new AbortController();
+  const stopCampaigning = (): void => campaigning.abort();
+  const isFatal = (error: unknown): boolean => !mayCampaignAgain(error);
+  const loop = {
+    clock: forCalls(parts.clock),
+    signal: campaigning.signal,
+    logger,
+    what: `${name}: a campaign`,
+    isFatal,
+  };
+  let lead: HeldLead<T, D> | undefined;
+  const scope = new TaskScope(() => {
+    stopCampaigning();
+    lead?.stop(new CoterieError('ERR_CLOSED', { message: `${name}: the store is closing` }));
+    return terms.catch(() => undefined);
+  });
+  const unlisten = onceAborted(signal, stopCampaigning);
+  const terms = retry(loop, async (progress): Promise<End<Awaited<R>> | typeof again | undefined> => {
+    scope.closeWith(kv, 'work', stopCampaigning);
+    for (; !signal.aborted && !loop.signal.aborted; progress()) {
+      lead = await parts.campaign({ signal: loop.signal, value });
+      if (loop.signal.aborted) return void (await lead.close());
+      const end = await runTerm(parts, lead, fn, signal, drainMs);
+      if (end.how === 'over') continue;
+      // A hook of the closing store may have closed what the work uses.
+      if (end.how === 'done' || (onError === 'reject' && (signal.aborted || !loop.signal.aborted))) return end;
+      report(logger, `${name}: the work of the leader failed`, end.error);
+      // It rejoins at the end of the queue, so a leader that always fails does not starve the others.
+      return again;
     }
-    const end = await runTerm(parts, lead, fn, signal, drainMs);
-    if (end.how === 'done') return end.value;
-    if (end.how === 'over') continue;
-    if (onError === 'reject') throw end.error;
-    parts.report(end.error);
-    // It rejoins at the end of the queue, so a leader that always fails does not starve the others.
-    await sleep(backoff.next(), forCalls(parts.clock), signal);
-  }
-  return undefined;
+    return undefined;
+  });
+  const end = await terms.finally(() => {
+    unlisten();
+    scope.detach();
+  });
+  if (end?.how === 'failed') throw end.error;
+  return end?.how === 'done' ? end.value : undefined;
 }
 
 /** Runs the work under one leadership, and resigns only after the work has ended. */
@@ -108,6 +128,7 @@ async function runTerm<T extends AnyKv, D, R>(
       return end;
     }
     // Work that ignores the signal keeps the leadership for as long as a dead process would.
+    lead.abandon(ended);
     void sleep(parts.ttlMs, parts.clock, settled.signal).then(() => lead.end());
     return { how: 'over' };
   } finally {

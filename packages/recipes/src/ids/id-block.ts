@@ -4,6 +4,7 @@ import { inRootContext } from '@coterie/system';
 import { lenientOptions } from '../kernel/arguments.js';
 import { checkInteger } from '../kernel/numbers.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
+import { TaskScope } from '../kernel/task-scope.js';
 import { waitLimits, within } from '../kernel/waiting.js';
 
 /** Options of an id generator. */
@@ -77,14 +78,13 @@ export class CounterIdBlock implements IdBlock {
   readonly #kv: Kv;
   readonly #settings: Settings;
   readonly #clock: RecipeClock;
-  readonly #closing = new AbortController();
+  readonly #scope = new TaskScope(() => (this.#spans.length = 0));
   /** The reserved blocks in order: at most the current one and a prefetched one. */
   readonly #spans: Span[] = [];
   #fetching: Promise<void> | undefined;
   #exhausted = false;
   /** The last id of the latest block. */
   #highest = 0;
-  #onStoreClose: Disposable | undefined;
 
   constructor(kv: Kv, settings: Settings, clock: RecipeClock) {
     this.name = settings.name;
@@ -143,8 +143,7 @@ export class CounterIdBlock implements IdBlock {
   }
 
   async #fetchSpan(): Promise<void> {
-    this.#onStoreClose ??= this.#kv.onClose(() => this.close());
-    const { signal } = this.#closing;
+    const { signal } = this.#scope.closeWith(this.#kv, 'resources');
     let span: Span;
     try {
       span = await this.#allocate(signal);
@@ -184,15 +183,12 @@ export class CounterIdBlock implements IdBlock {
   }
 
   #assertOpen(): void {
-    if (!this.#closing.signal.aborted) return;
+    if (!this.#scope.closed) return;
     throw new CoterieError('ERR_CLOSED', { message: `the ids of '${this.name}' are closed` });
   }
 
   close(): Promise<void> {
-    this.#spans.length = 0;
-    this.#onStoreClose?.[Symbol.dispose]();
-    this.#closing.abort();
-    return Promise.resolve();
+    return this.#scope.close();
   }
 
   [Symbol.asyncDispose](): Promise<void> {

@@ -1,5 +1,5 @@
 import { CoterieError, hasCode } from '@coterie/errors';
-import type { AnyOp, Compare, Entry, Kv, RangeResult } from '@coterie/kv';
+import type { Entry, Kv, RangeResult } from '@coterie/kv';
 import type { Call } from './call.js';
 import { leaseIsGone, lockLost, mayBeApplied } from './errors.js';
 import { Holding, type Entries } from './holding.js';
@@ -10,16 +10,6 @@ import { limitKey, type Queue, type Ticket } from './queue.js';
 import { SessionWait, type Session } from './session.js';
 import { sessionKeysMax, sessionsMax, type Sessions } from './sessions.js';
 import { wallTime } from './system-clock.js';
-
-/** A session with less than this share of its TTL left is renewed first, or the lock would be lost at once. */
-const remainingShareMin = 1 / 4;
-
-/** Extra compares and operations for the transaction that enters the queues. */
-export interface ExtraWrite {
-  // eslint-disable-next-line @typescript-eslint/no-explicit-any -- of any view
-  readonly compare: readonly Compare<any, any>[];
-  readonly success: readonly AnyOp[];
-}
 
 /** A request to enter one or more queues. */
 export interface Wanted {
@@ -32,7 +22,6 @@ export interface Wanted {
   readonly ticket: Omit<Ticket, 'member'>;
   /** There is one holder at a time, so `tryAcquire` need not enter a queue that has entries. */
   readonly exclusive?: boolean | undefined;
-  readonly extra?: ExtraWrite | undefined;
   /** Another process may move it to the end of the queue, where it keeps waiting. */
   readonly reenters?: boolean | undefined;
   /**
@@ -139,7 +128,7 @@ async function occupy(
       const pause = pauseOf(kv);
       if (pause !== undefined) await call.wait(Promise.race([waiting.end, pause]));
       const { lease } = session;
-      if (lease.remainingMs() < lease.ttlMs * remainingShareMin) {
+      if (session.isExpiring) {
         const lost = () => lockLost(name, 'its session ended while it waited');
         const renewed = lease.renew().catch((error: unknown) => {
           throw leaseIsGone(error) ? lost() : error;
@@ -180,7 +169,7 @@ async function enter(wanted: Wanted, call: Call, ifFree: boolean): Promise<Enter
 
 /** Reads the head of each queue and writes the entries, in one revision. */
 async function enterWith(wanted: Wanted, session: Session, call: Call, ifFree: boolean): Promise<Entered | undefined> {
-  const { kv, queues, ticket, sessions, onEntered, extra } = wanted;
+  const { kv, queues, ticket, sessions, onEntered } = wanted;
   if (session.closing) throw closing(wanted.name);
   const id = session.nextId();
   const keys = queues.map(({ prefix }) => prefix + id);
@@ -189,12 +178,11 @@ async function enterWith(wanted: Wanted, session: Session, call: Call, ifFree: b
   const first = queues.map(({ prefix }) => kv.op.range({ prefix }, { limit: 1 }));
   const limits = onEntered === undefined ? [] : queues.map((queue) => kv.op.get(limitKey(queue)));
   const puts = keys.map((key) => kv.op.put(key, value, { lease: session.lease }));
-  const free = ifFree ? queues.map(({ prefix }) => kv.cmp.version({ prefix }, '==', 0)) : [];
-  const compare = [...free, ...(extra?.compare ?? [])];
+  const compare = ifFree ? queues.map(({ prefix }) => kv.cmp.version({ prefix }, '==', 0)) : [];
   session.listen(kv);
   let done;
   try {
-    done = await kv.txn({ compare, success: [...first, ...limits, ...puts, ...(extra?.success ?? [])] }, call.rest());
+    done = await kv.txn({ compare, success: [...first, ...limits, ...puts] }, call.rest());
   } catch (error) {
     if (mayBeApplied(error)) session.remove(...keys.map((key) => kv.op.delete(key)));
     if (!(hasCode(error, 'ERR_TOO_LARGE') && error.limit === sessionKeysMax)) throw error;

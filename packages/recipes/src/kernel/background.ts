@@ -2,11 +2,11 @@ import type { AnyKv, Logger } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { checkObject } from './arguments.js';
 import { startTimer, unref, type RecipeClock } from './system-clock.js';
-import { clockOf } from './unfenced.js';
+import { clockOf, placeIn } from './unfenced.js';
 
 /** Options of recipes that work in the background without a session. */
 export interface BackgroundOptions {
-  /** Receives background errors. By default, nothing is logged. */
+  /** Receives background errors. Default: the logger of the `Kv`. */
   logger?: Logger | undefined;
   /** Default: the clock of the `Kv`. */
   clock?: RecipeClock | undefined;
@@ -22,8 +22,11 @@ export interface Background {
 export function backgroundOf(kv: AnyKv, { logger, clock = clockOf(kv) }: BackgroundOptions): Background {
   checkObject(clock, 'clock', ['now', 'setInterval', 'clearInterval']);
   if (logger !== undefined) checkObject(logger, 'logger', ['warn', 'error']);
-  return { logger, clock };
+  return { logger: loggerOf(kv, logger), clock };
 }
+
+/** Where a recipe reports its errors. */
+export const loggerOf = (kv: AnyKv, own?: Logger): Logger | undefined => own ?? placeIn(kv).logger;
 
 /** Starts an interval for housekeeping. It keeps neither the process nor the caller's async context alive. */
 export function startIdleTimer(clock: RecipeClock, fn: () => void, ms: number): unknown {

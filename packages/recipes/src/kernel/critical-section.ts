@@ -1,6 +1,6 @@
-import { AsyncLocalStorage } from 'node:async_hooks';
 import { CoterieError } from '@coterie/errors';
 import type { Hold } from './hold.js';
+import { TransientContext } from './system-context.js';
 
 /**
  * The code that runs under a lock: the function passed to `run` and everything it calls, also after an `await`.
@@ -30,9 +30,9 @@ export class CriticalSection {
     fn: () => R | PromiseLike<R>,
   ): Promise<R> {
     const section = new CriticalSection(store, lock, holding);
-    const frame: Frame = { section, outer: firstOpen(current.getStore()) };
+    const frame: Frame = { section, outer: firstOpen(current.value) };
     try {
-      return await current.run(frame, async () => fn());
+      return await current.run(frame, fn);
     } finally {
       frame.section = undefined;
       frame.outer = firstOpen(frame.outer);
@@ -54,7 +54,7 @@ export class CriticalSection {
 
   /** The caller's sections of a lock, innermost first. */
   static *#all(store: object, lock: string): Generator<CriticalSection, undefined> {
-    for (let frame = current.getStore(); frame !== undefined; frame = frame.outer) {
+    for (let frame = current.value; frame !== undefined; frame = frame.outer) {
       const { section } = frame;
       // A task that has outlived its section, or has released the lock, is outside.
       const inside = section !== undefined && !section.holding.released;
@@ -100,7 +100,7 @@ interface Frame {
   outer: Frame | undefined;
 }
 
-const current = new AsyncLocalStorage<Frame>();
+const current = new TransientContext<Frame>();
 
 function firstOpen(innermost: Frame | undefined): Frame | undefined {
   let frame = innermost;

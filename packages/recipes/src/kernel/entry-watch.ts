@@ -1,8 +1,8 @@
-import type { Kv, Range, WatchBatch } from '@coterie/kv';
-import { Backoff, inRootContext } from '@coterie/system';
+import type { Kv, Range } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
+import type { Background } from './background.js';
 import { isForbidden } from './errors.js';
-import type { RecipeClock } from './system-clock.js';
-import { sleep } from './waiting.js';
+import { follow, type Change, type Following } from './follow.js';
 
 /** The keys of one acquisition, which is lost when any of them is deleted. */
 export interface Guarded {
@@ -13,8 +13,7 @@ export interface Guarded {
 }
 
 /** The session that owns the watched entries. */
-export interface EntryOwner {
-  readonly clock: RecipeClock;
+export interface EntryOwner extends Background {
   /** Where other processes write why they deleted an entry, followed by its id. */
   readonly noticePrefix: string;
   noticed(kv: Kv, id: string, why: string): void;
@@ -38,7 +37,7 @@ export class EntryWatch {
     this.#kv = kv;
     this.#owner = owner;
     for (const entry of entries) for (const key of entry.keys) this.#byKey.set(key, entry);
-    const from = start === 'history' ? Math.min(...entries.map(({ revision }) => revision)) + 1 : undefined;
+    const from = start === 'history' ? Math.min(...entries.map(({ revision }) => revision)) : undefined;
     void inRootContext(() => this.#follow(from));
   }
 
@@ -60,45 +59,26 @@ export class EntryWatch {
     this.#closing.abort();
   }
 
-  async #follow(fromRevision: number | undefined): Promise<void> {
-    const { signal } = this.#closing;
-    const backoff = new Backoff();
-    // A notice has the revision of its deletion, so one watch for both always knows the reason.
-    let notices: Range[] = [{ prefix: this.#owner.noticePrefix }];
-    while (!signal.aborted) {
-      const start = fromRevision === undefined ? { initial: true } : { fromRevision };
-      const present = new Set<string>();
-      try {
-        for await (const batch of this.#kv.watch(
-          { anyOf: [...this.#byKey.keys(), ...notices] },
-          { ...start, signal },
-        )) {
-          this.#take(batch, present);
-          if (batch.kind === 'change') backoff.reset();
-        }
-        // A watch ends normally only with its signal or its store.
-        return;
-      } catch (error) {
-        // A named client may have access to its locks but not to the notices.
-        if (isForbidden(error) && notices.length > 0) {
-          notices = [];
-          continue;
-        }
-        // The history may be compacted.
-        fromRevision = undefined;
-        await sleep(backoff.next(), this.#owner.clock, signal);
-      }
-    }
+  async #follow(revision: number | undefined): Promise<void> {
+    const { clock, logger, noticePrefix: prefix } = this.#owner;
+    const loop = { clock, logger, signal: this.#closing.signal, what: 'watching held locks', revision };
+    const watch = async (notices: readonly Range[], following: Following): Promise<void> => {
+      for await (const change of follow(this.#kv, () => [...this.#byKey.keys(), ...notices], following))
+        this.#take(change);
+    };
+    // A notice has the revision of its deletion, so one watch for both always knows the reason. But a named client may
+    // have access to its locks only.
+    await watch([{ prefix }], { ...loop, isFatal: isForbidden }).catch(() => watch([], loop));
   }
 
-  /** @param present the keys of the initial state */
-  #take({ kind, revision, events }: WatchBatch, present: Set<string>): void {
+  #take({ isWhole, revision, events }: Change<string>): void {
+    const present = new Set<string>();
     const { noticePrefix } = this.#owner;
     for (const event of events) {
       if (event.type !== 'put') continue;
       const { key, value } = event.entry;
       if (key.startsWith(noticePrefix)) this.#owner.noticed(this.#kv, key.slice(noticePrefix.length), value);
-      else if (kind === 'initial') present.add(key);
+      else present.add(key);
     }
     for (const event of events) {
       const entry = this.#byKey.get(event.entry.key);
@@ -106,7 +86,7 @@ export class EntryWatch {
       if (event.reason === 'deleted') this.#owner.deleted(entry.id);
       else this.#owner.expired();
     }
-    if (kind !== 'synced') return;
+    if (!isWhole) return;
     // A state that is older than an entry says nothing about it.
     for (const [key, entry] of this.#byKey)
       if (!present.has(key) && entry.revision <= revision) this.#owner.deleted(entry.id);

@@ -15,6 +15,18 @@ export const storeIsClosed = (error: unknown): boolean => hasCode(error, 'ERR_CL
  */
 export const revisionIsGone = (error: unknown): boolean => hasCode(error, 'ERR_COMPACTED', 'ERR_FUTURE_REVISION');
 
+/** Whether an error comes from an outage, which ends without an operator. */
+export const isOutage = (error: unknown): boolean =>
+  hasCode(error, 'ERR_NO_LEADER', 'ERR_OVERLOADED', 'ERR_RESULT_GONE', 'ERR_SESSION_EXPIRED', 'ERR_TIMEOUT');
+
+/** Whether a later attempt can succeed although no operator has acted. Any other error is lasting. */
+export function isPassing(error: unknown): boolean {
+  if (isOutage(error) || revisionIsGone(error) || leaseIsGone(error)) return true;
+  return error instanceof CoterieError && error.retryable && !storeIsFull(error);
+}
+
+export const isLasting = (error: unknown): boolean => !isPassing(error);
+
 /** The error for a conflict that repeating the call cannot resolve. */
 export function finalConflict(message: string): CoterieError<'ERR_CONFLICT'> {
   return new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: false });

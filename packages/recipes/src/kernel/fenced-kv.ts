@@ -2,6 +2,7 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import {
   expireKey,
+  inTurn,
   isPlainObject,
   notSent,
   op,
@@ -28,7 +29,7 @@ import { Deadline } from './call.js';
 import { lockLost } from './errors.js';
 import type { Hold } from './hold.js';
 import { forCalls } from './system-clock.js';
-import { fencedOver } from './unfenced.js';
+import { fencedOver, placeIn } from './unfenced.js';
 import { sleep } from './waiting.js';
 
 type KeyOf<T> = T extends Kv<infer K, any> ? K : never;
@@ -153,7 +154,15 @@ class Fenced {
       // No jitter, because an exclusive holder has few competitors.
       random: () => 1,
     };
-    return updateLoop(steps, fn, attempts);
+    const { store, namespace } = placeIn(this.#kv);
+    // Keys of other types share one turn.
+    const name = typeof key === 'string' || key instanceof Uint8Array ? String(key) : '';
+    const turn = { signal, timeoutMs, store, key: namespace + name, clock };
+    return inTurn(
+      turn,
+      () => steps.read(),
+      () => updateLoop(steps, fn, attempts),
+    );
   }
 
   /** It changes no key, so there is nothing to fence. It is refused only if the loss is already known. */

@@ -7,6 +7,7 @@ import { lockMeterOf } from './meters.js';
 import type { Ticket } from './queue.js';
 import type { Session, SessionDependent } from './session.js';
 import type { RecipeClock } from './system-clock.js';
+import { isClosing } from './task-scope.js';
 
 /** The entries that one acquisition created, in one revision. */
 export interface Entries {
@@ -26,6 +27,8 @@ export class Holding implements Hold, SessionDependent {
   readonly entries: Entries;
   readonly name: string;
   readonly session: Session;
+  /** The scope of its recipe stops the work when the store closes, so the session does not. */
+  hasScope = false;
   readonly #kv: Kv<string, Ticket>;
   readonly #seenAt: number;
   readonly #abort = new LazySignal();
@@ -99,7 +102,7 @@ export class Holding implements Hold, SessionDependent {
 
   lost(why: string): void {
     // A handover and the store's closing end it on purpose.
-    if (this.#endReason === undefined && !this.#handingOver && !this.session.closing) {
+    if (this.#endReason === undefined && !this.#handingOver && !isClosing(this.#kv)) {
       const meter = lockMeterOf(this.#kv, this.entries.keys[0]!);
       if (meter !== undefined) meter.lost++;
     }
@@ -132,6 +135,7 @@ export class Holding implements Hold, SessionDependent {
   }
 
   async stop(): Promise<void> {
+    if (this.hasScope) return;
     this.stopWork(new CoterieError('ERR_CLOSED', { message: `${this.name}: the store is closing` }));
     await this.#work?.catch(() => undefined);
   }

@@ -1,11 +1,9 @@
-import { CoterieError } from '@coterie/errors';
 import { onceAborted, type EndlessOptions, type Kv } from '@coterie/kv';
-import { Backoff } from '@coterie/system';
 import { endlessOptions } from './arguments.js';
-import { revisionIsGone, storeIsClosed } from './errors.js';
+import { loggerOf } from './background.js';
+import { isLasting } from './errors.js';
 import { statesOf, type State } from './states.js';
 import type { RecipeClock } from './system-clock.js';
-import { sleep } from './waiting.js';
 
 /** An observed prefix. */
 export interface Observed<V> {
@@ -68,26 +66,11 @@ export function observing<V, S>(
   look: (entries: State<V>) => S | undefined,
 ): AsyncIterableIterator<S> {
   return endless(opts, async function* (signal) {
-    const backoff = new Backoff();
-    while (!signal.aborted) {
-      try {
-        for await (const entries of statesOf(kv, { prefix }, 'now', signal)) {
-          backoff.reset();
-          const value = look(entries);
-          if (value !== undefined) yield value;
-        }
-        return undefined;
-      } catch (error) {
-        if (signal.aborted || storeIsClosed(error)) return undefined;
-        if (!isTransient(error)) throw error;
-      }
-      await sleep(backoff.next(), clock, signal);
+    const loop = { clock, signal, logger: loggerOf(kv), what: `observing ${prefix}`, isFatal: isLasting };
+    for await (const entries of statesOf(kv, [{ prefix }], { ...loop, since: 'now' })) {
+      const value = look(entries);
+      if (value !== undefined) yield value;
     }
     return undefined;
   });
-}
-
-/** Whether reading the state again can help. */
-function isTransient(error: unknown): boolean {
-  return revisionIsGone(error) || (error instanceof CoterieError && error.retryable);
 }

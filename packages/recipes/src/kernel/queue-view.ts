@@ -1,13 +1,12 @@
 import { CoterieError } from '@coterie/errors';
 import { onceAborted, type Kv } from '@coterie/kv';
-import { Backoff, inRootContext } from '@coterie/system';
+import { inRootContext } from '@coterie/system';
 import { isForbidden } from './errors.js';
 import { QueueOrder } from './queue-order.js';
 import { limitKey, type Queue, type Ticket } from './queue.js';
 import type { Session } from './session.js';
 import { statesOf } from './states.js';
 import { placeIn } from './unfenced.js';
-import { sleep } from './waiting.js';
 
 /** A queue with fewer entries is cheaper to read again than to follow while nobody waits. */
 const followedEntriesMin = 16;
@@ -18,7 +17,7 @@ interface Waiter {
   /** It gives up if it does not hold when its entry is first seen. */
   readonly once: boolean;
   resolve(revision: number | undefined): void;
-  reject(error: CoterieError): void;
+  reject(error: unknown): void;
 }
 
 /**
@@ -49,7 +48,11 @@ export class QueueView {
       unlisten();
       onOver();
     });
-    void inRootContext(() => this.#follow());
+    void inRootContext(() =>
+      this.#follow()
+        .catch((error: unknown) => this.#reject(error))
+        .then(() => this.#over.abort()),
+    );
   }
 
   /**
@@ -80,33 +83,28 @@ export class QueueView {
   }
 
   async #follow(): Promise<void> {
-    const { signal } = this.#over;
-    const backoff = new Backoff();
-    while (!signal.aborted) {
-      let failure: CoterieError | undefined;
-      try {
-        for await (const state of statesOf(this.#kv, { prefix: this.#queue.prefix }, 'replica', signal)) {
-          const isFirst = this.#order === undefined;
-          const admitted = (this.#order ??= new QueueOrder(this.#queue, state)).advance();
-          // A new limit may make any entry impossible to admit.
-          const all = isFirst || state.changed.includes(limitKey(this.#queue));
-          for (const key of all ? this.#waiting.keys() : [...state.changed, ...admitted]) this.#decide(key);
-          if (this.#waiting.size === 0) this.#idleChanges += state.changed.length;
-          this.#endIfIdle();
-          backoff.reset();
-        }
-        // A watch ends by itself only when its store closes. That never admits a waiter.
-        if (this.#waiting.size > 0)
-          failure = new CoterieError('ERR_CLOSED', { message: `${this.#queue.name}: the store is closed` });
-      } catch (error) {
-        if (isForbidden(error)) failure = error;
-      }
+    const [{ prefix, name }, { clock, logger }] = [this.#queue, this.#session];
+    // After other errors, waiters are bounded by their own timeout or their session.
+    const onError = (error: unknown): void => {
       this.#order = undefined;
-      if (failure !== undefined) for (const waiter of this.#waiting.values()) waiter.reject(failure);
+      if (isForbidden(error)) this.#reject(error);
       this.#endIfIdle();
-      // The state is read again. Waiters are bounded by their own timeout or their session.
-      if (!this.#over.signal.aborted) await sleep(backoff.next(), this.#session.clock, signal);
+    };
+    const loop = { clock, logger, signal: this.#over.signal, what: `waiting for ${name}`, onError };
+    for await (const state of statesOf(this.#kv, [{ prefix }], loop)) {
+      const admitted = (this.#order ??= new QueueOrder(this.#queue, state)).advance();
+      // A new limit may make any entry impossible to admit.
+      const all = state.isWhole || state.changed.includes(limitKey(this.#queue));
+      for (const key of all ? this.#waiting.keys() : [...state.changed, ...admitted]) this.#decide(key);
+      if (this.#waiting.size === 0) this.#idleChanges += state.changed.length;
+      this.#endIfIdle();
     }
+    if (this.#waiting.size > 0) throw new CoterieError('ERR_CLOSED', { message: `${name}: the store is closed` });
+  }
+
+  #reject(error: unknown): void {
+    this.#order = undefined;
+    for (const waiter of this.#waiting.values()) waiter.reject(error);
   }
 
   #decide(key: string): void {

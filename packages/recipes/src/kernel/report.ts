@@ -9,6 +9,12 @@ export function report(logger: Logger | undefined, what: string, error: unknown)
   }
 }
 
+/** Like `report`, but without a logger it emits a process warning. */
+export function reportVisibly(logger: Logger | undefined, what: string, error: unknown): void {
+  if (logger === undefined) process.emitWarning(`${what}: ${String(error)}`, 'CoterieWarning');
+  else report(logger, what, String(error));
+}
+
 /** Logs a warning. As with `report`, an error of the logger is ignored. */
 export function warn(logger: Logger | undefined, fields: Record<string, unknown>, message: string): void {
   try {

@@ -1,9 +1,13 @@
-import type { AnyKv, AnyOp, Kv, Lease } from '@coterie/kv';
-import { Backoff, inRootContext } from '@coterie/system';
+import type { AnyKv, AnyOp, Kv, Lease, Logger } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
+import type { Background } from './background.js';
 import { EntryGuard } from './entry-guard.js';
 import type { Guarded } from './entry-watch.js';
+import { follow } from './follow.js';
 import { keyOf } from './names.js';
-import { unref, type RecipeClock } from './system-clock.js';
+import { retry, type Loop } from './retry.js';
+import { forCalls, unref, type RecipeClock } from './system-clock.js';
+import { graceMsOf, TaskScope } from './task-scope.js';
 import { placeIn, unfenced } from './unfenced.js';
 import { sleep } from './waiting.js';
 
@@ -11,6 +15,7 @@ import { sleep } from './waiting.js';
 const removalsAtOnce = 64;
 /** Namespaces in which a session keeps a watch for notices. In further ones only the guard's watches report them. */
 const listenedMax = 4;
+const remainingShareMin = 1 / 4;
 const deleted = 'its key was deleted from the store';
 const ended = 'its session was not renewed in time, or ended';
 
@@ -18,8 +23,8 @@ const ended = 'its session was not renewed in time, or ended';
 export interface SessionDependent {
   /** Its entry is or may be gone from the store. */
   lost(why: string): void;
-  /** Stops its work because the store is about to close. Resolves when it has stopped. */
-  stop(): Promise<void>;
+  /** Stops its work because the store is about to close. Absent if it has a scope of its own. */
+  stop?(): Promise<void>;
 }
 
 /** A wait that fails when its session is lost or its store closes. */
@@ -56,6 +61,7 @@ export class SessionWait implements SessionDependent {
 export class Session {
   readonly lease: Lease;
   readonly clock: RecipeClock;
+  readonly logger: Logger | undefined;
   readonly #kv: Kv;
   readonly #dependents = new Map<string, SessionDependent>();
   /** Pending deletes of entries that may or may not exist. */
@@ -63,26 +69,30 @@ export class Session {
   readonly #listened = new Set<string>();
   readonly #guard: EntryGuard;
   readonly #timer: unknown;
-  readonly #onStoreClose: Disposable;
-  #closing = false;
+  /** Interrupts the present waiters and holders. Hooks and work that is finishing can still take locks. */
+  readonly #work = new TaskScope(() => this.#stop());
+  readonly #last = new TaskScope(() => this.#stop());
   #removing = false;
   #count = 0;
   /** Whether it was used since the timer last fired. */
   #used = true;
 
-  constructor(kv: Kv, lease: Lease, clock: RecipeClock) {
+  constructor(kv: Kv, lease: Lease, { clock, logger }: Background) {
     this.#kv = kv;
     this.lease = lease;
     this.clock = clock;
+    this.logger = logger;
     this.#guard = new EntryGuard({
       clock,
+      logger,
       noticePrefix: noticeKey(lease.id, ''),
       noticed: (view, id, why) => this.#noticed(view, id, why),
       deleted: (id) => this.#evict(id, deleted),
       expired: () => this.expire(),
     });
     // First, because it throws if the store has closed, and nothing needs cleaning up yet.
-    this.#onStoreClose = kv.onClose(() => this.#stop());
+    this.#work.closeWith(kv, 'work');
+    this.#last.closeWith(kv, 'sessions');
     this.#timer = unref(clock.setInterval(() => this.#closeIfIdle(), lease.ttlMs));
     lease.signal.addEventListener('abort', () => this.#end(), { once: true });
     if (lease.signal.aborted) this.#end();
@@ -90,7 +100,12 @@ export class Session {
 
   /** Whether the store is about to close, so that nothing new may start. */
   get closing(): boolean {
-    return this.#closing;
+    return this.#last.closed;
+  }
+
+  /** Whether it must be renewed before it is used for a lock, which would otherwise be lost at once. */
+  get isExpiring(): boolean {
+    return this.lease.remainingMs() < this.lease.ttlMs * remainingShareMin;
   }
 
   /** Reads the clock each time, so that it is correct immediately after a pause. */
@@ -119,6 +134,11 @@ export class Session {
   enter(id: string, dependent: SessionDependent): void {
     if (this.lease.signal.aborted) dependent.lost(ended);
     else this.#dependents.set(id, dependent);
+    // Work that waits for another process must not use up the store's deadline.
+    if (this.#work.closed)
+      void sleep(graceMsOf(this.#kv), forCalls(this.clock), this.lease.signal).then(() =>
+        this.#dependents.get(id)?.stop?.(),
+      );
   }
 
   leave(id: string): void {
@@ -158,18 +178,11 @@ export class Session {
 
   async #removeAll(): Promise<void> {
     this.#removing = true;
-    const backoff = new Backoff();
-    const { signal } = this.lease;
     // Ends with the session at the latest, whose lease deletes what is left.
-    while (this.#removals.length > 0 && !signal.aborted) {
-      const some = this.#removals.slice(0, removalsAtOnce);
-      try {
-        await this.#kv.txn({ success: some });
-        this.#removals.splice(0, some.length);
-        backoff.reset();
-      } catch {
-        await sleep(backoff.next(), this.clock, signal);
-      }
+    while (this.#removals.length > 0) {
+      const success = this.#removals.slice(0, removalsAtOnce);
+      await retry(this.loop('removing the keys of a session'), () => this.#kv.txn({ success }));
+      this.#removals.splice(0, success.length);
     }
     this.#used = true;
     this.#removing = false;
@@ -184,23 +197,19 @@ export class Session {
   }
 
   async #watchNotices(kv: Kv): Promise<void> {
-    const { signal } = this.lease;
     const prefix = noticeKey(this.lease.id, '');
-    const backoff = new Backoff();
-    while (!signal.aborted) {
-      try {
-        for await (const { events } of kv.watch({ prefix }, { initial: true, only: 'put', signal })) {
-          for (const event of events) {
-            if (event.type !== 'put') continue;
-            this.#noticed(kv, event.entry.key.slice(prefix.length), event.entry.value);
-          }
-        }
-        // A watch ends by itself only when its store closes.
-        return;
-      } catch {
-        await sleep(backoff.next(), this.clock, signal);
-      }
-    }
+    // A named client may have access to its locks only, which is no error.
+    for await (const { events } of follow(kv, () => [{ prefix }], {
+      ...this.loop('watching notices'),
+      logger: undefined,
+    }))
+      for (const { type, entry } of events)
+        if (type === 'put') this.#noticed(kv, entry.key.slice(prefix.length), entry.value);
+  }
+
+  /** A loop that ends with this session. */
+  loop(what: string): Loop {
+    return { clock: this.clock, logger: this.logger, signal: this.lease.signal, what };
   }
 
   #closeIfIdle(): void {
@@ -210,13 +219,13 @@ export class Session {
   }
 
   async #stop(): Promise<void> {
-    this.#closing = true;
-    await Promise.allSettled([...this.#dependents.values()].map((dependent) => dependent.stop()));
+    await Promise.allSettled([...this.#dependents.values()].map(async (dependent) => dependent.stop?.()));
   }
 
   #end(): void {
     this.clock.clearInterval(this.#timer);
-    this.#onStoreClose[Symbol.dispose]();
+    this.#work.detach();
+    this.#last.detach();
     const dependents = [...this.#dependents.values()];
     this.#dependents.clear();
     this.#guard.clear();

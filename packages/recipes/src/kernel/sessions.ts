@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { AnyKv, CallOptions, Kv, Logger } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { checkKv, optionsOf } from './arguments.js';
-import { backgroundOf } from './background.js';
+import { backgroundOf, type Background } from './background.js';
 import { checkInteger } from './numbers.js';
 import { Session } from './session.js';
 import type { RecipeClock } from './system-clock.js';
@@ -15,7 +15,7 @@ export interface SessionOptions {
    * its locks and leaderships.
    */
   ttlMs?: number | undefined;
-  /** Receives background errors and retries. By default, nothing is logged. */
+  /** Receives background errors and retries. Default: the logger of the `Kv`. */
   logger?: Logger | undefined;
   /** Default: the clock of the `Kv`. */
   clock?: RecipeClock | undefined;
@@ -40,16 +40,19 @@ export class Sessions {
   /** The holder's name, as other processes see it. */
   readonly member: string;
   readonly clock: RecipeClock;
+  /** That of the first recipe that has one. */
+  logger: Logger | undefined;
   readonly #kv: Kv;
   readonly ttlMs: number;
   #current: Session | undefined;
   #opening: Promise<Session> | undefined;
   readonly #forReports: { readonly sessions: Sessions; reports: number }[] = [];
 
-  constructor(kv: AnyKv, ttlMs: number, clock: RecipeClock) {
+  constructor(kv: AnyKv, ttlMs: number, { clock, logger }: Background) {
     this.#kv = unfenced(kv).withEncoding({ key: 'utf8', value: 'utf8' });
     this.ttlMs = ttlMs;
     this.clock = clock;
+    this.logger = logger;
     this.member = placeIn(kv).member ?? `process ${process.pid}`;
   }
 
@@ -60,7 +63,7 @@ export class Sessions {
   /** Reserves a key in separate sessions, so that configuration reports never crowd out locks. Call `release` once. */
   forReport(): { readonly sessions: Sessions; readonly release: () => void } {
     const found = this.#forReports.find(({ reports }) => reports < sessionKeysMax);
-    const share = found ?? { sessions: new Sessions(this.#kv, this.ttlMs, this.clock), reports: 0 };
+    const share = found ?? { sessions: new Sessions(this.#kv, this.ttlMs, this), reports: 0 };
     if (found === undefined) this.#forReports.push(share);
     share.reports++;
     const release = (): void => {
@@ -87,7 +90,7 @@ export class Sessions {
       // The response took longer than the TTL, as after an outage. Entries under this lease would be lost, and would
       // block other processes until the store expires it.
       if (!lease.held && grant < grantsMax) continue;
-      this.#current = new Session(this.#kv, lease, this.clock);
+      this.#current = new Session(this.#kv, lease, this);
       return this.#current;
     }
   }
@@ -102,11 +105,12 @@ export function sessionsOf(kv: AnyKv, opts?: SessionOptions): Sessions {
   checkKv(kv);
   const { ttlMs = defaultTtlMs, ...given } = optionsOf(opts, ['ttlMs', 'logger', 'clock']);
   checkInteger('ttlMs', ttlMs, 100, ttlMsMax);
-  const { clock } = backgroundOf(kv, given);
+  const background = backgroundOf(kv, given);
   const { store } = placeIn(kv);
   const known = byStore.get(store) ?? new Map<number, Sessions>();
   byStore.set(store, known);
-  const sessions = known.get(ttlMs) ?? new Sessions(kv, ttlMs, clock);
+  const sessions = known.get(ttlMs) ?? new Sessions(kv, ttlMs, background);
+  sessions.logger ??= background.logger;
   known.delete(ttlMs);
   known.set(ttlMs, sessions);
   // Recipes that use the dropped entry keep it. Later ones with its TTL get a lease of their own.

@@ -1,5 +1,5 @@
-import type { Entry, Kv, Range } from '@coterie/kv';
-import { readRange } from './read-range.js';
+import type { Entry, Kv, Range, WatchEvent } from '@coterie/kv';
+import { follow, type Change, type Following } from './follow.js';
 import { pauseOf } from './pacing.js';
 
 /** The entries of a range at one revision, by their keys. */
@@ -10,53 +10,29 @@ export class State<V> extends Map<string, Entry<string, V>> {
   revision = 0;
   /** The keys that this revision put or deleted; in the first state, all keys. */
   changed: readonly string[] = [];
+  /** Whether this is the first state, or the first after a gap. */
+  isWhole = true;
 
-  /** Sets the first state from the entries of a read. */
-  begin(revision: number, entries: readonly Entry<string, V>[]): this {
-    this.clear();
-    for (const entry of [...entries].sort((a, b) => a.createRevision - b.createRevision)) this.set(entry.key, entry);
-    this.revision = revision;
-    this.changed = [...this.keys()];
-    return this;
+  apply({ isWhole, revision, events }: Change<V>): this {
+    const created = ({ entry }: WatchEvent<string, V>): number => (entry as Entry<string, V>).createRevision;
+    const ordered = isWhole ? events.toSorted((a, b) => created(a) - created(b)) : events;
+    if (isWhole) this.clear();
+    for (const { type, entry } of ordered) {
+      if (type === 'put') this.set(entry.key, entry);
+      else this.delete(entry.key);
+    }
+    return Object.assign(this, { isWhole, revision, changed: ordered.map(({ entry }) => entry.key) });
   }
 }
 
-/**
- * How fresh the first state is. `'replica'` is the local state, which may lack writes acknowledged elsewhere. `'now'`
- * includes every write acknowledged before the call, and waits for a leader.
- */
-export type Since = 'now' | 'replica';
-
-/**
- * Yields the state of a range at each revision. Ends when the signal aborts or the store closes.
- *
- * @param minRevision watched states older than this are skipped
- * @throws CoterieError the errors of any read or watch
- */
+/** Like {@link follow}, but yields the state of the ranges at each revision. */
 export async function* statesOf<V>(
   kv: Kv<string, V>,
-  range: Range,
-  since: Since,
-  signal: AbortSignal,
-  minRevision = 0,
+  ranges: readonly Range[],
+  following: Following,
 ): AsyncGenerator<State<V>, undefined> {
   await pauseOf(kv);
   const state = new State<V>();
-  let from: { readonly initial: true } | { readonly fromRevision: number } = { initial: true };
-  if (since === 'now') {
-    const { revision, entries } = await readRange(kv, range, { signal });
-    from = { fromRevision: revision + 1 };
-    yield state.begin(revision, entries);
-  }
-  for await (const { kind, revision, events } of kv.watch(range, { ...from, signal })) {
-    for (const { type, entry } of events) {
-      if (type === 'put') state.set(entry.key, entry);
-      else state.delete(entry.key);
-    }
-    state.revision = revision;
-    state.changed = events.map(({ entry }) => entry.key);
-    if (kind === 'synced') state.begin(revision, [...state.values()]);
-    if (kind !== 'initial' && revision >= minRevision) yield state;
-  }
+  for await (const change of follow(kv, () => ranges, following)) yield state.apply(change);
   return undefined;
 }

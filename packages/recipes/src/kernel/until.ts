@@ -1,11 +1,10 @@
 import { CoterieError } from '@coterie/errors';
 import type { Kv, Range } from '@coterie/kv';
-import { Backoff } from '@coterie/system';
+import { loggerOf } from './background.js';
 import type { Call } from './call.js';
-import { isForbidden, storeIsClosed } from './errors.js';
-import { statesOf, type Entries, type Since } from './states.js';
+import { isForbidden } from './errors.js';
+import { statesOf, type Entries } from './states.js';
 import { forCalls, type RecipeClock } from './system-clock.js';
-import { sleep } from './waiting.js';
 
 export type { Entries } from './states.js';
 
@@ -14,7 +13,7 @@ export interface UntilOptions {
   /** Rejects to end the wait. */
   readonly lost?: Promise<never>;
   /** Default `'replica'`, for callers that can recognize a stale state. */
-  readonly since?: Since;
+  readonly since?: 'now' | 'replica';
   /** Older states are skipped, so that a key which this revision wrote is missing only if it was deleted. */
   readonly minRevision?: number;
 }
@@ -31,44 +30,20 @@ export async function until<V, R extends object | boolean>(
   look: (entries: Entries<V>) => R | undefined,
   call: Call,
   clock: RecipeClock,
-  { lost, since = 'replica', minRevision }: UntilOptions = {},
+  { lost, since, minRevision = 0 }: UntilOptions = {},
 ): Promise<R> {
   const over = new AbortController();
-  const states = () => statesOf(kv, range, since, over.signal, minRevision);
-  const found = follow(states, look, clock, over.signal);
+  const loop = { clock: forCalls(clock), signal: over.signal, logger: loggerOf(kv), isFatal: isForbidden };
+  const find = async (): Promise<R> => {
+    for await (const state of statesOf(kv, [range], { ...loop, since, what: 'a wait for other processes' })) {
+      const found = state.revision < minRevision ? undefined : look(state);
+      if (found !== undefined) return found;
+    }
+    throw new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
+  };
   try {
-    return await call.wait(lost === undefined ? found : Promise.race([lost, found]));
+    return await call.wait(lost === undefined ? find() : Promise.race([lost, find()]));
   } finally {
     over.abort();
-  }
-}
-
-async function follow<V, R>(
-  statesFrom: () => AsyncGenerator<Entries<V>, undefined>,
-  look: (entries: Entries<V>) => R | undefined,
-  clock: RecipeClock,
-  signal: AbortSignal,
-): Promise<R> {
-  const backoff = new Backoff();
-  for (;;) {
-    const states = statesFrom();
-    for (;;) {
-      let next;
-      try {
-        next = await states.next();
-      } catch (error) {
-        if (signal.aborted || storeIsClosed(error) || isForbidden(error)) throw error;
-        // Only the current state matters, so it is read again.
-        await sleep(backoff.next(), forCalls(clock), signal);
-        break;
-      }
-      // The states end by themselves only when the store closes, which does not satisfy the wait.
-      if (next.done === true) throw new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
-      const found = look(next.value);
-      if (found !== undefined) {
-        await states.return(undefined);
-        return found;
-      }
-    }
   }
 }

@@ -1,6 +1,7 @@
 import type { AnyKv, Logger } from '@coterie/kv';
 import { hasCode } from '@coterie/errors';
 import type { acquire, tryAcquire, Wanted } from '../kernel/acquire.js';
+import { loggerOf } from '../kernel/background.js';
 import { Call } from '../kernel/call.js';
 import type { Hold } from '../kernel/hold.js';
 import type { Holding } from '../kernel/holding.js';
@@ -28,7 +29,7 @@ export class Degrading {
   constructor(kv: AnyKv, sessions: Sessions, prefix: string, logger: Logger | undefined) {
     this.#kv = unfenced(kv);
     this.#sessions = sessions;
-    this.#logger = logger;
+    this.#logger = loggerOf(kv, logger);
     this.#prefix = prefix;
   }
 

@@ -3,6 +3,7 @@ import type { AnyKv } from '@coterie/kv';
 import { lockLost } from '../kernel/errors.js';
 import type { Hold } from '../kernel/hold.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
+import { TaskScope } from '../kernel/task-scope.js';
 
 /** A lock among the callers of this process, unknown to the store. */
 export class LocalHolding implements Hold {
@@ -12,7 +13,7 @@ export class LocalHolding implements Hold {
   readonly name: string;
   readonly clock: RecipeClock;
   readonly #leave: () => void;
-  readonly #onStoreClose: Disposable;
+  readonly #scope = new TaskScope(() => this.#stop());
   readonly #abort = new AbortController();
   #endReason: string | undefined;
   #released = false;
@@ -23,7 +24,7 @@ export class LocalHolding implements Hold {
     this.name = name;
     this.clock = clock;
     this.#leave = leave;
-    this.#onStoreClose = kv.onClose(() => this.#stop());
+    this.#scope.closeWith(kv, 'work');
   }
 
   get signal(): AbortSignal {
@@ -54,7 +55,7 @@ export class LocalHolding implements Hold {
   lost(why: string): void {
     if (this.#endReason !== undefined) return;
     this.#endReason = why;
-    this.#onStoreClose[Symbol.dispose]();
+    this.#scope.detach();
     this.#abort.abort(lockLost(this.name, why));
     this.#leave();
   }

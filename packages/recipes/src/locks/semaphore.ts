@@ -54,6 +54,8 @@ export class StoredSemaphore<T extends AnyKv> implements Semaphore<T> {
   #limit: number;
   /** Once its limit has matched the cluster's, this process follows changes of the stored limit. */
   #agreed = false;
+  /** Counts the calls of `setLimit` that have succeeded. */
+  #changes = 0;
 
   constructor(kv: T, acquirer: LockAcquirer<T>, sessions: Sessions, name: string, prefix: string, limit: unknown) {
     this.#acquirer = acquirer;
@@ -90,8 +92,10 @@ export class StoredSemaphore<T extends AnyKv> implements Semaphore<T> {
   /** @param inside the permits that the caller holds in `run` while it waits */
   #claim(permits = 1, inside: number): Claim {
     const ticket = { permits: permitsOf(permits, 'permits'), limit: this.#limit };
+    const changes = this.#changes;
     const onEntered = (other: Ticket | undefined, set: number | undefined) => {
-      this.#agree(set ?? other?.limit ?? this.#limit, set !== undefined);
+      // The answer may be older than the new limit.
+      if (changes === this.#changes) this.#agree(set ?? other?.limit ?? this.#limit, set !== undefined);
       const error = tooMany(this.#queue.name, ticket, this.#limit);
       if (error !== undefined) throw error;
       if (inside > 0 && inside + permits > this.#limit) {
@@ -135,6 +139,7 @@ export class StoredSemaphore<T extends AnyKv> implements Semaphore<T> {
       if (!ok) continue;
       this.#limit = limit;
       this.#agreed = true;
+      this.#changes++;
       return;
     }
     throw new CoterieError('ERR_CONFLICT', { message: `the limit of ${this.#queue.name} was changed concurrently` });

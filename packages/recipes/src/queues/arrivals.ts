@@ -1,7 +1,7 @@
 import type { Range } from '@coterie/kv';
-import { Backoff, inRootContext } from '@coterie/system';
-import { sleep } from '../kernel/waiting.js';
-import { pausedKey, type QueuePlace } from './job-record.js';
+import { inRootContext } from '@coterie/system';
+import { Retries } from '../kernel/retry.js';
+import { loopOf, pausedKey, type QueuePlace } from './job-record.js';
 
 /** A watch delivers whole jobs, so it ends at this backlog. Claims then find out when the queue is empty again. */
 const watchedJobsMax = 100;
@@ -10,16 +10,18 @@ const watchedJobsMax = 100;
 export class Arrivals {
   readonly #place: QueuePlace;
   readonly #changed: () => void;
-  readonly #backoff = new Backoff();
+  readonly #retries: Retries;
   #watch: AbortController | undefined;
   /** Exact at the watch's revision, because the watch starts from an empty queue. */
   #waiting = 0;
   #addedAt = 0;
   #emptyAt = 0;
 
-  constructor(place: QueuePlace, changed: () => void) {
+  constructor(place: QueuePlace, signal: AbortSignal, changed: () => void) {
     this.#place = place;
     this.#changed = changed;
+    this.#retries = new Retries(loopOf(place, 'waiting for jobs', signal));
+    signal.addEventListener('abort', () => this.stop(), { once: true });
   }
 
   get state(): 'none' | 'some' | 'unknown' {
@@ -60,8 +62,8 @@ export class Arrivals {
     this.#waiting = this.#addedAt = 0;
     void inRootContext(async () => {
       // After an error, as after a normal end, the next read or claim finds the current state or reports the cause.
-      await this.#follow(target, revision + 1, watch.signal).catch(() =>
-        sleep(this.#backoff.next(), this.#place.clock, watch.signal),
+      await this.#follow(target, revision + 1, watch.signal).catch((error: unknown) =>
+        this.#retries.failed(error, watch.signal),
       );
       if (this.#watch !== watch) return;
       this.stop();
@@ -73,7 +75,7 @@ export class Arrivals {
     const paused = pausedKey(this.#place);
     for await (const { revision, events } of this.#place.kv.watch(target, { fromRevision, signal })) {
       if (signal.aborted) return;
-      this.#backoff.reset();
+      this.#retries.progress();
       for (const { type, entry } of events) {
         if (entry.key === paused) return;
         if (type === 'put') this.#addedAt = revision;

@@ -15,20 +15,20 @@ import {
   type TxnSpec,
 } from '@coterie/kv';
 import { jobKey, jobOrder, jobPriority, parseJobKey, type JobKey } from '@coterie/kv/commands';
-import { Backoff } from '@coterie/system';
 import type { Settlements } from '../claims/settlements.js';
-import { batchIsRefused, lockLost, storeIsClosed } from '../kernel/errors.js';
+import { batchIsRefused, lockLost } from '../kernel/errors.js';
 import { LazySignal } from '../kernel/lazy-signal.js';
 import { escaped, unescaped } from '../kernel/names.js';
 import { ttlMsMin } from '../kernel/numbers.js';
 import { warn } from '../kernel/report.js';
+import { retry } from '../kernel/retry.js';
 import { wallTime } from '../kernel/system-clock.js';
-import { sleep } from '../kernel/waiting.js';
 import {
   decodeJob,
   encodeJob,
   failedKey,
   idKey,
+  loopOf,
   paddedLike,
   putId,
   type JobHead,
@@ -189,19 +189,19 @@ export class Claim {
    */
   async #write(operations: (refusals: number) => AnyOp[]): Promise<boolean> {
     const { place, settlements } = this.#context;
-    for (let [backoff, refusals] = [new Backoff(), 0]; this.held;) {
+    let refusals = 0;
+    const write = async (): Promise<boolean> => {
+      if (!this.held) return false;
       try {
         const txn = op.txn({ compare: [this.#isHeld()], success: operations(refusals) });
-        if ((await settlements.write(this.#key, txn)).succeeded) return true;
-        this.#lose();
+        return (await settlements.write(this.#key, txn)).succeeded;
       } catch (error) {
-        if (storeIsClosed(error)) this.#lose();
-        else if (!batchIsRefused(error) || ++refusals > 2) {
-          warn(place.logger, { queue: place.name, id: this.id, error: String(error) }, 'a job was not updated yet');
-          await sleep(backoff.next(), place.clock, this.#lease.signal);
-        }
+        if (batchIsRefused(error) && ++refusals <= 2) return write();
+        throw error;
       }
-    }
+    };
+    if (await retry(loopOf(place, `updating the job '${this.id}'`, this.#lease.signal), write)) return true;
+    this.#lose();
     return false;
   }
 

@@ -1,14 +1,12 @@
 import { claimOp, placeOf, type Lease } from '@coterie/kv';
-import { Backoff } from '@coterie/system';
 import { hasCode } from '@coterie/errors';
 import { ClaimLoop, type ClaimLayout } from '../claims/claim-loop.js';
 import { startIdleTimer } from '../kernel/background.js';
 import { isForbidden, leaseIsGone, mayBeApplied, storeIsClosed } from '../kernel/errors.js';
-import { warn } from '../kernel/report.js';
-import { sleep } from '../kernel/waiting.js';
+import { Retries } from '../kernel/retry.js';
 import { Arrivals } from './arrivals.js';
 import { Claim, type ClaimContext } from './claim.js';
-import { pausedKey } from './job-record.js';
+import { loopOf, pausedKey } from './job-record.js';
 
 /** One claim takes at most so many jobs, and aims at this size. */
 const batch = { jobs: 128, bytes: 2 << 20 } as const;
@@ -42,7 +40,7 @@ export class JobClaims implements ClaimLayout<Claim> {
   readonly #ttlMs: number;
   readonly #signal: AbortSignal;
   readonly #arrivals: Arrivals;
-  readonly #backoff = new Backoff();
+  readonly #retries: Retries;
   #lease: Lease | undefined;
   #wasUsed = false;
   #misses = 0;
@@ -52,9 +50,9 @@ export class JobClaims implements ClaimLayout<Claim> {
     this.#context = context;
     this.#ttlMs = ttlMs;
     this.#signal = signal;
+    this.#retries = new Retries(loopOf(context.place, 'claiming jobs', signal));
     this.loop = new ClaimLoop(this, context.place.clock, random);
-    this.#arrivals = new Arrivals(context.place, () => this.loop.wake());
-    signal.addEventListener('abort', () => this.#arrivals.stop(), { once: true });
+    this.#arrivals = new Arrivals(context.place, signal, () => this.loop.wake());
   }
 
   async claim(wanted: () => number): Promise<readonly Claim[] | 'lost'> {
@@ -78,9 +76,7 @@ export class JobClaims implements ClaimLayout<Claim> {
       if (isForbidden(error) || storeIsClosed(error) || (isTooLarge && limit > 1)) throw error;
       // The lease is full. The slot of the next job that ends claims again.
       if (isTooLarge && this.uses > 1) return [];
-      if (!this.#signal.aborted)
-        warn(place.logger, { queue: place.name, error: String(error) }, 'claiming jobs failed');
-      await sleep(this.#backoff.next(), place.clock, this.#signal);
+      await this.#retries.failed(error);
       this.loop.wake();
       return [];
     } finally {
@@ -107,7 +103,7 @@ export class JobClaims implements ClaimLayout<Claim> {
       { compare, success: [claimOp(waiting, { limit, lease: lease.id })] },
       { timeoutMs: Infinity },
     );
-    this.#backoff.reset();
+    this.#retries.progress();
     const entries = succeeded ? results[0].prev! : [];
     if (entries.length < limit && !this.#signal.aborted) {
       if (succeeded) this.#arrivals.foundEmpty(revision);

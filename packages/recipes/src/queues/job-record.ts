@@ -2,6 +2,7 @@ import type { AnyOp, Kv, QueueMeter, TraceContext } from '@coterie/kv';
 import { jobPriority } from '@coterie/kv/commands';
 import type { Background } from '../kernel/background.js';
 import { escaped } from '../kernel/names.js';
+import type { Loop } from '../kernel/retry.js';
 import type { Retries } from './queue-options.js';
 
 /**
@@ -83,4 +84,9 @@ export function decodeJob(value: string): JobRecord {
   }
   const head: JobHead = { attempts: 1, backoffMs: [0, 0], error: 'the stored value is not a job' };
   return { head, text: JSON.stringify(value.slice(0, 1_000)) };
+}
+
+/** A retry loop of a queue. */
+export function loopOf({ clock, logger, name }: QueuePlace, what: string, signal: AbortSignal): Loop {
+  return { clock, logger, signal, what, fields: { queue: name } };
 }

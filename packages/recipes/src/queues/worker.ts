@@ -1,10 +1,11 @@
 import { AsyncResource } from 'node:async_hooks';
-import { isReloadable, onceAborted, placeOf, type CallOptions, type Closable } from '@coterie/kv';
+import { isReloadable, placeOf, type CallOptions, type Closable } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { callOptions } from '../kernel/arguments.js';
 import { closedError, storeIsClosed } from '../kernel/errors.js';
 import { pauseIfBusy } from '../kernel/pacing.js';
 import { report, warn } from '../kernel/report.js';
+import { graceMsOf, TaskScope } from '../kernel/task-scope.js';
 import { reloadSafeMap } from '../kernel/unfenced.js';
 import { within } from '../kernel/waiting.js';
 import { attempt, type Handler } from './attempt.js';
@@ -24,8 +25,6 @@ export interface QueueWorker extends Closable {
   readonly closed: Promise<void>;
 }
 
-/** What a closing store gives running jobs. Its other close hooks must fit in its timeout too. */
-const storeCloseMs = 1_000;
 /** The longest wait without progress while jobs are released. They return when the lease expires anyway. */
 const releaseTimeoutMs = 1_000;
 
@@ -53,10 +52,8 @@ export class Worker implements QueueWorker {
     this.#handler = handler;
     this.#settings = settings;
     this.#store = place.store;
-    const closeWithStore = (): Promise<void> => this.close({ timeoutMs: storeCloseMs });
-    const hook = kv.onClose(closeWithStore);
-    // Hooks that run before this one may close what the handlers use.
-    const unlisten = place.closing && onceAborted(place.closing, () => void closeWithStore());
+    const scope = new TaskScope(() => this.close({ timeoutMs: graceMsOf(kv) }));
+    scope.closeWith(kv, 'work', scope.close);
     const workers = workersOf(this.#store);
     for (const [older, its] of isReloadable(place) ? workers : []) {
       // On a shared peer, another handler for one queue comes from a reloaded module.
@@ -68,8 +65,7 @@ export class Worker implements QueueWorker {
     this.#claims = new JobClaims(context, settings.ttlMs, random, this.#stop.signal);
     this.closed = inRootContext(() => this.#live()).finally(() => {
       workers.delete(this);
-      unlisten?.();
-      hook[Symbol.dispose]();
+      scope.detach();
     });
     // Awaiting it is optional.
     this.closed.catch(() => undefined);

@@ -1,6 +1,7 @@
 import { invalidWrite } from '@coterie/errors';
 import type { AnyKv, CallOptions, Kv } from '@coterie/kv';
 import { callOptions, checkDuration, checkObject, isDuration, optionsOf } from '../kernel/arguments.js';
+import { loggerOf } from '../kernel/background.js';
 import { Call } from '../kernel/call.js';
 import { meterOf } from '../kernel/meters.js';
 import { keyOf, wellFormed } from '../kernel/names.js';
@@ -82,7 +83,7 @@ const byStore = new WeakMap<object, Map<string, Shared>>();
 export function createRegistry(kv: AnyKv, opts?: SessionOptions): Registry {
   const sessions = sessionsOf(kv, opts);
   const records = recordsOf(kv);
-  const logger = opts?.logger;
+  const logger = loggerOf(kv, opts?.logger);
   return {
     async register(what, call) {
       const { id, ...ready } = described(what);
@@ -107,7 +108,7 @@ export function createRegistry(kv: AnyKv, opts?: SessionOptions): Registry {
       keyOf('service', name);
       const shared = sharedOf(kv, records, sessions);
       const followed = shared.views.get(name) ?? {
-        view: new ServiceView(records, name, shared.presence, sessions.clock),
+        view: new ServiceView(records, name, shared.presence, { clock: sessions.clock, logger }),
         handles: 0,
       };
       shared.views.set(name, followed);

@@ -37,7 +37,10 @@ export class Outliers {
       if (now > record.untilMs + this.#ejectionMs(record)) this.#records.delete(id);
       return false;
     }
-    const failing = record ?? { incarnation: this.#incarnationOf(id), failures: 0, times: 0, untilMs: -Infinity };
+    const incarnation = record?.incarnation ?? this.#incarnationOf(id);
+    // The record of an id that is not registered would never be dropped.
+    if (incarnation === undefined) return false;
+    const failing = record ?? { incarnation, failures: 0, times: 0, untilMs: -Infinity };
     this.#records.set(id, failing);
     // Calls that were in flight at the ejection do not count.
     if (now < failing.untilMs || ++failing.failures < failuresMax || !mayEject()) return false;

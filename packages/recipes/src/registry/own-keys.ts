@@ -1,8 +1,6 @@
 import { op, type AnyOp, type Entry, type Kv } from '@coterie/kv';
-import { Backoff } from '@coterie/system';
-import { storeIsClosed } from '../kernel/errors.js';
-import type { RecipeClock } from '../kernel/system-clock.js';
-import { sleep } from '../kernel/waiting.js';
+import { follow } from '../kernel/follow.js';
+import type { Loop } from '../kernel/retry.js';
 import type { InstanceKeys } from './keys.js';
 import type { RegistryRecord } from './records.js';
 
@@ -10,7 +8,6 @@ import type { RegistryRecord } from './records.js';
 export interface OwnKeys {
   readonly kv: Kv<string, RegistryRecord>;
   readonly keys: InstanceKeys;
-  readonly clock: RecipeClock;
   /** Whether a successor wrote this instance entry. */
   readonly isForeign: (entry: Entry<string, RegistryRecord>) => boolean;
   /** A key was written, by its owner or by an operator. */
@@ -26,31 +23,18 @@ export interface OwnKeys {
  *
  * @returns true after a takeover; false when the signal aborts or the store closes
  */
-export async function watchUntilReplaced(own: OwnKeys, signal: AbortSignal): Promise<boolean> {
-  const { kv, keys, clock, isForeign, written, missing } = own;
+export async function watchUntilReplaced(own: OwnKeys, loop: Loop): Promise<boolean> {
+  const { kv, keys, isForeign, written, missing } = own;
   const both = [keys.instance, keys.leaving];
-  const backoff = new Backoff();
-  while (!signal.aborted) {
-    try {
-      const unseen = new Set(both);
-      for await (const { kind, revision, events } of kv.watch({ anyOf: both }, { initial: true, signal })) {
-        backoff.reset();
-        if (events.some((event) => event.type === 'put' && event.entry.key === keys.instance && isForeign(event.entry)))
-          return true;
-        for (const event of events) {
-          if (event.type === 'put') {
-            unseen.delete(event.entry.key);
-            written(event.entry);
-          } else missing(event.entry.key, event.entry.modRevision);
-        }
-        // A key that was deleted while no watch was running has no event.
-        if (kind === 'synced') for (const key of unseen) missing(key, revision);
-      }
-      return false;
-    } catch (error) {
-      if (storeIsClosed(error)) return false;
-      await sleep(backoff.next(), clock, signal);
+  for await (const { isWhole, revision, events } of follow(kv, () => both, loop)) {
+    if (events.some((event) => event.type === 'put' && event.entry.key === keys.instance && isForeign(event.entry)))
+      return true;
+    for (const event of events) {
+      if (event.type === 'put') written(event.entry);
+      else missing(event.entry.key, event.entry.modRevision);
     }
+    // A key that was deleted while no watch was running has no event.
+    if (isWhole) for (const key of both) if (!events.some(({ entry }) => entry.key === key)) missing(key, revision);
   }
   return false;
 }
@@ -73,14 +57,15 @@ export async function putIfOwn(
   key: string,
   { last, all }: Ownership,
   puts: readonly AnyOp[],
+  signal: AbortSignal,
 ): Promise<number | undefined> {
   const { cmp } = kv;
   const ifAbsent = op.txn({ compare: [cmp.version(key, '==', 0)], success: puts, failure: [kv.op.get(key)] });
   const compare = last === undefined ? [] : [cmp.lease(key, '==', last)];
-  const done = await kv.txn({ compare, success: puts, failure: [ifAbsent] });
+  const done = await kv.txn({ compare, success: puts, failure: [ifAbsent] }, { signal });
   if (done.succeeded) return done.revision;
   const [absent] = done.results;
   if (absent.succeeded) return done.revision;
   const lease = absent.results[0]?.lease;
-  return lease !== undefined && all.has(lease) ? putIfOwn(kv, key, { last: lease, all }, puts) : undefined;
+  return lease !== undefined && all.has(lease) ? putIfOwn(kv, key, { last: lease, all }, puts, signal) : undefined;
 }

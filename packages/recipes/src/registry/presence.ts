@@ -1,14 +1,16 @@
 import type { CoterieError } from '@coterie/errors';
 import { onceAborted, type Kv } from '@coterie/kv';
-import { Backoff, inRootContext } from '@coterie/system';
-import { isForbidden, storeIsClosed } from '../kernel/errors.js';
+import { inRootContext } from '@coterie/system';
+import { isForbidden } from '../kernel/errors.js';
+import { follow } from '../kernel/follow.js';
 import { keyOf } from '../kernel/names.js';
+import { again, retry } from '../kernel/retry.js';
 import type { Session, SessionDependent } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { unref } from '../kernel/system-clock.js';
 import { systemRandom } from '../kernel/system-random.js';
+import { TaskScope } from '../kernel/task-scope.js';
 import { placeIn } from '../kernel/unfenced.js';
-import { sleep } from '../kernel/waiting.js';
 import { leavingArea } from './keys.js';
 import type { Leaving, RegistryRecord } from './records.js';
 
@@ -48,7 +50,7 @@ export class Presence implements SessionDependent {
   readonly #kv: Kv<string, RegistryRecord>;
   readonly #sessions: Sessions;
   readonly #followers = new Map<string, Follower>();
-  readonly #over = new AbortController();
+  readonly #scope = new TaskScope(() => this.#withdraw());
   #lost = new AbortController();
   /** Set once all views have reached the revision of the reader key. It is valid for as long as its session. */
   #present: Present | undefined;
@@ -114,7 +116,10 @@ export class Presence implements SessionDependent {
 
   /** Call this when the last view has closed. */
   close(): void {
-    this.#over.abort();
+    void this.#scope.close();
+  }
+
+  #withdraw(): void {
     this.#lost.abort();
     const session = this.#sessions.current;
     session?.leave(this.key);
@@ -129,37 +134,33 @@ export class Presence implements SessionDependent {
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
-  stop(): Promise<void> {
-    this.close();
-    return Promise.resolve();
-  }
-
   async #run(): Promise<void> {
-    const { clock, ttlMs } = this.#sessions;
-    const backoff = new Backoff();
+    const { clock, logger, ttlMs } = this.#sessions;
     // Sampled periodically, because a lost lease no longer reports its last renewal.
     const timer = unref(clock.setInterval(() => this.#sampleContact(clock.now()), ttlMs / 2));
-    onceAborted(this.#over.signal, () => clock.clearInterval(timer));
-    while (!this.#over.signal.aborted) {
-      try {
+    const { signal } = this.#scope;
+    // It registers again as soon as possible. Waiters get a permission error at once.
+    const onError = (error: unknown): void => {
+      this.#refusal = isForbidden(error) ? error : undefined;
+      if (this.#refusal !== undefined) this.#wake();
+    };
+    onceAborted(signal, () => clock.clearInterval(timer));
+    await retry({ clock, logger, signal, what: 'registering as a caller of services', onError }, async (progress) => {
+      this.#scope.closeWith(this.#kv, 'resources');
+      for (;;) {
         const session = await this.#sessions.open();
-        if (this.#over.signal.aborted) return;
+        if (signal.aborted) return undefined;
         this.#lost = new AbortController();
         session.enter(this.key, this);
         // Until a deleted key is written again, draining instances do not wait for this process.
-        if ((await this.#announce(session, this.#lost.signal, backoff)) === 'deleted') continue;
-      } catch (error) {
-        if (storeIsClosed(error)) this.#over.abort();
-        // It registers again as soon as possible. Waiters get a permission error at once.
-        this.#refusal = isForbidden(error) ? error : undefined;
-        if (this.#refusal !== undefined) this.#wake();
+        if ((await this.#announce(session, this.#lost.signal, progress)) === 'ended') return again;
       }
-      await sleep(backoff.next(), clock, this.#over.signal);
-    }
+    });
+    this.close();
   }
 
   /** Writes this process's key and keeps it up to date, until the session ends or the key is deleted. */
-  async #announce(session: Session, signal: AbortSignal, backoff: Backoff): Promise<'deleted' | 'ended'> {
+  async #announce(session: Session, signal: AbortSignal, progress: () => void): Promise<'deleted' | 'ended'> {
     const { lease } = session;
     const { revision } = await this.#kv.put(this.key, { seen: 0 }, { lease });
     await Promise.all([...this.#followers.values()].map((follower) => follower.reached(revision)));
@@ -169,7 +170,7 @@ export class Presence implements SessionDependent {
     this.#present = present;
     this.#refusal = undefined;
     this.#wake();
-    const end = await this.#acknowledge(present, signal, backoff);
+    const end = await this.#acknowledge(present, signal, progress);
     if (end === 'deleted') {
       // An instance may have drained meanwhile, so `ready()` has to wait for the views again.
       this.#sampleContact(this.#sessions.clock.now());
@@ -179,13 +180,15 @@ export class Presence implements SessionDependent {
   }
 
   /** Acknowledges each draining instance as soon as the view of its service shows it. */
-  async #acknowledge(present: Present, signal: AbortSignal, backoff: Backoff): Promise<'deleted' | 'ended'> {
+  async #acknowledge(present: Present, signal: AbortSignal, progress: () => void): Promise<'deleted' | 'ended'> {
     const { lease } = present.session;
     const announcedAt = present.seen;
     let { seen } = present;
     let exists = false;
-    const ranges = { anyOf: [{ prefix: leavingArea }, this.key] };
-    for await (const { kind, revision, events } of this.#kv.watch(ranges, { initial: true, signal })) {
+    const ranges = [{ prefix: leavingArea }, this.key];
+    // After any error, this process announces itself again.
+    const loop = { ...present.session.loop('following drains'), signal, isFatal: () => true };
+    for await (const { revision, events } of follow(this.#kv, () => ranges, loop)) {
       for (const event of events) {
         if (event.entry.key === this.key) exists = event.type === 'put';
         else if (event.type === 'put') {
@@ -194,9 +197,7 @@ export class Presence implements SessionDependent {
           seen = Math.max(seen, modRevision);
         }
       }
-      backoff.reset();
-      // The initial state arrives in key order, so an earlier revision may still follow.
-      if (kind === 'initial') continue;
+      progress();
       // A write after `close()` would leave a key that blocks every drain.
       if (signal.aborted) break;
       // A lagging replica may not have the key yet.

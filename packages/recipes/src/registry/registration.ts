@@ -9,14 +9,16 @@ import {
   type Kv,
   type Logger,
 } from '@coterie/kv';
-import { Backoff, inRootContext } from '@coterie/system';
+import { inRootContext } from '@coterie/system';
 import { callOptions, checkDuration, checkFlag } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { leaseIsGone, storeIsFull } from '../kernel/errors.js';
 import { report } from '../kernel/report.js';
+import { repeat, type Loop } from '../kernel/retry.js';
 import type { Session, SessionDependent } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { forCalls } from '../kernel/system-clock.js';
+import { TaskScope } from '../kernel/task-scope.js';
 import { until } from '../kernel/until.js';
 import { sleep } from '../kernel/waiting.js';
 import type { ReadyDescription } from './description.js';
@@ -71,6 +73,8 @@ export interface RegistrationParts {
   readonly logger: Logger | undefined;
 }
 
+/** How long `close()` waits for the store. The keys are then deleted in the background, or expire. */
+const deregisterMs = 2_000;
 const taken = 'another registration has taken over its id';
 
 /** Counts registrations of this process. */
@@ -141,9 +145,12 @@ export class StoredRegistration implements Registration, SessionDependent {
   #superseded = false;
   /** The error that ended it. */
   #failure: Error | undefined;
-  #closed: Promise<void> | undefined;
+  readonly #scope = new TaskScope(() => this.#deregister().finally(this.#leave));
+  #keepsKeys = false;
 
   constructor({ kv, sessions, logger }: RegistrationParts, what: ReadyDescription, id: string) {
+    // First, because it throws if the store is closed.
+    this.#scope.closeWith(kv, 'work');
     this.id = id;
     this.#kv = kv;
     this.#sessions = sessions;
@@ -218,36 +225,35 @@ export class StoredRegistration implements Registration, SessionDependent {
   }
 
   async #keep(): Promise<void> {
-    const backoff = new Backoff();
-    const { signal } = this.#over;
-    while (!signal.aborted) {
-      const changed = new Promise<void>((resolve) => (this.#wake = resolve));
-      const want = this.#want;
-      try {
-        await this.#write(await this.#sessions.open());
-      } catch (error) {
-        if (!this.#mayTryAgain(error)) {
-          if (hasCode(error, 'ERR_CONFLICT')) void this.#closeAsReplaced();
-          else this.#end(error);
-          return;
-        }
-        await sleep(backoff.next(), this.#sessions.clock, signal);
-        continue;
-      }
-      backoff.reset();
-      for (const settling of this.#settling) {
-        if (settling.want > want) continue;
-        this.#settling.delete(settling);
-        settling.resolve();
-      }
-      await changed;
+    const call = new Call({ signal: this.#over.signal }, this.#sessions.clock);
+    try {
+      await repeat({ ...this.#loop, isFatal: (error) => !this.#mayTryAgain(error) }, async () => {
+        const changed = new Promise<void>((resolve) => (this.#wake = resolve));
+        const want = this.#want;
+        await this.#write(await call.wait(this.#sessions.open()));
+        for (const settling of this.#settling)
+          if (settling.want <= want && this.#settling.delete(settling)) settling.resolve();
+        await changed;
+      });
+      this.#end();
+    } catch (error) {
+      if (hasCode(error, 'ERR_CONFLICT')) void this.#closeAsReplaced();
+      else this.#end(error);
     }
+  }
+
+  get #loop(): Loop {
+    return {
+      clock: this.#sessions.clock,
+      logger: this.#logger,
+      signal: this.#over.signal,
+      what: `storing ${this.#label}`,
+    };
   }
 
   /** `register()` receives lasting errors. After it has returned, there is no caller to tell, so writes are retried. */
   #mayTryAgain(error: unknown): boolean {
-    if (!(error instanceof CoterieError)) return false;
-    if (error.code === 'ERR_CLOSED' || error.code === 'ERR_CONFLICT') return false;
+    if (!(error instanceof CoterieError) || error.code === 'ERR_CONFLICT') return false;
     return this.#written !== undefined || error.retryable || error.outcome === 'unknown' || leaseIsGone(error);
   }
 
@@ -280,7 +286,7 @@ export class StoredRegistration implements Registration, SessionDependent {
     let revision: number | undefined;
     this.#uncertain = false;
     try {
-      revision = await putIfOwn(this.#kv, instance, own, puts);
+      revision = await putIfOwn(this.#kv, instance, own, puts, this.#over.signal);
       this.#omitsReason = false;
     } catch (error) {
       this.#uncertain = true;
@@ -289,7 +295,7 @@ export class StoredRegistration implements Registration, SessionDependent {
       if (leaseIsGone(error)) session.expire();
       if (status !== 'draining' || !storeIsFull(error)) throw error;
       // Deleting the instance stops new picks too, but callers do not acknowledge it.
-      await putIfOwn(this.#kv, instance, own, [op.delete(instance)]);
+      await putIfOwn(this.#kv, instance, own, [op.delete(instance)], this.#over.signal);
       this.#superseded = true;
       return;
     }
@@ -321,8 +327,8 @@ export class StoredRegistration implements Registration, SessionDependent {
     const written = ({ value, modRevision }: Entry<string, RegistryRecord>): void => {
       if (modRevision > this.#ordersAfter) this.#applyOrder(value as Partial<InstanceRecord> | null);
     };
-    const own = { kv: this.#kv, keys: this.#keys, clock: this.#sessions.clock, isForeign, written, missing };
-    if (!(await watchUntilReplaced(own, this.#over.signal))) return;
+    const own = { kv: this.#kv, keys: this.#keys, isForeign, written, missing };
+    if (!(await watchUntilReplaced(own, this.#loop))) return;
     if (this.#override !== 'draining') await this.#closeAsReplaced();
     else if (this.#written!.status === 'draining') this.#superseded = true;
   }
@@ -371,10 +377,6 @@ export class StoredRegistration implements Registration, SessionDependent {
     this.#change();
   }
 
-  stop(): Promise<void> {
-    return this.close();
-  }
-
   #endError(): Error {
     const message = `${this.#label} is no longer registered`;
     return this.#failure ?? new CoterieError('ERR_CLOSED', { message, outcome: 'not-applied' });
@@ -395,33 +397,27 @@ export class StoredRegistration implements Registration, SessionDependent {
 
   /** Stops without deleting anything, because a successor in this process takes over the keys. */
   replaced(): Promise<void> {
-    return (this.#closed ??= this.#handOver());
-  }
-
-  async #handOver(): Promise<void> {
-    this.#markReplaced();
-    await this.#kept;
-    this.#sessions.current?.leave(this.#dependentId);
-    this.#leave();
+    this.#keepsKeys ||= !this.#scope.closed;
+    return this.#closeAsReplaced();
   }
 
   close(): Promise<void> {
-    return (this.#closed ??= this.#close().finally(() => this.#leave()));
+    return this.#scope.close();
   }
 
-  async #close(): Promise<void> {
+  async #deregister(): Promise<void> {
     this.#end();
     await this.#kept;
     const { current } = this.#sessions;
-    if (current === undefined) return;
-    current.leave(this.#dependentId);
+    current?.leave(this.#dependentId);
+    if (current === undefined || this.#keepsKeys) return;
     const { op, cmp } = this.#kv;
     // Each key on its own: the other one may be deleted, or belong to a successor.
     const deleteIfOwn = (key: string) =>
       nested.txn({ compare: [cmp.lease(key, '==', current.lease.id)], success: [op.delete(key)] });
     const parts = { success: [deleteIfOwn(this.#keys.instance), deleteIfOwn(this.#keys.leaving)] };
     try {
-      await this.#kv.txn(parts);
+      await this.#kv.txn(parts, { timeoutMs: deregisterMs });
     } catch {
       // The session retries this in the background.
       current.remove(nested.txn(parts));

@@ -15,6 +15,8 @@ export interface InstancePool {
   readonly known: Iterable<Known>;
   readonly expired: Iterable<Known>;
   readonly outliers: Outliers;
+  /** The instances whose last call from this process failed. */
+  readonly failed?: WeakSet<Instance>;
 }
 
 /** Panic mode needs this many instances. With fewer, a failure is no evidence of wrong health reports. */
@@ -35,7 +37,7 @@ export class Selector {
     this.#threshold = threshold;
   }
 
-  select({ known, expired, outliers }: InstancePool, now: number): Selection {
+  select({ known, expired, outliers, failed }: InstancePool, now: number): Selection {
     const healthy: Instance[] = [];
     const all: Instance[] = [];
     let untilMs = Infinity;
@@ -54,7 +56,8 @@ export class Selector {
     }
     for (const { instance, expiredAtMs } of expired) {
       const overMs = expiredAtMs! + panicMs;
-      if (overMs <= now) continue;
+      // A failed call confirms the expiry.
+      if (overMs <= now || (healthy.length > 0 && failed?.has(instance) === true)) continue;
       all.push(instance);
       untilMs = Math.min(untilMs, overMs);
     }

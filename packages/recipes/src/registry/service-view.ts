@@ -1,7 +1,10 @@
-import type { Entry, Kv, WatchBatch } from '@coterie/kv';
-import { Backoff, inRootContext } from '@coterie/system';
-import { isForbidden, storeIsClosed } from '../kernel/errors.js';
+import type { Entry, Kv } from '@coterie/kv';
+import { inRootContext } from '@coterie/system';
+import type { Background } from '../kernel/background.js';
+import { isForbidden } from '../kernel/errors.js';
+import { follow, type Change } from '../kernel/follow.js';
 import { escaped } from '../kernel/names.js';
+import { retry } from '../kernel/retry.js';
 import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import { instanceOf, type InstanceRecord, type Known } from './instance.js';
@@ -33,21 +36,19 @@ export class ServiceView implements Follower {
   #known = new Map<string, Known>();
   /** The same instances in key order, built on demand. */
   #inOrder: readonly Known[] | undefined;
-  /** Set while the state is being read again. */
-  #reading: Map<string, Known> | undefined;
   readonly #expired = new Map<string, Known>();
   #revision = 0;
   #awaited: Awaited[] = [];
   #closed = false;
   #usable: Promise<void> | undefined;
 
-  constructor(kv: Kv<string, RegistryRecord>, name: string, presence: Presence, clock: RecipeClock) {
+  constructor(kv: Kv<string, RegistryRecord>, name: string, presence: Presence, background: Background) {
     this.#kv = kv;
     this.name = name;
     this.#presence = presence;
-    this.#clock = clock;
+    this.#clock = background.clock;
     presence.follow(name, this);
-    void inRootContext(() => this.#follow());
+    void inRootContext(() => this.#follow(background));
   }
 
   /** In key order, which is the same in every process. */
@@ -122,35 +123,24 @@ export class ServiceView implements Follower {
     this.#notify();
   }
 
-  async #follow(): Promise<void> {
+  async #follow(background: Background): Promise<void> {
     const { signal } = this.#over;
-    const backoff = new Backoff();
+    // The known instances stay until the state has been read again.
+    const onError = (error: unknown): void => {
+      if (isForbidden(error)) for (const { reject } of this.#awaited.splice(0)) reject(error);
+    };
+    const loop = { ...background, signal, what: `following the service '${this.name}'`, onError };
     // The reader key is watched too, so that the view reaches the revision of its registration.
-    const ranges = { anyOf: [{ prefix: instancesOf(this.name) }, this.#presence.key] };
-    while (!signal.aborted) {
-      this.#reading = new Map();
-      try {
-        for await (const batch of this.#kv.watch(ranges, { initial: true, signal })) {
-          this.#take(batch);
-          backoff.reset();
-        }
-        // A watch ends by itself only when its store closes.
-        this.#end();
-        return;
-      } catch (error) {
-        if (storeIsClosed(error)) {
-          this.#end();
-          return;
-        }
-        if (isForbidden(error)) for (const { reject } of this.#awaited.splice(0)) reject(error);
-        // The known instances stay until the state has been read again.
-        await sleep(backoff.next(), this.#clock, signal);
-      }
-    }
+    const ranges = [{ prefix: instancesOf(this.name) }, this.#presence.key];
+    // Retried, because a malformed record throws.
+    await retry(loop, async () => {
+      for await (const change of follow(this.#kv, () => ranges, loop)) this.#take(change);
+    });
+    this.#end();
   }
 
-  #take({ kind, revision, events }: WatchBatch<string, RegistryRecord>): void {
-    const known = this.#reading ?? this.#known;
+  #take({ isWhole, revision, events }: Change<RegistryRecord>): void {
+    const known = isWhole ? new Map<string, Known>() : this.#known;
     const now = this.#clock.now();
     for (const event of events) {
       const { key } = event.entry;
@@ -164,15 +154,13 @@ export class ServiceView implements Follower {
       known.delete(key);
       if (gone !== undefined && event.reason === 'expired') this.#remember(key, gone, now);
     }
-    if (kind === 'initial') return;
     // A change of only the reader key does not concern listeners.
-    const isNew = this.#reading !== undefined || events.some(({ entry }) => entry.key !== this.#presence.key);
+    const isNew = isWhole || events.some(({ entry }) => entry.key !== this.#presence.key);
     // Instances missing after a reload are not remembered as expired, because they may have left normally.
     this.#known = known;
-    this.#reading = undefined;
     this.#inOrder = undefined;
     // Revisions start again in a cluster that was bootstrapped again.
-    if (kind === 'synced') this.#revision = revision;
+    if (isWhole) this.#revision = revision;
     this.#advance(revision);
     if (isNew) this.#notify();
   }

@@ -97,6 +97,7 @@ const exclusionKeys = new WeakMap<readonly string[], string>();
 export class PickedService<M> implements Service<M>, Callable<M> {
   readonly #parts: ServiceParts;
   readonly #outliers: Outliers;
+  readonly #failed = new WeakSet<object>();
   readonly #selector: Selector;
   readonly #caller: Caller<M>;
   readonly #unlisten: () => void;
@@ -172,6 +173,8 @@ export class PickedService<M> implements Service<M>, Callable<M> {
       report(this.#parts.logger, `the balancer of the service '${this.name}' failed`, error);
     }
     if (ok === undefined) return;
+    const isNews = ok ? this.#failed.delete(instance) : !this.#failed.has(instance) && this.#failed.add(instance);
+    if (isNews && this.incarnationOf(instance.id) === undefined) this.#changed();
     const now = this.clock.now();
     if (this.#outliers.report(instance.id, ok, now, () => this.#mayEject(now))) this.#changed();
   }
@@ -259,7 +262,7 @@ export class PickedService<M> implements Service<M>, Callable<M> {
   #select(now: number): void {
     const { view } = this.#parts;
     this.#outliers.prune();
-    const pool = { known: view.known, expired: view.expired.values(), outliers: this.#outliers };
+    const pool = { known: view.known, expired: view.expired.values(), outliers: this.#outliers, failed: this.#failed };
     this.#selection = this.#selector.select(pool, now);
     unchanging(this.#selection.instances);
   }

@@ -1,7 +1,7 @@
 import type { AnyKv } from '@coterie/kv';
 import { electionAt } from '../elections/election.js';
+import { loggerOf } from '../kernel/background.js';
 import { keyOf } from '../kernel/names.js';
-import { report } from '../kernel/report.js';
 import { alone } from '../kernel/rules.js';
 import { sessionsOf, type SessionOptions } from '../kernel/sessions.js';
 import { checkMethods } from './methods.js';
@@ -45,17 +45,18 @@ export interface Singletons<T extends AnyKv> {
  */
 export function createSingletons<T extends AnyKv>(kv: T, opts?: SessionOptions): Singletons<T> {
   const sessions = sessionsOf(kv, opts);
+  const logger = loggerOf(kv, opts?.logger);
   return {
     singleton<M extends object>(name: string, methods?: M | MethodsOf<T, M>): Singleton<M> {
       const base = keyOf('singleton', name);
       if (methods !== undefined && typeof methods !== 'function') checkMethods(methods);
       const what = `service '${name}'`;
       const calls = kv.withEncoding<CallRecord>({ value: 'json' }).withEncoding({ key: 'utf8' });
-      const service = { kv: calls, sessions, id: name, name: what, prefix: `${base}/calls/` };
+      const service = { kv: calls, sessions, logger, id: name, name: what, prefix: `${base}/calls/` };
       const queue = { name: what, prefix: `${base}/lead/`, rule: alone };
-      const election = electionAt<T, unknown>({ kv, sessions, queue, logger: opts?.logger });
+      const election = electionAt<T, unknown>({ kv, sessions, queue, logger });
       const make = typeof methods === 'function' ? methods : methods && (() => methods);
-      return new StoredSingleton<T, M>(service, election, make, (error) => report(opts?.logger, what, error));
+      return new StoredSingleton<T, M>(service, election, make);
     },
   };
 }

@@ -1,18 +1,17 @@
-import { AsyncLocalStorage } from 'node:async_hooks';
 import {
   callChannel,
   handedOverTrace,
   onceAborted,
   traceCall,
   type AnyKv,
+  type CallOptions,
   type Entry,
   type TraceContext,
-  type WatchBatch,
 } from '@coterie/kv';
-import { Backoff } from '@coterie/system';
 import type { Lead } from '../elections/lead.js';
-import { storeIsClosed } from '../kernel/errors.js';
-import { sleep } from '../kernel/waiting.js';
+import { follow, type Change } from '../kernel/follow.js';
+import { retry } from '../kernel/retry.js';
+import { TransientContext } from '../kernel/system-context.js';
 import { answerOf, argsBytes, type Answer } from './answer.js';
 import { methodOf } from './methods.js';
 import { keysOf, leaderLost, type CallRecord, type Request, type Service } from './service.js';
@@ -23,9 +22,6 @@ const servedAtOnce = 100;
 const queuedMax = 10_000;
 /** The limit of their arguments as JSON, which wait in memory. */
 const queuedBytesMax = 64 * 1024 * 1024;
-
-/** A leader's writes need no timeout, because its fence decides whether they apply. */
-const forever = { timeoutMs: Infinity };
 
 /** A remote call that waits or runs here. */
 interface Known {
@@ -46,63 +42,51 @@ export class Server<T extends AnyKv> {
   readonly #service: Service;
   readonly #lead: Lead<T>;
   readonly #methods: object;
-  readonly #report: (error: unknown) => void;
   /** By id. */
   readonly #calls = new Map<string, Known>();
-  /** The ids in the initial state of a new watch. */
-  readonly #initialIds = new Set<string>();
   #queue: Queued[] = [];
   #queuedBytes = 0;
   #running = 0;
   readonly #work = new Set<Promise<unknown>>();
   #watching = new AbortController();
+  #progress: (() => void) | undefined;
 
-  constructor(service: Service, lead: Lead<T>, methods: object, report: (error: unknown) => void) {
+  constructor(service: Service, lead: Lead<T>, methods: object) {
     this.#service = service;
     this.#lead = lead;
     this.#methods = methods;
-    this.#report = report;
   }
 
   /** Resolves when the leadership is ending and no call is running. */
   async serve(): Promise<void> {
-    const { kv, prefix, sessions } = this.#service;
-    const { signal } = this.#lead;
-    const backoff = new Backoff();
+    const [{ kv, prefix, sessions, logger, name }, { signal }] = [this.#service, this.#lead];
+    const loop = { clock: sessions.clock, logger, signal, what: `${name}: serving a call` };
     const unlisten = onceAborted(signal, () => this.#watching.abort());
-    while (!signal.aborted) {
-      this.#watching = new AbortController();
-      try {
-        for await (const batch of kv.watch({ prefix }, { initial: true, signal: this.#watching.signal })) {
-          this.#onBatch(batch);
-          if (batch.kind === 'change') backoff.reset();
-        }
-      } catch {
-        // The next watch reads the pending requests again.
-      }
-      await sleep(backoff.next(), sessions.clock, signal);
-    }
+    await retry(loop, async (progress) => {
+      const { signal: watching } = (this.#watching = new AbortController());
+      this.#progress = progress;
+      for await (const change of follow(kv, () => [{ prefix }], { ...loop, signal: watching })) this.#onChange(change);
+      watching.throwIfAborted();
+    });
     unlisten();
     while (this.#work.size > 0) await Promise.allSettled(this.#work);
   }
 
-  #onBatch({ kind, events, revision }: WatchBatch<string, CallRecord>): void {
+  #onChange({ isWhole, events, revision }: Change<CallRecord>): void {
+    const ids = new Set<string>();
     for (const event of events) {
       const { key } = event.entry;
       if (!key.endsWith('/request')) continue;
       const id = this.#idOf(key);
-      if (kind === 'initial') this.#initialIds.add(id);
+      ids.add(id);
       if (event.type === 'delete') this.#calls.get(id)?.gone.abort();
       else if (!this.#calls.has(id)) this.#enter(id, event.entry as Entry<string, Request>);
     }
-    if (kind === 'initial') return;
-    if (kind === 'synced') {
+    if (isWhole) {
       // The initial state comes in the order of keys.
       this.#queue.sort((a, b) => a.entry.createRevision - b.entry.createRevision);
       // Aborts the calls whose caller gave up while no watch was running.
-      for (const [id, known] of this.#calls)
-        if (known.revision <= revision && !this.#initialIds.has(id)) known.gone.abort();
-      this.#initialIds.clear();
+      for (const [id, known] of this.#calls) if (known.revision <= revision && !ids.has(id)) known.gone.abort();
     }
     this.#next();
   }
@@ -136,11 +120,8 @@ export class Server<T extends AnyKv> {
   }
 
   #track(id: string, work: Promise<void>): void {
-    const handled = work.catch((error: unknown) => {
-      if (!storeIsClosed(error)) this.#report(error);
-      // A new watch finds the requests that still exist.
-      this.#watching.abort();
-    });
+    // A new watch finds the requests that still exist.
+    const handled = work.then(this.#progress, (error: unknown) => this.#watching.abort(error));
     const ended = handled.finally(() => {
       this.#calls.delete(id);
       this.#next();
@@ -154,6 +135,11 @@ export class Server<T extends AnyKv> {
     ended.catch(() => undefined);
   }
 
+  /** A leader's writes need no timeout, because its fence decides whether they apply. They end with its session. */
+  get #whileHeld(): CallOptions {
+    return { timeoutMs: Infinity, signal: this.#service.sessions.current?.lease.signal };
+  }
+
   /** Answers that the queue is full. */
   async #refuse(id: string, { key, modRevision }: Entry<string, Request>): Promise<void> {
     const { op, cmp } = this.#service.kv;
@@ -164,7 +150,7 @@ export class Server<T extends AnyKv> {
         compare: [this.#lead.cmp(), cmp.modRevision(key, '==', modRevision)],
         success: [op.delete(key), op.put(answer, outcome, { lease: callerOf(id) })],
       },
-      forever,
+      this.#whileHeld,
     );
   }
 
@@ -185,7 +171,7 @@ export class Server<T extends AnyKv> {
             op.put(serving, true, { lease }),
           ],
         },
-        forever,
+        this.#whileHeld,
       );
       if (!begun.succeeded) return;
       const parent = callChannel.hasSubscribers ? await handedOverTrace(kv, key) : undefined;
@@ -197,7 +183,7 @@ export class Server<T extends AnyKv> {
           success: [op.delete(key), op.delete(serving), op.put(answer, outcome, { lease: callerOf(id) })],
           failure: [op.delete(serving)],
         },
-        forever,
+        this.#whileHeld,
       );
     } catch (error) {
       // This shows the caller that no leader is running the call.
@@ -224,7 +210,7 @@ export class Server<T extends AnyKv> {
 
   /** Whether a local call runs here. A nested call still does while the leadership waits for the outer one. */
   get takes(): boolean {
-    return this.#lead.held && (!this.#lead.signal.aborted || inside.getStore() === this);
+    return this.#lead.held && (!this.#lead.signal.aborted || inside.value === this);
   }
 
   /**
@@ -244,4 +230,4 @@ export class Server<T extends AnyKv> {
 const callerOf = (id: string): number => Number(id.split('.')[0]);
 
 /** The server whose method is running. */
-const inside = new AsyncLocalStorage<object>();
+const inside = new TransientContext<object>();

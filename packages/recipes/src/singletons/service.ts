@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import type { Kv } from '@coterie/kv';
+import type { Kv, Logger } from '@coterie/kv';
 import type { Sessions } from '../kernel/sessions.js';
 import type { Answer } from './answer.js';
 
@@ -22,6 +22,7 @@ export type CallRecord = Request | Answer | true;
 export interface Service {
   readonly kv: Kv<string, CallRecord>;
   readonly sessions: Sessions;
+  readonly logger: Logger | undefined;
   /** The name that the application gave it. */
   readonly id: string;
   /** For messages. */

@@ -16,6 +16,7 @@ import type { Lead } from '../elections/lead.js';
 import type { Leader } from '../elections/observe.js';
 import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
+import { report } from '../kernel/report.js';
 import { placeIn, reloadSafeMap } from '../kernel/unfenced.js';
 import { checkMethod, resultOf, sentArgs } from './answer.js';
 import { callLeader } from './caller.js';
@@ -56,7 +57,6 @@ export type MethodsOf<T extends AnyKv, M> = (lead: Lead<T>) => M | PromiseLike<M
 export class StoredSingleton<T extends AnyKv, M extends object> implements Singleton<M> {
   readonly #service: Service;
   readonly #election: Election<T, unknown>;
-  readonly #report: (error: unknown) => void;
   readonly #candidacy = new AbortController();
   #closed = false;
   readonly #serving: Promise<unknown> | undefined;
@@ -64,26 +64,21 @@ export class StoredSingleton<T extends AnyKv, M extends object> implements Singl
   #waiting = 0;
 
   /** @param make undefined for a handle that only calls */
-  constructor(
-    service: Service,
-    election: Election<T, unknown>,
-    make: MethodsOf<T, M> | undefined,
-    report: (error: unknown) => void,
-  ) {
+  constructor(service: Service, election: Election<T, unknown>, make: MethodsOf<T, M> | undefined) {
     this.#service = service;
     this.#election = election;
-    this.#report = report;
     if (make === undefined) return;
     replaceCandidate(service, this.#candidacy);
     const { signal } = this.#candidacy;
+    const ended = (error: unknown): void => report(service.logger, service.name, error);
     this.#serving = inRootContext(() =>
-      election.runWhileLeader((lead) => this.#lead(lead, make), { signal, onError: 'retry' }).catch(report),
+      election.runWhileLeader((lead) => this.#lead(lead, make), { signal, onError: 'retry' }).catch(ended),
     );
   }
 
   async #lead(lead: Lead<T>, make: MethodsOf<T, M>): Promise<void> {
     const methods = checkMethods(await make(lead));
-    this.#server = new Server(this.#service, lead, methods, this.#report);
+    this.#server = new Server(this.#service, lead, methods);
     try {
       await this.#server.serve();
     } finally {

@@ -81,10 +81,10 @@ function topicAt<T>(place: TopicPlace, publisher: Publisher, random: () => numbe
     subscribe(opts) {
       const settings = subscribeSettings(opts);
       const { group } = settings;
-      return new Subscription(place, settings.signal, (signal) => {
-        if (group === undefined) return new BroadcastSource(place, settings, signal);
+      return new Subscription(place, settings, (loop) => {
+        if (group === undefined) return new BroadcastSource(place, settings, loop.signal);
         const deadLetter = (text: string): AnyOp => publisher.operation(deadLettersOf(group), text);
-        return new GroupSource(place, { keys: groupKeys(place, group), settings, deadLetter, random }, signal);
+        return new GroupSource(place, { keys: groupKeys(place, group), settings, deadLetter, random }, loop);
       }) as TopicSubscription<T>;
     },
     deadLetters: (group) => topicAt(deadLettersOf(group), publisher, random),

@@ -1,9 +1,10 @@
-import { CoterieError, type ErrorCode } from '@coterie/errors';
 import { onceAborted, placeOf, type CallOptions } from '@coterie/kv';
-import { Backoff } from '@coterie/system';
 import { callOptions } from '../kernel/arguments.js';
+import { isOutage } from '../kernel/errors.js';
 import { integerIn } from '../kernel/numbers.js';
-import { sleep, within } from '../kernel/waiting.js';
+import { Retries, type Loop } from '../kernel/retry.js';
+import { isClosing } from '../kernel/task-scope.js';
+import { within } from '../kernel/waiting.js';
 import { startingPoint } from './broadcast-source.js';
 import { Group, type Claim, type GroupContext } from './group.js';
 import type { MessageSource, TopicMessage } from './message.js';
@@ -12,14 +13,6 @@ import type { TopicPlace } from './topic-options.js';
 
 /** The longest wait of `close` for releasing messages. Their claims expire anyway. */
 const releaseTimeoutMs = 1_000;
-/** The errors of an outage, which ends without an operator. */
-const outage = new Set<ErrorCode>([
-  'ERR_NO_LEADER',
-  'ERR_OVERLOADED',
-  'ERR_RESULT_GONE',
-  'ERR_SESSION_EXPIRED',
-  'ERR_TIMEOUT',
-]);
 /** The groups that have subscribers, by store. A fenced view counts as a store of its own. */
 const byStore = new WeakMap<object, Map<string, Group>>();
 
@@ -27,6 +20,7 @@ const byStore = new WeakMap<object, Map<string, Group>>();
 export class GroupSource implements MessageSource {
   readonly #place: TopicPlace;
   readonly #context: GroupContext;
+  readonly #loop: Loop;
   readonly #signal: AbortSignal;
   readonly #groups: Map<string, Group>;
   readonly #id: string;
@@ -34,10 +28,11 @@ export class GroupSource implements MessageSource {
   #start: Position | undefined;
   #group: Group | undefined;
 
-  constructor(place: TopicPlace, context: GroupContext, signal: AbortSignal) {
+  constructor(place: TopicPlace, context: GroupContext, loop: Loop) {
     this.#place = place;
     this.#context = context;
-    this.#signal = signal;
+    this.#loop = loop;
+    this.#signal = loop.signal;
     const { store, namespace } = placeOf(place.kv);
     const { ackTimeoutMs, maxAttempts, maxInFlight } = context.settings;
     this.#id = [namespace + context.keys.prefix, place.retention.ms, ackTimeoutMs, maxAttempts, maxInFlight].join();
@@ -59,7 +54,7 @@ export class GroupSource implements MessageSource {
     const group = this.#group!;
     for (const claim of this.#claims.values()) if (group.hasEnded(claim)) this.#claims.delete(claim.position);
     // Earlier close hooks may have closed what the handler uses, and its failures would count as attempts.
-    if (placeOf(this.#place.kv).closing?.aborted === true && !this.#signal.aborted)
+    if (isClosing(this.#place.kv) && !this.#signal.aborted)
       await new Promise<void>((resolve) => void onceAborted(this.#signal, resolve));
     const claim = await group.loop.next(this.#signal);
     const { position, text, attempts } = claim;
@@ -82,15 +77,13 @@ export class GroupSource implements MessageSource {
 
   /** Waits through an outage. A repeat is safe, because an ack is idempotent and a nack compares its claim. */
   async #settle(limits: CallOptions, write: (limits: CallOptions) => Promise<void>): Promise<void> {
-    for (const backoff = new Backoff(); ;) {
+    const isLimited = limits.signal !== undefined || limits.timeoutMs !== undefined;
+    const retries = new Retries({ ...this.#loop, isFatal: (error) => isLimited || !isOutage(error) });
+    for (;;) {
       try {
-        await write(limits);
-        return;
+        return await write(limits);
       } catch (error) {
-        const isLimited = limits.signal !== undefined || limits.timeoutMs !== undefined;
-        if (isLimited || !(error instanceof CoterieError && outage.has(error.code))) throw error;
-        await sleep(backoff.next(), this.#place.clock, this.#signal);
-        if (this.#signal.aborted) throw error;
+        if (!(await retries.failed(error))) throw error;
       }
     }
   }

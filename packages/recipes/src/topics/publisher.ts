@@ -5,6 +5,7 @@ import { startIdleTimer } from '../kernel/background.js';
 import { storeIsClosed } from '../kernel/errors.js';
 import { sortable } from '../kernel/numbers.js';
 import { warn } from '../kernel/report.js';
+import { TaskScope } from '../kernel/task-scope.js';
 import { listPositions, messageKeyAt, messagesOf, trimmedOf } from './positions.js';
 import type { TopicPlace } from './topic-options.js';
 
@@ -12,7 +13,7 @@ import type { TopicPlace } from './topic-options.js';
 interface Untrimmed {
   readonly place: TopicPlace;
   readonly timer: unknown;
-  readonly onClose: Disposable;
+  readonly scope: TaskScope;
   messages: number;
 }
 
@@ -78,11 +79,12 @@ export class Publisher {
     let topic = this.#untrimmed.get(prefix);
     if (topic === undefined) {
       // A short-lived process trims before it exits.
-      const onClose = kv.onClose(
+      const scope = new TaskScope(
         () => this.#trimming.get(prefix)?.then(() => this.#trim(prefix)) ?? this.#trim(prefix),
       );
+      scope.closeWith(kv, 'resources');
       const timer = startIdleTimer(clock, () => void this.#trim(prefix), trimDelayMs);
-      this.#untrimmed.set(prefix, (topic = { place, timer, onClose, messages: 0 }));
+      this.#untrimmed.set(prefix, (topic = { place, timer, scope, messages: 0 }));
     }
     return topic;
   }
@@ -90,7 +92,7 @@ export class Publisher {
   async #trim(prefix: string): Promise<void> {
     const topic = this.#untrimmed.get(prefix);
     if (topic === undefined || this.#trimming.has(prefix)) return;
-    const { place, timer, onClose } = topic;
+    const { place, timer, scope } = topic;
     this.#untrimmed.delete(prefix);
     place.clock.clearInterval(timer);
     const trimming = inRootContext(() => trim(place))
@@ -99,7 +101,7 @@ export class Publisher {
       })
       .finally(() => {
         this.#trimming.delete(prefix);
-        onClose[Symbol.dispose]();
+        scope.detach();
       });
     this.#trimming.set(prefix, trimming);
     await trimming;

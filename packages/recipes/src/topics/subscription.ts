@@ -1,39 +1,40 @@
-import { CoterieError, invalidWrite, type ErrorCode } from '@coterie/errors';
+import { CoterieError, hasCode, invalidWrite } from '@coterie/errors';
 import { onceAborted } from '@coterie/kv';
-import { Backoff, inRootContext } from '@coterie/system';
-import { revisionIsGone, storeIsClosed } from '../kernel/errors.js';
-import { warn } from '../kernel/report.js';
-import { sleep } from '../kernel/waiting.js';
+import { inRootContext } from '@coterie/system';
+import { retry, type Loop } from '../kernel/retry.js';
+import { TaskScope } from '../kernel/task-scope.js';
 import { SubscriptionFailure } from './broadcast-source.js';
 import type { MessageSource, TopicMessage, TopicSubscription } from './message.js';
-import type { TopicPlace } from './topic-options.js';
+import type { SubscribeSettings, TopicPlace } from './topic-options.js';
 
 type Next = IteratorResult<TopicMessage<unknown>, undefined>;
 
-/** Errors that a retry cannot fix. */
-const lasting: ReadonlySet<ErrorCode> = new Set([
-  'ERR_DECODING',
-  'ERR_INVALID_ARGUMENT',
-  'ERR_LOCK_LOST',
-  'ERR_PERMISSION',
-  'ERR_TOO_LARGE',
-]);
+/** Errors that the subscriber must fix. */
+const isFatal = (error: unknown): boolean =>
+  !(error instanceof CoterieError) ||
+  hasCode(error, 'ERR_DECODING', 'ERR_INVALID_ARGUMENT', 'ERR_LOCK_LOST', 'ERR_PERMISSION', 'ERR_TOO_LARGE');
 
 /** The iterator over a source. It retries the source through outages, and closes it. */
 export class Subscription implements TopicSubscription<unknown> {
   readonly ready: Promise<void>;
-  readonly #place: TopicPlace;
+  readonly #loop: Loop;
   readonly #source: MessageSource;
-  readonly #stop = new AbortController();
-  readonly #onClose: Disposable;
+  readonly #scope = new TaskScope(() => this.#release());
   readonly #unlisten: (() => void) | undefined;
   #pulling: Promise<TopicMessage<unknown> | undefined> | undefined;
-  #closed: Promise<void> | undefined;
 
-  constructor(place: TopicPlace, signal: AbortSignal | undefined, source: (signal: AbortSignal) => MessageSource) {
-    this.#place = place;
-    this.#source = source(this.#stop.signal);
-    this.#onClose = place.kv.onClose(() => this.close());
+  constructor(place: TopicPlace, { signal, group }: SubscribeSettings, source: (loop: Loop) => MessageSource) {
+    const { kv, clock, logger, name: topic } = place;
+    this.#loop = {
+      clock,
+      logger,
+      signal: this.#scope.signal,
+      what: 'a subscription',
+      fields: { topic, group },
+      isFatal,
+    };
+    this.#source = source(this.#loop);
+    this.#scope.closeWith(kv, 'work');
     if (signal?.aborted === true) void this.close();
     else this.#unlisten = signal && onceAborted(signal, () => void this.close());
     this.ready = inRootContext(() => this.#retry(() => this.#source.start()));
@@ -48,7 +49,7 @@ export class Subscription implements TopicSubscription<unknown> {
     this.#pulling = pulling;
     try {
       const value = await pulling;
-      if (value !== undefined && !this.#stop.signal.aborted) return { done: false, value };
+      if (value !== undefined && !this.#scope.closed) return { done: false, value };
     } finally {
       this.#pulling = undefined;
     }
@@ -61,7 +62,7 @@ export class Subscription implements TopicSubscription<unknown> {
   }
 
   close(): Promise<void> {
-    return (this.#closed ??= this.#close());
+    return this.#scope.close();
   }
 
   [Symbol.asyncIterator](): this {
@@ -72,36 +73,22 @@ export class Subscription implements TopicSubscription<unknown> {
     return this.close();
   }
 
-  async #close(): Promise<void> {
-    this.#stop.abort();
+  async #release(): Promise<void> {
     this.#unlisten?.();
     const pulled = this.#pulling?.catch(() => undefined);
     await this.#source.release(pulled && (await pulled));
-    this.#onClose[Symbol.dispose]();
   }
 
   /** @returns undefined if the subscription has ended */
   async #retry<T>(attempt: () => Promise<T>): Promise<T | undefined> {
-    const { clock, logger, name } = this.#place;
-    const { signal } = this.#stop;
-    const backoff = new Backoff();
-    while (!signal.aborted) {
-      try {
-        return await attempt();
-      } catch (error) {
-        // A store can close without running its handlers.
-        if (storeIsClosed(error)) void this.close();
-        if (signal.aborted) break;
-        if (!isTransient(error)) {
-          void this.close();
-          throw error instanceof SubscriptionFailure ? error.cause : error;
-        }
-        if (!revisionIsGone(error)) warn(logger, { topic: name, error: String(error) }, 'the subscription will retry');
-        await sleep(backoff.next(), clock, signal);
-      }
+    let result: readonly [T] | undefined;
+    try {
+      result = await retry(this.#loop, async () => [await attempt()] as const);
+      return result?.[0];
+    } catch (error) {
+      throw error instanceof SubscriptionFailure ? error.cause : error;
+    } finally {
+      if (result === undefined) void this.close();
     }
-    return undefined;
   }
 }
-
-const isTransient = (error: unknown): boolean => error instanceof CoterieError && !lasting.has(error.code);

@@ -20,6 +20,25 @@ describe('panic mode', () => {
     expect([picked(service), service.pick().panic]).toEqual([['old'], false]);
   });
 
+  test('does not pick an expired instance again after a failure, while a healthy one is listed', async () => {
+    const { world, a, b, service } = await setUp();
+    const live = await register(b, 'live');
+    for (const id of ['1', '2', '3', '4', 'partitioned']) await register(a, id);
+    a.blocked = true;
+    await world.pass(ttlMs + 1_000, 500);
+    const dead: string[] = [];
+    for (let n = 0; n < 200; n++) {
+      const pick = service.pick();
+      const ok = pick.instance.id.length > 1;
+      if (!ok) dead.push(pick.instance.id);
+      pick.done({ ok });
+    }
+    expect(dead.sort()).toEqual(['1', '2', '3', '4']);
+    await live.close();
+    await world.settle();
+    expect(picked(service, 500)).toHaveLength(5);
+  });
+
   test('picks only instances that have passed, also in a process that starts later', async () => {
     const { world, a, b, service } = await setUp();
     let healthy = true;

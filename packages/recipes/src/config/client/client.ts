@@ -3,6 +3,7 @@ import { checkFunction } from '../../kernel/arguments.js';
 import { meterOf } from '../../kernel/meters.js';
 import { wellFormed } from '../../kernel/names.js';
 import { endless } from '../../kernel/observing.js';
+import { TaskScope } from '../../kernel/task-scope.js';
 import type { Context } from '../context.js';
 import type { ConfigTarget } from '../gray/rules.js';
 import { configLimits } from '../limits.js';
@@ -56,8 +57,7 @@ export class FeedClient<C> implements ConfigClient<C> {
   readonly #settings: ClientSettings;
   readonly #listeners = new Map<string, KeyListeners>();
   readonly #waiters = new Set<() => void>();
-  readonly #closed = new AbortController();
-  readonly #onStoreClose: Disposable;
+  readonly #scope = new TaskScope(() => this.#release());
   readonly #unsubscribe: () => void;
   #reporter: InstanceReporter | undefined;
   #accepted: Accepted | undefined;
@@ -73,11 +73,11 @@ export class FeedClient<C> implements ConfigClient<C> {
     this.#context = context;
     this.#settings = settings;
     // First, because it throws if the store is closed.
-    this.#onStoreClose = context.kv.onClose(() => this.close());
+    this.#scope.closeWith(context.kv, 'work');
     this.feed = feed;
     this.#unsubscribe = this.feed.subscribe(() => this.#update());
     this.#update();
-    if (!this.#closed.signal.aborted) meterOf(context.kv).configClients.add(this.#reading);
+    if (!this.#scope.closed) meterOf(context.kv).configClients.add(this.#reading);
   }
 
   get release(): Release<C> | undefined {
@@ -85,7 +85,7 @@ export class FeedClient<C> implements ConfigClient<C> {
   }
 
   get stale(): boolean {
-    return this.#closed.signal.aborted || !this.feed.connected || this.#fromFile || this.#problem !== undefined;
+    return this.#scope.closed || !this.feed.connected || this.#fromFile || this.#problem !== undefined;
   }
 
   get instanceId(): string {
@@ -115,9 +115,9 @@ export class FeedClient<C> implements ConfigClient<C> {
   on(key: string, fn: (value: never, old: never, release: never) => unknown): ConfigSubscription {
     wellFormed('key', key, configLimits.keyBytes);
     checkFunction(fn);
-    const { logger, name } = this.#context;
+    const { name } = this.#context;
     const listeners: KeyListeners =
-      this.#listeners.get(key) ?? new Listeners(logger, `a listener for '${key}' in '${name}'`);
+      this.#listeners.get(key) ?? new Listeners(this.#context, `a listener for '${key}' in '${name}'`);
     this.#listeners.set(key, listeners);
     const remove = listeners.add(fn as (...args: unknown[]) => unknown);
     return subscriptionOf(() => {
@@ -127,7 +127,7 @@ export class FeedClient<C> implements ConfigClient<C> {
   }
 
   changes(opts?: EndlessOptions): AsyncIterableIterator<Release<C>> {
-    return endless(opts, (signal) => this.#releases(signal), this.#closed.signal);
+    return endless(opts, (signal) => this.#releases(signal), this.#scope.signal);
   }
 
   /** Uses the release of the last-good file until the store offers one. */
@@ -140,20 +140,20 @@ export class FeedClient<C> implements ConfigClient<C> {
 
   /** Lists this client in `instances()`. @returns when the first attempt has ended */
   async startReporting(): Promise<void> {
-    if (this.#closed.signal.aborted) return;
+    if (this.#scope.closed) return;
     this.#reporter = new InstanceReporter(this.#context, () => this.#describe());
     await this.#reporter.attempted;
   }
 
-  async close(): Promise<void> {
-    if (!this.#closed.signal.aborted) {
-      this.#closed.abort();
-      meterOf(this.#context.kv).configClients.delete(this.#reading);
-      this.#unsubscribe();
-      this.#onStoreClose[Symbol.dispose]();
-      this.#reporter?.close();
-      for (const listeners of this.#listeners.values()) listeners.clear();
-    }
+  close(): Promise<void> {
+    return this.#scope.close();
+  }
+
+  async #release(): Promise<void> {
+    meterOf(this.#context.kv).configClients.delete(this.#reading);
+    this.#unsubscribe();
+    this.#reporter?.close();
+    for (const listeners of this.#listeners.values()) listeners.clear();
     await this.#settings.file?.flushed();
   }
 

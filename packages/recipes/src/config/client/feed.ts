@@ -1,11 +1,12 @@
 import { CoterieError } from '@coterie/errors';
 import type { WatchEvent } from '@coterie/kv';
-import { Backoff, inRootContext } from '@coterie/system';
+import { inRootContext } from '@coterie/system';
 import { Deadline } from '../../kernel/call.js';
 import { storeIsClosed } from '../../kernel/errors.js';
+import { again, Retries } from '../../kernel/retry.js';
 import { unref } from '../../kernel/system-clock.js';
 import { placeIn } from '../../kernel/unfenced.js';
-import { sleep, within } from '../../kernel/waiting.js';
+import { within } from '../../kernel/waiting.js';
 import type { Context } from '../context.js';
 import type { Release } from '../release.js';
 import { decodeHead, decodeRelease, type Head, type ReleaseRef } from '../storage/records.js';
@@ -50,7 +51,7 @@ export class Feed {
   readonly #context: Context;
   readonly #subscribers = new Set<() => void>();
   readonly #stop = new AbortController();
-  readonly #backoff = new Backoff();
+  readonly #retries: Retries;
   readonly #timer: unknown;
   /** Aborting it makes the loop read the namespace again. */
   #round = new AbortController();
@@ -67,6 +68,8 @@ export class Feed {
 
   constructor(context: Context) {
     this.#context = context;
+    // `#log` reports the errors, together with the problems of releases.
+    this.#retries = new Retries({ clock: context.clock, signal: this.#stop.signal, logger: undefined, what: '' });
     this.#timer = unref(context.clock.setInterval(() => void this.#probe(), probeIntervalMs));
     void inRootContext(() => this.#run());
   }
@@ -120,7 +123,7 @@ export class Feed {
   }
 
   async #run(): Promise<void> {
-    const { kv, keys, clock } = this.#context;
+    const { kv, keys } = this.#context;
     while (!this.stopped) {
       const { signal } = (this.#round = new AbortController());
       try {
@@ -130,7 +133,7 @@ export class Feed {
         const ranges = { anyOf: [keys.head, { prefix: keys.releases }] };
         for await (const { revision, events } of kv.watch(ranges, { fromRevision: this.#revision + 1, signal })) {
           await this.#onBatch(revision, events);
-          this.#backoff.reset();
+          this.#retries.progress();
         }
       } catch (error) {
         if (this.stopped) break;
@@ -141,7 +144,7 @@ export class Feed {
         this.#notify();
       }
       this.#watching = false;
-      if (!signal.aborted) await sleep(this.#backoff.next(), clock, signal);
+      if (!signal.aborted) await this.#retries.failed(again, signal);
     }
   }
 
@@ -198,7 +201,7 @@ export class Feed {
     this.#probing = true;
     try {
       const head = await kv.get(keys.head, { signal: this.#stop.signal, timeoutMs: probeIntervalMs });
-      this.#backoff.reset();
+      this.#retries.progress();
       // Reading again also retries a release that was refused because a key provider was down.
       const outdated = head?.value !== this.#headText || !this.connected || state?.problems.length !== 0;
       if (this.state === state && outdated) round.abort();

@@ -1,9 +1,10 @@
 import type { CallOptions, Kv } from '@coterie/kv';
-import { Backoff, inRootContext } from '@coterie/system';
+import { inRootContext } from '@coterie/system';
 import { Call } from '../../kernel/call.js';
-import { isForbidden, storeIsClosed } from '../../kernel/errors.js';
+import { isForbidden } from '../../kernel/errors.js';
 import { paced } from '../../kernel/pacing.js';
 import { readRange } from '../../kernel/read-range.js';
+import { repeat } from '../../kernel/retry.js';
 import type { Session } from '../../kernel/session.js';
 import { unfenced } from '../../kernel/unfenced.js';
 import { sleep } from '../../kernel/waiting.js';
@@ -82,23 +83,17 @@ export class InstanceReporter {
   async #run(attempted: () => void): Promise<void> {
     const { clock, logger, name } = this.#context;
     const { signal } = this.#stop;
-    const backoff = new Backoff();
-    while (!signal.aborted) {
+    const loop = { clock, logger, signal, what: 'reporting this instance', fields: { namespace: name } };
+    await repeat({ ...loop, isFatal: isForbidden }, async () => {
       const woken = new Promise<void>((resolve) => (this.#wake = resolve));
-      try {
-        await this.#report().finally(attempted);
-        backoff.reset();
-        await woken;
-        await sleep(reportDelayMs, clock, signal);
-      } catch (error) {
-        if (isForbidden(error)) {
-          logger.debug({ namespace: name, error: String(error) }, 'this instance follows but is not listed');
-          this.#written = undefined;
-        }
-        if (isForbidden(error) || storeIsClosed(error)) this.close();
-        await sleep(backoff.next(), clock, signal);
-      }
-    }
+      await this.#report().finally(attempted);
+      await woken;
+      await sleep(reportDelayMs, clock, signal);
+    }).catch((error: unknown) => {
+      logger.debug({ namespace: name, error: String(error) }, 'this instance follows but is not listed');
+      this.#written = undefined;
+    });
+    this.close();
   }
 
   async #report(): Promise<void> {
@@ -109,7 +104,7 @@ export class InstanceReporter {
       this.#entry?.session.leave(this.#entry.key);
       this.#entry = { session, key: this.#context.keys.instances + session.nextId() };
       this.#written = undefined;
-      session.enter(this.#entry.key, { lost: () => this.update(), stop: async () => this.close() });
+      session.enter(this.#entry.key, { lost: () => this.update() });
     }
     const { key } = this.#entry;
     const text = encodeRecord(this.#describe());

@@ -1,17 +1,32 @@
-import type { Logger } from '@coterie/kv';
 import { checkFunction } from '../../kernel/arguments.js';
-import { report } from '../../kernel/report.js';
+import { startIdleTimer, type Background } from '../../kernel/background.js';
+import { report, warn } from '../../kernel/report.js';
+
+/** A listener's next call waits for at most this long for its previous one. */
+const turnMsMax = 10_000;
+/** The most calls that wait for one listener. Beyond that, the oldest are dropped. */
+const waitingMax = 1_000;
+
+interface Entry<A extends readonly unknown[]> {
+  readonly fn: (...args: A) => unknown;
+  readonly waiting: A[];
+  /** Set while a call has not settled. It ends that call's turn. */
+  endTurn?: (() => void) | undefined;
+}
 
 /**
  * Callbacks of the application. One that throws or rejects is logged, is not retried, and does not affect the others.
+ * The calls of an async one take turns, or it could end on an older value.
  */
 export class Listeners<A extends readonly unknown[]> {
   /** Wrapped, so that one function can be added twice. */
-  readonly #entries = new Set<{ readonly fn: (...args: A) => unknown }>();
-  readonly #failed: (error: unknown) => void;
+  readonly #entries = new Set<Entry<A>>();
+  readonly #background: Background;
+  readonly #description: string;
 
-  constructor(logger: Logger, description: string) {
-    this.#failed = (error) => report(logger, `${description} failed`, error);
+  constructor(background: Background, description: string) {
+    this.#background = background;
+    this.#description = description;
   }
 
   get size(): number {
@@ -21,9 +36,9 @@ export class Listeners<A extends readonly unknown[]> {
   /** @returns the function that removes it @throws CoterieError ERR_INVALID_ARGUMENT */
   add(fn: (...args: A) => unknown): () => void {
     checkFunction(fn);
-    const entry = { fn };
+    const entry: Entry<A> = { fn, waiting: [] };
     this.#entries.add(entry);
-    return () => void this.#entries.delete(entry);
+    return () => void (this.#entries.delete(entry) && entry.endTurn?.());
   }
 
   /** Captures the present listeners. The returned function calls those that were not removed meanwhile. */
@@ -31,20 +46,41 @@ export class Listeners<A extends readonly unknown[]> {
     const entries = [...this.#entries];
     return () => {
       for (const entry of entries) {
-        if (!this.#entries.has(entry)) continue;
-        const { fn } = entry;
-        try {
-          const result = fn(...args);
-          if (result !== undefined) Promise.resolve(result).catch(this.#failed);
-        } catch (error) {
-          this.#failed(error);
-        }
+        if (entry.waiting.push(args) > waitingMax) entry.waiting.shift();
+        this.#callNext(entry);
       }
     };
   }
 
   clear(): void {
-    this.#entries.clear();
+    for (const entry of this.#entries) if (this.#entries.delete(entry)) entry.endTurn?.();
+  }
+
+  #callNext(entry: Entry<A>): void {
+    const [{ fn, waiting }, { clock, logger }] = [entry, this.#background];
+    const failed = (error: unknown): void => report(logger, `${this.#description} failed`, error);
+    while (entry.endTurn === undefined && waiting.length > 0 && this.#entries.has(entry)) {
+      try {
+        const result = fn(...waiting.shift()!) as PromiseLike<unknown> | undefined;
+        if (typeof result?.then !== 'function') continue;
+        const endTurn = (): void => {
+          if (entry.endTurn !== endTurn) return;
+          clock.clearInterval(timer);
+          entry.endTurn = undefined;
+          this.#callNext(entry);
+        };
+        const overdue = (): void => {
+          if (waiting.length > 0)
+            warn(logger, { turnMsMax }, `${this.#description} is called again before it has ended`);
+          endTurn();
+        };
+        const timer = startIdleTimer(clock, overdue, turnMsMax);
+        entry.endTurn = endTurn;
+        void Promise.resolve(result).catch(failed).then(endTurn);
+      } catch (error) {
+        failed(error);
+      }
+    }
   }
 }
 

@@ -1,5 +1,6 @@
 import type { Closable } from '@coterie/kv';
 import { optionsOf } from '../../kernel/arguments.js';
+import { TaskScope } from '../../kernel/task-scope.js';
 import type { Context } from '../context.js';
 import { targetOf, type ConfigTarget } from '../gray/rules.js';
 import type { ConfigItems } from '../release.js';
@@ -27,15 +28,17 @@ export interface ConfigView<C = ConfigItems> extends Closable {
 export class FeedView<C> implements ConfigView<C> {
   readonly feed: Feed;
   readonly #listeners: Listeners<[]>;
-  readonly #onStoreClose: Disposable;
+  readonly #scope = new TaskScope(() => {
+    this.#unsubscribe();
+    this.#listeners.prepare()();
+  });
   readonly #unsubscribe: () => void;
   #state: LiveState;
-  #closed = false;
 
   constructor(context: Context, feed: Feed) {
-    this.#listeners = new Listeners(context.logger, `a subscriber of '${context.name}'`);
+    this.#listeners = new Listeners(context, `a subscriber of '${context.name}'`);
     // First, because it throws if the store is closed.
-    this.#onStoreClose = context.kv.onClose(() => this.close());
+    this.#scope.closeWith(context.kv, 'work');
     this.feed = feed;
     this.#state = feed.state ?? LiveState.empty;
     this.#unsubscribe = feed.subscribe(() => {
@@ -50,11 +53,11 @@ export class FeedView<C> implements ConfigView<C> {
   }
 
   get stale(): boolean {
-    return this.#closed || !this.feed.connected;
+    return this.closed || !this.feed.connected;
   }
 
   get closed(): boolean {
-    return this.#closed;
+    return this.#scope.closed;
   }
 
   resolve(target?: ConfigTarget): Assignment<C> {
@@ -66,13 +69,8 @@ export class FeedView<C> implements ConfigView<C> {
     return subscriptionOf(this.#listeners.add(fn));
   }
 
-  async close(): Promise<void> {
-    if (this.#closed) return;
-    this.#closed = true;
-    this.#unsubscribe();
-    this.#onStoreClose[Symbol.dispose]();
-    this.#listeners.prepare()();
-    this.#listeners.clear();
+  close(): Promise<void> {
+    return this.#scope.close();
   }
 
   [Symbol.asyncDispose](): Promise<void> {

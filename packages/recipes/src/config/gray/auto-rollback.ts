@@ -4,6 +4,8 @@ import { checkFunction, optionsOf } from '../../kernel/arguments.js';
 import { isForbidden, storeIsClosed } from '../../kernel/errors.js';
 import { checkInteger } from '../../kernel/numbers.js';
 import { report } from '../../kernel/report.js';
+import { Retries } from '../../kernel/retry.js';
+import { TaskScope } from '../../kernel/task-scope.js';
 import { sleep, within } from '../../kernel/waiting.js';
 import type { Context } from '../context.js';
 
@@ -50,14 +52,9 @@ export function startAutoRollback(context: Context, gray: MonitoredGray, opts: A
   const { intervalMs = forMs === 0 ? 1_000 : Math.min(1_000, Math.ceil(forMs / 4)) } = checked;
   checkInteger('intervalMs', intervalMs, 1, intervalMsMax);
 
-  const stop = new AbortController();
-  const close = async (): Promise<void> => {
-    stop.abort();
-    await done;
-  };
-  const onStoreClose = context.kv.onClose(close);
+  const { signal, close } = new TaskScope((): unknown => done).closeWith(context.kv, 'work');
   const settings = { metric: metric!, above: above!, forMs, intervalMs };
-  const done = monitor(context, gray, settings, stop.signal).finally(() => onStoreClose[Symbol.dispose]());
+  const done = monitor(context, gray, settings, signal).finally(() => void close());
   return { done, close, [Symbol.asyncDispose]: close };
 }
 
@@ -73,8 +70,10 @@ async function monitor(
     if (typeof value !== 'number' || Number.isNaN(value)) throw invalidWrite('metric', 'must return a number');
     return value;
   };
+  const what = `automatic rollback of the gray '${gray.name}' in '${name}'`;
+  const retries = new Retries({ clock, logger, signal, what });
   const failed = (error: unknown): undefined => {
-    if (!signal.aborted) report(logger, `automatic rollback of the gray '${gray.name}' in '${name}' failed`, error);
+    if (!signal.aborted) report(logger, `${what} failed`, error);
     return undefined;
   };
   let aboveSinceMs: number | undefined;
@@ -94,11 +93,12 @@ async function monitor(
         return 'rolled-back';
       }
       if (!(await gray.running(signal))) return 'ended';
+      retries.progress();
     } catch (error) {
       if (storeIsClosed(error)) break;
       if (hasCode(error, 'ERR_CONFLICT') && !error.retryable) return 'ended';
-      failed(error);
-      if (isForbidden(error)) return 'denied';
+      if (isForbidden(error)) return failed(error) ?? 'denied';
+      await retries.failed(error);
     }
     await sleep(intervalMs, clock, signal);
   }

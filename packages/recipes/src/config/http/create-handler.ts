@@ -6,7 +6,7 @@ import { checkFlag, checkFunction, checkObject, optionsOf } from '../../kernel/a
 import { checkInteger } from '../../kernel/numbers.js';
 import { report } from '../../kernel/report.js';
 import type { RecipeClock } from '../../kernel/system-clock.js';
-import type { ConfigCentre } from '../create-config.js';
+import { loggers, type ConfigCentre } from '../create-config.js';
 import { longPoll, streamEvents } from './delivery.js';
 import { Exchange } from './exchange.js';
 import { parseQuery, type ConfigQuery } from './query.js';
@@ -48,7 +48,10 @@ export interface ConfigHandler extends Closable {
  */
 export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOptions): ConfigHandler {
   checkObject(config, 'config', ['namespace']);
-  const { prefix, authenticate, allowSecrets, waitersMax, waitMsMax, namespacesMax, logger, clock } = settingsOf(opts);
+  const { prefix, authenticate, allowSecrets, waitersMax, waitMsMax, namespacesMax, logger, clock } = settingsOf(
+    config,
+    opts,
+  );
   const views = new ViewPool(config, namespacesMax);
   const exchanges = new Set<Exchange>();
   let closed = false;
@@ -136,7 +139,7 @@ function refuseAsClosed(exchange: Exchange): void {
   exchange.fail(503, 'ERR_CLOSED', 'the configuration handler is closed');
 }
 
-function settingsOf(opts: ConfigHandlerOptions | undefined) {
+function settingsOf(config: ConfigCentre, opts: ConfigHandlerOptions | undefined) {
   const limits = ['waitersMax', 'waitMsMax', 'namespacesMax'] as const;
   const given = optionsOf(opts, ['prefix', 'authenticate', 'allowSecrets', 'logger', 'clock', ...limits]);
   const { prefix = '/v1/config', authenticate, allowSecrets = false, clock = systemClock } = given;
@@ -149,6 +152,6 @@ function settingsOf(opts: ConfigHandlerOptions | undefined) {
   for (const name of limits) if (given[name] !== undefined) checkInteger(name, given[name], 1);
   checkObject(clock, 'clock', ['now', 'setInterval', 'clearInterval']);
   const path = prefix.endsWith('/') ? prefix : `${prefix}/`;
-  const logger = guardedLogger(given.logger);
+  const logger = guardedLogger(given.logger ?? loggers.get(config));
   return { prefix: path, authenticate, allowSecrets, waitersMax, waitMsMax, namespacesMax, logger, clock };
 }

@@ -1,0 +1,69 @@
+import { onceAborted, type AnyKv, type ClosePhase } from '@coterie/kv';
+import { placeIn } from './unfenced.js';
+
+/** What a closing store gives work before it interrupts it, unless its deadline leaves less. */
+const graceMsMax = 1_000;
+
+/** Whether the store has begun to close. Work that fails then is handed back, because closing may be the cause. */
+export const isClosing = (kv: AnyKv): boolean => placeIn(kv).closing?.aborted === true;
+
+/** How long work may go on in a closing store. Handing it back must fit in the deadline too. */
+export const graceMsOf = (kv: AnyKv): number =>
+  Math.min(graceMsMax, (placeIn(kv).lifecycle?.timeoutMs ?? Infinity) / 2);
+
+/** The lifetime of a recipe or of its task. It ends with `close()`, or in its phase of the store's closing. */
+export class TaskScope {
+  readonly #abort = new AbortController();
+  readonly #finish: () => unknown;
+  #unregister: (() => void) | undefined;
+  #closed: Promise<void> | undefined;
+
+  /** @param finish runs once, directly after the signal has aborted. A closing store waits for it. */
+  constructor(finish: () => unknown = () => undefined) {
+    this.#finish = finish;
+  }
+
+  /** Aborts when closing begins. */
+  get signal(): AbortSignal {
+    return this.#abort.signal;
+  }
+
+  get closed(): boolean {
+    return this.#closed !== undefined;
+  }
+
+  /**
+   * Makes the store close this scope, and retain it until then. Only the first call counts.
+   *
+   * @param stopTaking called as soon as the store begins to close, unless it already has
+   * @throws CoterieError ERR_CLOSED
+   */
+  closeWith(kv: AnyKv, phase: ClosePhase, stopTaking?: () => unknown): this {
+    if (this.#unregister !== undefined || this.closed) return this;
+    const { lifecycle, closing } = placeIn(kv);
+    // An application's own `Kv` has only the public hooks.
+    const task = lifecycle?.enlist?.(phase, this.close) ?? kv.onClose(this.close);
+    const unlisten = stopTaking && closing && onceAborted(closing, () => void stopTaking());
+    this.#unregister = () => {
+      unlisten?.();
+      task[Symbol.dispose]();
+    };
+    return this;
+  }
+
+  /** Leaves the store without closing, for a task that has ended by itself. `closeWith` may follow. */
+  detach(): void {
+    this.#unregister?.();
+    this.#unregister = undefined;
+  }
+
+  readonly close = (): Promise<void> => {
+    if (this.#closed !== undefined) return this.#closed;
+    let settle!: (finished: Promise<void>) => void;
+    // Assigned first, because a listener of the signal may call `close` again.
+    this.#closed = new Promise<void>((resolve) => (settle = resolve)).finally(() => this.detach());
+    this.#abort.abort();
+    settle((async () => void (await this.#finish()))());
+    return this.#closed;
+  };
+}

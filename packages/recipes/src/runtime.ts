@@ -1,0 +1,13 @@
+/**
+ * The runtime under the recipes, for the adapters and the command line. It is internal to Coterie's packages.
+ *
+ * @packageDocumentation
+ */
+export { loggerOf } from './kernel/background.js';
+export { isOutage, isPassing, revisionIsGone } from './kernel/errors.js';
+export { follow } from './kernel/follow.js';
+export { reportVisibly } from './kernel/report.js';
+export { repeat } from './kernel/retry.js';
+export { TaskScope } from './kernel/task-scope.js';
+export { clockOf } from './kernel/unfenced.js';
+export { sleep } from './kernel/waiting.js';
