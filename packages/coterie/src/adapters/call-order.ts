@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { Kv } from '@coterie/kv';
+import { TaskScope } from '@coterie/recipes/runtime';
 
 /** A `refresh` reads a key and extends it with a compare-and-swap. */
 type Kind = 'read' | 'refresh' | 'write';
@@ -52,13 +53,13 @@ export class CallOrder {
 
   /** Runs before all later calls, because a large range is deleted in several commits. */
   async clear(work: () => Promise<unknown>): Promise<void> {
-    // The writes that wait for `ended` are sent before this hook returns.
-    const hook = this.#kv.onClose(() => ended);
+    // The writes that wait for `ended` are sent before the scope has closed.
+    const scope = new TaskScope((): unknown => ended).closeWith(this.#kv, 'resources');
     const result = this.#after([], work);
     const ended: Promise<unknown> = (this.#clearing = Promise.allSettled([result]));
     await ended;
     if (this.#clearing === ended) this.#clearing = undefined;
-    hook[Symbol.dispose]();
+    scope.detach();
     await result;
   }
 

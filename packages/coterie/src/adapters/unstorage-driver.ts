@@ -1,6 +1,15 @@
+import {
+  clockOf,
+  follow,
+  isPassing,
+  loggerOf,
+  reportVisibly,
+  revisionIsGone,
+  TaskScope,
+} from '@coterie/recipes/runtime';
 import type { Driver, WatchCallback } from 'unstorage';
-import { invalid } from '@coterie/errors';
-import { clear, type AnyKv, type Kv, type Watch } from '@coterie/kv';
+import { CoterieError, invalid } from '@coterie/errors';
+import { clear, type AnyKv, type Kv, type WatchEvent } from '@coterie/kv';
 import { CallOrder } from './call-order.js';
 import { adapterView, keysWith, rangeOf, readValues, storedTtlMs } from './text-store.js';
 
@@ -10,7 +19,7 @@ export interface CoterieDriverOptions {
   prefix?: string | undefined;
   /** The default time to live in seconds, as in other unstorage drivers. Default: none. */
   ttl?: number | undefined;
-  /** Called if a watch or one of its listeners fails. Default: a process warning. */
+  /** Called if a listener fails, or a watch has missed changes. Default: the `Kv`'s logger, or a process warning. */
   onWatchError?: ((error: unknown) => void) | undefined;
 }
 
@@ -21,10 +30,11 @@ export interface CoterieDriverOptions {
  */
 export function coterieDriver(kv: AnyKv, options: CoterieDriverOptions = {}): Driver<CoterieDriverOptions, Kv> {
   const view = adapterView(kv, options, { prefix: true, ttl: true, onWatchError: true }, 'unstorage/');
+  const warn = (error: unknown): void => reportVisibly(loggerOf(kv), 'coterie/unstorage: a watch failed', error);
   const { ttl: defaultTtl = 0, onWatchError = warn } = options;
   if (typeof defaultTtl !== 'number' || !(defaultTtl >= 0)) throw invalid('ttl', 'must be a number of seconds');
   if (typeof onWatchError !== 'function') throw invalid('onWatchError', 'must be a function');
-  const watches = new Set<Watch>();
+  const watches = new Set<TaskScope>();
   const order = new CallOrder(view);
   const read = (key: string) => order.run('read', [key], () => view.get(key));
   return {
@@ -58,13 +68,35 @@ export function coterieDriver(kv: AnyKv, options: CoterieDriverOptions = {}): Dr
       await order.clear(() => clear(view, rangeOf(base ?? '')));
     },
     async watch(callback) {
-      const watch = view.watch({ all: true });
-      await watch.ready;
-      watches.add(watch);
-      void deliver(watch, callback, onWatchError)
-        .catch(warn)
-        .finally(() => watches.delete(watch));
-      return () => watch.close();
+      const scope: TaskScope = new TaskScope(() => watches.delete(scope));
+      let [isOpen, cause]: [boolean, unknown] = [false, undefined];
+      const changes = follow(view, () => [{ all: true }], {
+        ...{
+          clock: clockOf(kv),
+          logger: loggerOf(kv),
+          signal: scope.signal,
+          what: 'an unstorage watch',
+          since: 'changes',
+        },
+        isFatal: () => !isOpen,
+        onError: (error) => {
+          // A lasting error is reported once.
+          if (String(error) !== String(cause) && (revisionIsGone(error) || !isPassing(error))) onWatchError(error);
+          cause = error;
+        },
+      });
+      if ((await changes.next()).done === true)
+        throw new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
+      isOpen = true;
+      watches.add(scope);
+      const deliver = async (): Promise<void> => {
+        for await (const { events } of changes) {
+          cause = undefined;
+          for (const event of events) notify(callback, event, onWatchError);
+        }
+      };
+      void deliver().catch(warn).then(scope.close);
+      return scope.close;
     },
     async dispose() {
       await Promise.all([...watches].map((watch) => watch.close()));
@@ -72,22 +104,10 @@ export function coterieDriver(kv: AnyKv, options: CoterieDriverOptions = {}): Dr
   };
 }
 
-async function deliver(watch: Watch, callback: WatchCallback, onError: (error: unknown) => void): Promise<void> {
+function notify(callback: WatchCallback, { type, entry }: WatchEvent, onError: (error: unknown) => void): void {
   try {
-    for await (const { events } of watch) {
-      for (const { type, entry } of events) {
-        try {
-          callback(type === 'put' ? 'update' : 'remove', entry.key);
-        } catch (error) {
-          onError(error);
-        }
-      }
-    }
+    callback(type === 'put' ? 'update' : 'remove', entry.key);
   } catch (error) {
     onError(error);
   }
-}
-
-function warn(error: unknown): void {
-  process.emitWarning(`coterie/unstorage: a watch failed: ${String(error)}`);
 }

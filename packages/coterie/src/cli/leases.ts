@@ -1,5 +1,7 @@
-import type { Lease } from '@coterie/kv';
-import { pause } from '@coterie/system';
+import { hasCode } from '@coterie/errors';
+import { systemClock, type Lease } from '@coterie/kv';
+import { isOutage, repeat } from '@coterie/recipes/runtime';
+import { monotonicNow, pause } from '@coterie/system';
 import type { Call, Command } from './command.js';
 import { exitCodes } from './errors.js';
 import { duration, wholeNumber } from './quantities.js';
@@ -18,20 +20,35 @@ export const grant: Command = async ({ operands: [time = ''], out, connect }) =>
   await out.line([id], { id, ttlMs });
 };
 
+/** An id can be granted again. */
+const generationOf = (lease: Lease): unknown => Reflect.get(lease, 'generation');
+
 /** Renews explicitly, because a closing client revokes the leases that it keeps alive automatically. */
 export const keepAlive: Command = async (call) => {
   const { options, out } = call;
-  const lease = await attach(call);
+  let lease = await attach(call);
   using interruption = onInterruption();
-  const { signal } = interruption;
   const { id, ttlMs } = lease;
-  const stopped = AbortSignal.any([signal, lease.signal, out.closed]);
-  while (!signal.aborted) {
-    await lease.renew();
+  const done = new AbortController();
+  const signal = AbortSignal.any([interruption.signal, done.signal]);
+  let failedAtMs: number | undefined;
+  const isFatal = (error: unknown): boolean =>
+    options.once === true || !isOutage(error) || monotonicNow() - (failedAtMs ??= monotonicNow()) > ttlMs;
+  await repeat({ clock: systemClock, signal, logger: undefined, what: 'a renewal', isFatal }, async () => {
+    // The handle gives up earlier than the store, in which a TTL pauses without a leader.
+    const renewAnew = async (error: unknown): Promise<void> => {
+      if (!hasCode(error, 'ERR_LEASE_NOT_FOUND')) throw error;
+      const next = await attach(call);
+      if (generationOf(next) !== generationOf(lease)) throw error;
+      await (lease = next).renew({ signal });
+    };
+    await lease.renew({ signal }).catch(renewAnew);
+    failedAtMs = undefined;
     await out.line([`renewed ${id} for ${ttlMs}ms`], { id, ttlMs });
-    if (options.once === true || out.closed.aborted) return exitCodes.success;
-    await pause(ttlMs / 3, { signal: stopped });
-  }
+    if (options.once === true || out.closed.aborted) done.abort();
+    else await pause(ttlMs / 3, { signal: AbortSignal.any([signal, lease.signal, out.closed]) });
+  });
+  if (done.signal.aborted) return exitCodes.success;
   return interruption.exitCode;
 };
 

@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { Kv } from '@coterie/kv';
+import { TaskScope } from '@coterie/recipes/runtime';
 import { clearTimeout, setImmediate, setTimeout, systemRandom } from '@coterie/system';
 import type { Kept, Offset } from './backlog.js';
 import { MessageLog, type MessageLogParts } from './message-log.js';
@@ -54,12 +55,12 @@ export class Channel {
   readonly #writes = new Set<Promise<unknown>>();
   /** The pending writes that carry messages. */
   readonly #sends = new Set<Promise<unknown>>();
-  readonly #hook: Disposable;
+  readonly #scope = new TaskScope(() => this.close());
   #counter = 0;
 
   constructor(parts: ChannelParts) {
     this.parts = parts;
-    this.#hook = parts.kv.onClose(() => this.close());
+    this.#scope.closeWith(parts.kv, 'resources');
     this.log = new MessageLog({
       ...parts,
       kv: parts.kv.withEncoding({ value: 'bytes' }),
@@ -153,7 +154,7 @@ export class Channel {
     this.#closed = true;
     for (const { end } of this.#requests.values()) end(closed());
     await Promise.race([late, Promise.allSettled([this.log.close(), ...this.#writes])]);
-    this.#hook[Symbol.dispose]();
+    this.#scope.detach();
     clearTimeout(timer);
   }
 

@@ -1,5 +1,6 @@
 import { invalid } from '@coterie/errors';
-import { checkMethods, guardedLogger, type AnyKv, type Logger } from '@coterie/kv';
+import { checkMethods, type AnyKv, type Logger } from '@coterie/kv';
+import { loggerOf, reportVisibly } from '@coterie/recipes/runtime';
 import { inRootContext, monotonicNow } from '@coterie/system';
 import type { Adapter } from 'socket.io-adapter';
 import { adapterView } from '../adapters/text-store.js';
@@ -13,7 +14,7 @@ export interface CoterieAdapterOptions {
   prefix?: string | undefined;
   /** How long a crashed server stays in the list of servers, in ms. From 1,000 to 600,000. Default 5,000. */
   ttlMs?: number | undefined;
-  /** Receives failed broadcasts and other background errors. Default: process warnings. */
+  /** Receives failed broadcasts and other background errors. Default: the `Kv`'s logger, or process warnings. */
   logger?: Pick<Logger, 'error'> | undefined;
 }
 
@@ -49,8 +50,7 @@ export function createAdapter(kv: AnyKv, options: CoterieAdapterOptions = {}): C
   const report = (what: string, error: unknown): void => {
     if (monotonicNow() - (reportedAtMs.get(what) ?? -Infinity) < reportMs) return;
     reportedAtMs.set(what, monotonicNow());
-    if (logger === undefined) process.emitWarning(`Socket.IO adapter: ${what}: ${String(error)}`, 'CoterieWarning');
-    else guardedLogger(logger as Logger).error({ error: String(error) }, `Socket.IO adapter: ${what}`);
+    reportVisibly(loggerOf(kv, logger as Logger | undefined), `Socket.IO adapter: ${what}`, error);
   };
   const channels = new WeakMap<object, Channel>();
   const open = new Set<Channel>();

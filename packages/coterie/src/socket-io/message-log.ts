@@ -1,13 +1,13 @@
 import { CoterieError } from '@coterie/errors';
 import { onceAborted, type CoterieKv, type Kv, type Lease } from '@coterie/kv';
-import { clearTimeout, setTimeout, wallNow } from '@coterie/system';
+import { clockOf, repeat, revisionIsGone, sleep } from '@coterie/recipes/runtime';
+import { wallNow } from '@coterie/system';
 import { backlogMax, type Backlog } from './backlog.js';
 import { batchMessages, Outbox, parseFrame, Reassembler } from './frames.js';
 
 const logPrefix = 'log/';
 const messagesKey = `${logPrefix}messages`;
 const serversPrefix = `${logPrefix}servers/`;
-const retryMs = 500;
 /** The most frames that a new server loads. It receives nothing until it has them. */
 const loadedFramesMax = 20_000;
 
@@ -52,9 +52,11 @@ export class MessageLog {
     this.#parts = parts;
     this.starting = new Promise((resolve) => (this.#started = resolve));
     // A request must be seen in the log, so messages wait for the watch. In an outage, they then fail by themselves.
-    const opened = Promise.race([this.starting, this.#sleep(parts.ttlMs)]);
+    const opened = Promise.race([this.starting, sleep(parts.ttlMs, clockOf(parts.kv), this.#closing.signal)]);
     this.outbox = new Outbox(parts.id, opened, async (frame) => parts.kv.put(messagesKey, frame));
-    this.#following = this.#repeat('cannot receive the messages of other servers', () => this.#follow());
+    this.#following = this.#repeat('cannot receive the messages of other servers', (progress) =>
+      this.#follow(progress),
+    );
   }
 
   /** Stops reading, and removes this server from the list. */
@@ -65,32 +67,16 @@ export class MessageLog {
     await this.#lease?.close();
   }
 
-  async #repeat(what: string, work: () => Promise<void>): Promise<void> {
-    const { signal } = this.#closing;
-    while (!signal.aborted) {
-      try {
-        await work();
-      } catch (error) {
-        if (signal.aborted || (error as CoterieError).code === 'ERR_CLOSED') return;
-        this.#parts.report(what, error);
-        await this.#sleep(retryMs);
-      }
-    }
+  #repeat(what: string, work: (progress: () => void) => Promise<void>): Promise<void> {
+    const [{ kv, report }, { signal }] = [this.#parts, this.#closing];
+    // Even a passing error can cost messages, so `report` gets them all.
+    return repeat(
+      { clock: clockOf(kv), signal, logger: undefined, what, onError: (error) => report(what, error) },
+      work,
+    );
   }
 
-  /** Ends early when the log closes. */
-  #sleep(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      const end = (): void => {
-        clearTimeout(timer);
-        stop();
-        resolve();
-      };
-      const [timer, stop] = [setTimeout(end, ms), onceAborted(this.#closing.signal, end)];
-    });
-  }
-
-  async #follow(): Promise<void> {
+  async #follow(progress: () => void): Promise<void> {
     const { signal } = this.#closing;
     this.#revision ??= await this.#load();
     await using watch = this.#parts.kv.watch({ prefix: logPrefix }, { fromRevision: this.#revision + 1, signal });
@@ -99,6 +85,7 @@ export class MessageLog {
     try {
       for await (const { revision, events } of watch) {
         this.#revision = revision;
+        progress();
         for (const { type, entry } of events) {
           if (entry.key !== messagesKey) this.#update(entry.key, type === 'put');
           if (type === 'delete') this.#frames.partial.delete(entry.key.slice(serversPrefix.length));
@@ -106,7 +93,7 @@ export class MessageLog {
         }
       }
     } catch (error) {
-      if (['ERR_COMPACTED', 'ERR_FUTURE_REVISION'].includes((error as CoterieError).code)) this.#revision = undefined;
+      if (revisionIsGone(error)) this.#revision = undefined;
       throw error;
     }
     throw new CoterieError('ERR_CLOSED', { message: 'the store is closed' });

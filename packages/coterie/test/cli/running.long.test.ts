@@ -1,8 +1,11 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { freePort } from '@coterie/examples/free-ports';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { lacks } from '../../../system/test/requirements.js';
+import { openPeer } from '../../src/index.js';
 import { openCluster, run, start, type Running } from './command.js';
 
 // Each test starts a dozen processes, one after the other.
@@ -78,6 +81,36 @@ test.skipIf(lacks('signals', 'shell'))(
     expect(await waiting.ended).toMatchObject({ code: 143, err: '' });
   },
 );
+
+test('keep-alive outlasts an outage that is shorter than its TTL, and ends with its lease', async () => {
+  const port = await freePort();
+  const url = `ws://127.0.0.1:${port}`;
+  const open = () =>
+    openPeer({
+      name: 'a',
+      dataDir: path.join(folder, 'a'),
+      listen: { port },
+      cluster: { id: 'one', peers: { a: url } },
+    });
+  await using before = await open();
+  const { id } = await before.lease({ ttlMs: 12_000, keepAlive: false });
+  const renewing = start({ COTERIE_URLS: url, COTERIE_CLUSTER: 'one' }, [
+    'lease',
+    'keep-alive',
+    `${id}`,
+    '--timeout',
+    '2s',
+  ]);
+  const line = `renewed ${id} for 12000ms\n`;
+  await renewing.saw(line);
+  await before.close();
+  // Longer than the handle of the command counts as held.
+  await sleep(11_000);
+  await using after = await open();
+  await renewing.saw(line + line);
+  await (await after.attachLease(id)).revoke();
+  expect(await renewing.ended).toMatchObject({ code: 1, err: expect.stringContaining('ERR_LEASE_NOT_FOUND') });
+});
 
 test.skipIf(lacks('signals'))('keep-alive renews until SIGINT, and leaves the lease', async () => {
   const lease = await cluster.peer.lease({ ttlMs: 60_000, keepAlive: false });
