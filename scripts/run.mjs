@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { Interrupted, passSignalsOn, runNode } from './run/child.mjs';
 import { build, isBuilt } from './run/build.mjs';
 import { check } from './run/check.mjs';
+import { printCoverage } from './run/coverage.mjs';
 import { install, isInstalled } from './run/install.mjs';
 import { withLock } from './run/lock.mjs';
 
@@ -34,6 +35,11 @@ const tasks = {
   // What takes minutes is left out, unless it is asked for: so all the rest can be run after each change.
   test: (args) => vitest(args.every((arg) => arg.startsWith('-')) ? [...quick, ...args] : args),
   'test:long': (args) => vitest(['--project=long', '--project=released', '--project=exhaustive', ...args]),
+  coverage: async (args) => {
+    const code = await vitest([...quick, '--project=exhaustive', '--coverage', '--testTimeout=300000', ...args]);
+    printCoverage(root);
+    return code;
+  },
   check: () => check(root),
   format: async () => {
     await program('scripts/tidy/wrap-comments.mjs')([]);
