@@ -14,7 +14,7 @@ const shared = [
   'packages/peer/test/{calls,discovery,thread}/!(faked-timers|system-dns).test.ts',
   'packages/peer/test/!(options).test.ts',
   'packages/transport-ws/test/**/!(credentials|slow-link).test.ts',
-  'packages/coterie/test/{cli,shared-state,streams,surface}/*.test.ts',
+  'packages/coterie/test/{cli,shared-state,streams,surface,sweep}/*.test.ts',
   'packages/coterie/test/adapters/adapters.test.ts',
   'packages/coterie/test/monitoring/!(exporters).test.ts',
   'benchmarks/test/*.test.ts',
@@ -29,6 +29,7 @@ const exhaustive = [
   'packages/raft/test/core/{random-cluster,trace}.test.ts',
   'packages/store/test/{cached-scans,recent-changes,record-cache}.test.ts',
   'packages/mvcc/test/{session/exactly-once,integrity/checked-reads,lease/frozen-leases,lease/lease-property}.test.ts',
+  'packages/coterie/test/sweep/all-cells.test.ts',
   'scripts/test/tidy.test.ts',
 ];
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];
@@ -59,6 +60,13 @@ export default defineConfig({
       // The long tests that CI always runs: released data and programs work, and the last release can be upgraded.
       { extends: true, test: { name: 'released', include: [released], ...afterOthers } },
     ],
+    coverage: {
+      provider: 'v8',
+      include: ['packages/*/src/**/*.ts'],
+      exclude: ['packages/simulator/**', '**/testing/**'],
+      reporter: ['html', 'json', 'json-summary'],
+      reportOnFailure: true,
+    },
     pool: 'forks',
     // For two cores. The third worker uses the time in which the others wait for timers and disks.
     maxWorkers: 3,

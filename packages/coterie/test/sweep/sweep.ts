@@ -1,0 +1,40 @@
+import { ModelEngine } from '@coterie/kv/testing';
+import { createKv } from '@coterie/kv';
+import { createCache, createCron } from '../../src/index.js';
+import { adapterScenarios } from './adapter-scenarios.js';
+import { holderScenarios } from './holder-scenarios.js';
+import { faults, Run, type Scenarios } from './run.js';
+import { viewScenarios } from './view-scenarios.js';
+import { workScenarios } from './work-scenarios.js';
+
+export const scenarios: Scenarios = { ...holderScenarios, ...workScenarios, ...viewScenarios, ...adapterScenarios };
+
+/** Virtual time would not wait for the libraries that recipes load at their first use. */
+export async function loadLibraries(): Promise<void> {
+  const engine = new ModelEngine();
+  await createCron(createKv(engine))
+    .schedule('job', 'not an expression', () => undefined)
+    .catch(() => undefined);
+  const cache = createCache(createKv(engine), { name: 'c' });
+  await cache.ready();
+  await cache.close();
+  engine.close();
+}
+
+/**
+ * Counts a scenario's store calls, and runs it again with each fault at each of them.
+ *
+ * @param choose picks the cells to run
+ * @returns one line for each cell that failed
+ */
+export async function sweep(title: string, choose: <T>(cells: T[]) => T[] = (cells) => cells): Promise<string[]> {
+  const { calls, problems } = await new Run().play(scenarios[title]!);
+  const failed = problems.map((problem) => `no fault: ${problem}`);
+  if (calls.length === 0) failed.push('the scenario makes no call');
+  for (const { fault, at } of choose(faults.flatMap((fault) => calls.map((_, at) => ({ fault, at }))))) {
+    const run = await new Run(fault, at).play(scenarios[title]!);
+    const problem = run.calls[at] === calls[at] ? run.problems[0] : (run.problems[0] ?? 'the run is not repeatable');
+    if (problem !== undefined) failed.push(`${fault} at call ${at} (${calls[at]}): ${problem}`);
+  }
+  return failed;
+}
