@@ -24,7 +24,7 @@ describe('panic mode', () => {
     const { world, a, b, service } = await setUp();
     const live = await register(b, 'live');
     for (const id of ['1', '2', '3', '4', 'partitioned']) await register(a, id);
-    a.blocked = true;
+    a.kill();
     await world.pass(ttlMs + 1_000, 500);
     const dead: string[] = [];
     for (let n = 0; n < 200; n++) {
