@@ -19,12 +19,10 @@ test.each(sample)('$handle, $interruption: $read is complete or fails', (cell) =
 
 // A stopping host still answers on its socket, so these cells are in every sample.
 test.each([
-  ['iterate', 'midway'],
-  ['iterate', 'repeated'],
   ['initial state after a reconnect', 'midway'],
   ['history of an uncached key', 'repeated'],
-] as const)("%s is complete although a shared peer's host stops (%s)", (name, timing) => {
-  const chosen = cellsOf('shared peer', 'takeover').filter(({ read }) => read === name);
+] as const)("iterate and %s are complete although a shared peer's host stops (%s)", (name, timing) => {
+  const chosen = cellsOf('shared peer', 'takeover').filter(({ read }) => read === 'iterate' || read === name);
   return interruptReads(chosen, () => [{ steps: 2, timing }]);
 });
 

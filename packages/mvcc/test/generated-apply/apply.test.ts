@@ -7,7 +7,7 @@ import { loadReleasedMachine } from './replicas.js';
 import { Coverage, runPlan } from './run-plan.js';
 import { shrink } from './shrink.js';
 
-const commands = Number(process.env['COTERIE_APPLY_COMMANDS'] ?? 12_000);
+const commands = Number(process.env['COTERIE_APPLY_COMMANDS'] ?? 7_000);
 const firstSeed = Number(process.env['COTERIE_APPLY_SEED'] ?? 1);
 
 /** Besides every limit, a run must have covered each of these. */

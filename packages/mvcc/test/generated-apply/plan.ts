@@ -44,6 +44,12 @@ const plainKeys = Array.from('abcdefgh', (letter) => `k/${letter}`);
 const oddKeys = ['k/', 'k/a\0', '\0', '\xff', '\xff\xff', 'q/waiting/x', 'k/'.padEnd(limits.keyBytes, 'z')];
 const prefixes = ['', 'k/', 'k/', 'k/a', 'q/', 'q/waiting/', 'q/waiting/', 'q/delayed/', 'q/running/', '\xff'];
 
+const entriesOf = (entries: Template[][]): PlannedEntry[] =>
+  entries.map((requests) => ({
+    waitMs: 0,
+    commands: requests.map((request) => ({ kind: 'write', session: 0, request })),
+  }));
+
 type Choices<T> = Record<string, readonly [weight: number, draw: () => T]>;
 
 /**
@@ -68,6 +74,7 @@ class Planner {
       return { waitMs: this.#pick([0, 0, 0, 10, 60, 300, 600]), commands: [...upgrade, ...this.#entry()] };
     });
     if (this.#oneIn(2)) entries.splice(this.#below(entries.length), 0, ...this.#endHeadOfRange());
+    if (this.#oneIn(4)) entries.push(...this.#deleteThenRead());
     return { seed: this.seed, level, onDisk: this.seed % 16 === 0, entries };
   }
 
@@ -77,10 +84,18 @@ class Planner {
     const put = (at: number) => ({ kind: 'put', key: `${prefix}${at}`, value: { $bytes: 1 }, prev: false });
     const attach = txn(this.#list(1, limits.leaseDeletesPerEntry, (at) => ({ ...put(at), lease: id })));
     const read = txn([{ ...this.#read(), range: prefixRange(prefix), limit: 1 }]);
-    return [
+    return entriesOf([
       [{ kind: 'grantLease', id, ttlMs: this.#ttl() }, txn(this.#list(4, 4, put))],
       [attach, { kind: 'revokeLease', id, generation: 0 }, read],
-    ].map((requests) => ({ waitMs: 0, commands: requests.map((request) => ({ kind: 'write', session: 0, request })) }));
+    ]);
+  }
+
+  /** An entry deletes about `deletesPerEntry` stored keys before it reads their range. Random ones rarely do. */
+  #deleteThenRead(): PlannedEntry[] {
+    const keys = this.#list(limits.deletesPerEntry, limits.deletesPerEntry + 2, (at) => `d/${at}`);
+    const puts = [...keys, 'd/z'].map((key) => ({ kind: 'put', key, value: { $bytes: 1 }, prev: false }));
+    const read = { ...this.#read(), range: prefixRange('d/'), limit: 1 };
+    return entriesOf([[txn(puts)], [txn(keys.map((key) => remove(key))), txn([read])]]);
   }
 
   #entry(): PlannedCommand[] {
