@@ -86,6 +86,27 @@ export const viewScenarios: Scenarios = {
     };
   },
 
+  // A second invalidation of a key would hide the loss of the first.
+  async 'createCache: each key is invalidated once'(run) {
+    const [{ a, b }, keys, changed] = [run, ['v', 'w', 'x', 'y', 'z'], new Set<string>()];
+    const [own, other] = await run.both((app) =>
+      app.open(() => coterie.createCache(app.kv, { name: 'c', load: (key) => changed.has(key) })),
+    );
+    const read = () => Promise.all(keys.map((key) => a.try(() => own!.get(key))));
+    await read();
+    for (const key of keys) {
+      await run.sleep(250);
+      changed.add(key);
+      await other!.invalidate(key, { signal: b.signal });
+    }
+    return async () => {
+      if (a.isClosing) return;
+      // Until it has reconnected, a cache loads every value.
+      await a.persist(() => own!.ready());
+      await run.eventually('no old value is served', async () => (await read()).every(Boolean));
+    };
+  },
+
   async 'createRegistry: an instance'(run) {
     const { a, b } = run;
     const service = await b.open(() => registry(b).service('s'));

@@ -34,6 +34,12 @@ const nested: Body = (run) => {
   };
 };
 
+/** Fails before its signal aborts, as if the application had closed a database together with the store. */
+const fragile: Body = (run) => async (app) => async (signal) => {
+  await run.sleep(200, signal);
+  if (app.isClosing && run.fault === 'store close') throw new Error('the database is closed');
+};
+
 const isGraceful = ({ fault }: Run) => fault === undefined || fault === 'store close' || fault === 'recipe close';
 
 /** Only `a` has the job when its one run is due. */
@@ -178,6 +184,7 @@ export const workScenarios: Scenarios = {
 
   'createQueue: jobs that succeed, throw and take long': jobQueue(plain, ['quick', 'flaky', 'slow']),
   'createQueue: a job uses a cache, ids and a lock': jobQueue(nested, ['quick']),
+  'createQueue: closing makes a job throw': jobQueue(fragile, ['quick']),
   'createTopics: a subscriber': topic(undefined),
   'createTopics: a consumer group': topic('g'),
 
@@ -189,6 +196,26 @@ export const workScenarios: Scenarios = {
       election.runWhileLeader(({ signal }) => work(signal), { signal: a.signal }).then(() => 'ended'),
     );
     return () => run.check(result === 'ended' || !isGraceful(run), 'closing ends the leader without an error');
+  },
+
+  async 'onClose: a worker between two hooks'(run) {
+    const [{ a, b, randomBytes }, running] = [run, new Set<unknown>()];
+    const queueOf = ({ kv }: App) => coterie.createQueue<number>(kv, { name: 'q', randomBytes });
+    const handler = async (job: unknown) => {
+      run.check(!a.isClosing, 'no job starts once closing has begun');
+      running.add(job);
+      await run.sleep(300);
+      running.delete(job);
+    };
+    await queueOf(b).addBulk([1, 2].map((data) => ({ data })));
+    const older = a.kv.onClose(() => run.check(running.size === 0, 'a hook waits for the work that started later'));
+    await a.open(() => queueOf(a).process(handler, session));
+    const newer = a.kv.onClose(() => run.sleep(50));
+    await run.sleep(100);
+    // A call at which a fault begins while a job runs.
+    await a.try(() => a.kv.get('k'));
+    await run.sleep(600);
+    return () => [older, newer].forEach((hook) => hook[Symbol.dispose]());
   },
 
   async 'onClose: hooks use the recipes that were created before them'(run) {
