@@ -118,8 +118,9 @@ export class Steps {
 }
 
 /** The `Peer` that an application holds, which has the steps of `leave()`. */
-export function handleOf({ name, engine }: SimMember): PeerHandle {
+export function handleOf({ name, engine, process }: SimMember): PeerHandle {
   const ignore = (): void => undefined;
   const parts = { limits: {}, closeTimeoutMs: callTimeoutMs, onHandlerError: ignore, keepAlive: ignore };
-  return new PeerHandle({ ...parts, name, engine, initial: engine.status });
+  const kv = { clock: { ...process.clock, forCalls: process.clock }, scheduler: process.turns };
+  return new PeerHandle({ ...parts, kv, name, engine, initial: engine.status });
 }

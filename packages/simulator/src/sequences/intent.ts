@@ -17,6 +17,8 @@ export interface Intent {
   /** Set by `members.add`, `promote` and `demote`. */
   role?: 'voter' | 'learner' | undefined;
   isMember: boolean;
+  /** Its cluster comes from a forced recovery, where a list of one name does not count as a static list. */
+  isRecovered?: true;
 }
 
 /** A member as the cluster reports it. */
@@ -34,7 +36,8 @@ export const mayVote = ({ role, options }: Intent): boolean =>
 
 /** Autopilot may take the vote of any other member. */
 const isPinned = (member: Intent): boolean =>
-  mayVote(member) && (member.role === 'voter' || member.options.peers !== undefined);
+  mayVote(member) &&
+  (member.role === 'voter' || Object.keys(member.options.peers ?? {}).length > (member.isRecovered ? 1 : 0));
 
 /** How a list of members differs from the intent, if it does. */
 export function difference(

@@ -1,4 +1,5 @@
 import type { MemberChange } from '@coterie/peer';
+import { putOf } from '../clients/requests.js';
 import { OfflineTools } from '../operations/offline-tools.js';
 import { deadAfterTimeouts } from '../operations/operations-world.js';
 import { readBackup } from '../operations/runbooks.js';
@@ -175,6 +176,9 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
     const survivor = world.random.pick(world.members.filter(({ name }) => voters.includes(name)));
     const others = world.members.filter((member) => member !== survivor);
     await this.start(survivor);
+    // The manual chooses the longest log. A follower may lack the latest writes, but none before its own.
+    await this.#process(survivor).engine.write(putOf('survivor', ''), control);
+    for (const member of world.intents) member.isRecovered = true;
     world.histories.current.abandoned = true;
     world.die(survivor.name, 'kill');
     // The manual's way to continue with other names than the founders'.
