@@ -38,3 +38,13 @@ test.each([
   expect(problems).toEqual([]);
   expect(counts).not.toHaveProperty('step skipped');
 });
+
+test.each([
+  ['a wiped member finds a leader that is behind a proxy', 4444],
+  ['a notice from before a restart does not leave two voters', 8153],
+  ['a spare learner takes the vote of a demoted leader in the same change', 10_292],
+  ['a spare learner takes the vote of a member that leaves in the same change', 8263],
+  ['a learner that has just restarted counts as a spare', 1443],
+])('%s', async (_, seed) => {
+  expect((await runSeed(seed, { sequence: sequenceOf(seed, 3) })).problems).toEqual([]);
+});

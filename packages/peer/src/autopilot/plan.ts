@@ -37,6 +37,9 @@ function* steps(members: readonly Observed[], settings: AutopilotSettings): Gene
   const least = wantedVoters(members.filter(stays).length, settings);
   const most = wantedVoters(members.filter(({ condition }) => condition !== 'dead').length, settings);
 
+  // A notice may be from before a restart. Passing that vote on would leave two voters, although all members are ready.
+  if (free !== undefined && voters.length === 2 && settings.minVoters > 2)
+    yield { reason: 'too few voters', promote: [free.id] };
   // Voters that are gone come first, because each such step raises the fault tolerance. The leader comes last.
   const urgency = (member: Observed): number => Number(responds(member)) + Number(member.leader);
   const going = unlisted.filter(({ condition, closing }) => closing || condition === 'dead');

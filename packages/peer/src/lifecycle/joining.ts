@@ -37,8 +37,8 @@ export class Joining {
   readonly #timer: unknown;
   readonly #joined: (identity: Identity) => void;
   #done = false;
-  /** The member that last looked for this peer's name here. */
-  #caller: Destination | undefined;
+  /** The member that last looked for this peer's name here, at its own address and its recorded one. */
+  #caller: readonly Destination[] = [];
 
   /** @param after why a former member rejoins */
   constructor(host: StageHost, identity: Identity, after: CoterieError | undefined, outcomes: JoiningOutcomes) {
@@ -51,17 +51,14 @@ export class Joining {
     this.#joined = (next) => common.joined(next);
     this.#joiner = directory.others.length === 0 ? undefined : new Joiner(common, identity, directory.url);
     const during = (work: () => void): void => host.runIfCurrent(this, () => (this.#done ? undefined : work()));
-    const seeds = (): readonly Destination[] => [
-      ...this.#seeds(identity, common.joinOnly === true),
-      ...(this.#caller === undefined ? [] : [this.#caller]),
-    ];
+    const seeds = (): readonly Destination[] => [...this.#seeds(identity, common.joinOnly === true), ...this.#caller];
     const byUrl = new UrlJoiner({ ...common, requests: this.#requests, seeds, during }, identity);
     const reason = after?.code === 'ERR_CORRUPT' ? 'rolled-back' : 'not-admitted';
     const tick = (): void =>
       during(() => {
         this.#reportOwnSeed(seeds());
         if (after !== undefined) view.problems.report({ name: identity.name, reason }, after);
-        if (this.#joiner !== undefined && this.#caller !== undefined && byUrl.knowsLeader) this.#joiner.changed = true;
+        if (this.#joiner !== undefined && this.#caller.length > 0 && byUrl.knowsLeader) this.#joiner.changed = true;
         this.#joiner?.tick();
         if (transport.carriesRequests && !this.#done) byUrl.tick();
         if (view.changed(undefined)) host.changed();
@@ -80,8 +77,9 @@ export class Joining {
   onRequest({ credential }: TransportCaller, message: ControlMessage): undefined {
     const { name } = this.#host.parts;
     const wanted = credential === 'cluster' && message.book?.members.some((member) => member.name === name) === true;
-    if (wanted && message.type === 'who' && message.url !== undefined)
-      this.#caller = { name: message.name, address: message.url };
+    if (!wanted || message.type !== 'who' || message.url === undefined) return;
+    const recorded = message.book?.members.find(({ incarnation }) => incarnation === message.incarnation)?.url;
+    this.#caller = [message.url, recorded || message.url].map((address) => ({ name: message.name, address }));
   }
 
   /** Discovery has made this peer a founder. */

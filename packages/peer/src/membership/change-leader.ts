@@ -4,7 +4,7 @@ import type { ChangeResult, ConfChange, CoreStatus, NodeId } from '@coterie/raft
 import type { ControlMessageOf, HealthReport } from '../network/control-message.js';
 import { isObject } from '../options/value-checks.js';
 import { admit, type Admission, type JoinRoute } from './admission.js';
-import { planChange } from './change-plan.js';
+import { planChange, sparesFor } from './change-plan.js';
 import { encodeEdit, type ConfEdit } from './conf-edit.js';
 import { checkedRequest, isApplied } from './member-change.js';
 import type { MemberContext } from './member-context.js';
@@ -168,10 +168,20 @@ export class ChangeLeader {
     );
     const plan = planChange(change, members, host.clientNames ?? []);
     const waited = ++request.rounds > roundsMin && host.now() - request.sinceMs > host.electionTimeoutMs;
-    if ('edit' in plan) this.#propose(plan.edit, status, members);
+    if ('edit' in plan) this.#proposeWithSpare(plan.edit, status, members, waited);
     else if (!plan.transient || waited) return plan.refusal;
     else for (const m of members) if (!m.healthy && (m.voter || m.name === change.name)) host.ping(m.id);
     return undefined;
+  }
+
+  #proposeWithSpare(edit: ConfEdit, status: CoreStatus, members: readonly TrackedMember[], waited: boolean): void {
+    const { policy } = this.#host;
+    const spares = policy === undefined ? [] : sparesFor(edit, members);
+    const able = spares.filter(({ caughtUp }) => caughtUp);
+    const spare = able.find(({ id }) => policy?.defers?.(id) !== true) ?? able[0];
+    const write = [...(edit.write ?? []), ...(spare === undefined ? [] : [{ ...spare, voter: true }])];
+    if (spare !== undefined || spares.length === 0 || waited) this.#propose({ ...edit, write }, status, members);
+    else for (const { id } of spares) this.#host.ping(id);
   }
 
   #request(nonce: number): Request {

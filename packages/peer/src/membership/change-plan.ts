@@ -8,6 +8,7 @@ import type { ChangeRequest } from './member-change.js';
 import { arrived, isJoining, type TrackedMember } from './member-states.js';
 import { isSameUrl } from './member-url.js';
 import { whyNoQuorum } from './quorum-check.js';
+import { tolerantVoters } from './readiness.js';
 
 /** The edit for a change, or its refusal. A `transient` refusal depends on health, and may pass in a moment. */
 export type ChangePlan = { readonly edit: ConfEdit } | { readonly refusal: CoterieError; readonly transient: boolean };
@@ -71,6 +72,18 @@ export function planChange(
       };
     }
   }
+}
+
+/**
+ * The learners that can take the vote without which an edit would leave no fault tolerance. Autopilot would promote one
+ * a moment later, but the operator may take the next member down as soon as the call returns.
+ */
+export function sparesFor({ write = [], remove = [] }: ConfEdit, members: readonly TrackedMember[]): TrackedMember[] {
+  const others = members.filter(({ id }) => !remove.includes(id) && !write.some((each) => each.id === id));
+  const isTolerant = (all: readonly { voter: boolean }[]): boolean =>
+    all.filter((m) => m.voter).length >= tolerantVoters;
+  if (!isTolerant(members) || isTolerant([...others, ...write])) return [];
+  return others.filter((member) => !member.voter && mayVote(member) && !isJoining(member));
 }
 
 /** A leaving member is marked as demoted too, so that a leader of release 0.3.0 does not promote it. */

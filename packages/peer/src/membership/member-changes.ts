@@ -152,7 +152,9 @@ export class MemberChanges {
     return now === (url ?? founders?.find((founder) => founder.name === name)?.url) ? undefined : now;
   }
 
-  /** The new address, if the leader can record it. A static list may name its own peer by an address such as 0.0.0.0. */
+  /**
+   * The new address, if the leader can record it. A static list may name its own peer by an address such as 0.0.0.0.
+   */
   get #unrecordedUrl(): string | undefined {
     const isStatic = this.#host.directory.version === 0;
     if (this.#host.featureLevel() < (isStatic ? intentLevel : featureLevels.membership)) return undefined;

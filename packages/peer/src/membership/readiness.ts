@@ -3,7 +3,7 @@ import type { Member } from '../network/member-record.js';
 import { isJoining, tookAddressOf } from './member-states.js';
 
 /** With this many voters, one can go down. */
-const tolerantVoters = 3;
+export const tolerantVoters = 3;
 
 /**
  * Whether a member has finished joining or returning, so that an operator may take the next member down.
