@@ -90,14 +90,14 @@ describe.concurrent('joins', { timeout: 90_000 }, () => {
     for (let at = 0; at < 5; at++) await later.put('k', 'later');
     await until('the leader knows what x has', async () => (await b.members.list()).every(({ lag }) => lag === 0));
     await later.close();
-    const rolledBack = await cluster.join('x', ['a'], { dataDir: cluster.dir('copy') });
+    const rolledBack = await cluster.join('x', ['a'], { dataDir: cluster.dir('copy'), learner: true });
     expect([roster(rolledBack), (await rolledBack.get('k'))?.value]).toEqual(['b c x?', 'later']);
     expect(cluster.warnings.join()).toContain('older than what it has acknowledged');
 
     // Its only join address is gone, so it depends on the leader's call.
     await rolledBack.close();
     cluster.wipe('x');
-    expect(roster(await cluster.join('x', ['a']))).toBe('b c x?');
+    expect(roster(await cluster.join('x', ['a'], { learner: true }))).toBe('b c x?');
   });
 
   test('a disk from before the cluster grew stops its peer', async () => {
