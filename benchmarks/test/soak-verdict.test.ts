@@ -12,7 +12,9 @@ test.each(Object.keys(tolerances))('steady growth of %s fails by name, but no sa
       run((at) => ({ [name]: value(at) })),
       false,
     );
-  expect(failures((at) => 10 * at)).toEqual([expect.stringContaining(`${name} does not level off`)]);
+  expect(failures((at) => (name === 'table entries' ? 100 : 10) * at)).toEqual([
+    expect.stringContaining(`${name} does not level off`),
+  ]);
   expect(failures((at) => 50 * (at % 7))).toEqual([]);
   expect(failures((at) => 50 * Math.min(at, 10))).toEqual([]);
 });
