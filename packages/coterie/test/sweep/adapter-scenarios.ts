@@ -68,10 +68,10 @@ export const adapterScenarios: Scenarios = {
     await Promise.all([a.try(() => driver.getItem('k')), coterieDriver(b.kv).setItem!('first', '', {})]);
     return async () => {
       if (a.isClosing) return;
-      await run.eventually(
-        'a change is reported',
-        async () => (await coterieDriver(b.kv).setItem!('last', '', {})) ?? seen.has('last'),
-      );
+      await run.eventually('a change is reported', async () => {
+        await coterieDriver(b.kv).setItem!('last', '', {});
+        return seen.has('last');
+      });
       run.check(seen.has('first') || a.logged.length > 0, 'a gap is reported');
     };
   },

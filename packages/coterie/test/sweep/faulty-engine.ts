@@ -20,7 +20,9 @@ function addsBytes(request: WriteRequest | Operation | undefined): boolean {
   return request?.kind === 'put' || request?.kind === 'add' || request?.kind === 'grantLease';
 }
 
-/** One process's connection to the store. Like a real one, it has latency and timeouts, and keeps its writes in order. */
+/**
+ * One process's connection to the store. Like a real one, it has latency and timeouts, and keeps its writes in order.
+ */
 export class FaultyConnection {
   readonly engine: KvEngine;
   /** Called as each call is sent, except for the periodic renewals. */

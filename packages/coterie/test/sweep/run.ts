@@ -75,8 +75,10 @@ export class Run {
   }
 
   async eventually(what: string, condition: () => unknown): Promise<void> {
-    for (const untilMs = this.time.now + convergeMs; !(await condition()); await this.sleep(200))
+    for (const untilMs = this.time.now + convergeMs; !(await condition());) {
       if (this.time.now > untilMs) throw new Error(`never: ${what}`);
+      await this.sleep(200);
+    }
   }
 
   async play(scenario: Scenario): Promise<this> {

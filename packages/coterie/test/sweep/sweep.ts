@@ -2,12 +2,19 @@ import { ModelEngine } from '@coterie/kv/testing';
 import { createKv } from '@coterie/kv';
 import { createCache, createCron } from '../../src/index.js';
 import { adapterScenarios } from './adapter-scenarios.js';
+import { closingScenarios } from './closing-scenarios.js';
 import { holderScenarios } from './holder-scenarios.js';
 import { faults, Run, type Scenarios } from './run.js';
 import { viewScenarios } from './view-scenarios.js';
 import { workScenarios } from './work-scenarios.js';
 
-export const scenarios: Scenarios = { ...holderScenarios, ...workScenarios, ...viewScenarios, ...adapterScenarios };
+export const scenarios: Scenarios = {
+  ...holderScenarios,
+  ...workScenarios,
+  ...closingScenarios,
+  ...viewScenarios,
+  ...adapterScenarios,
+};
 
 /** Virtual time would not wait for the libraries that recipes load at their first use. */
 export async function loadLibraries(): Promise<void> {

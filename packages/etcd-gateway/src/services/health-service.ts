@@ -59,7 +59,8 @@ export async function whyUnhealthy({ peer, engine }: Backend, query: URLSearchPa
   const consistency = query.get('serializable') === 'true' ? 'any' : 'linearizable';
   if (consistency === 'linearizable' && status.leader === undefined) return 'RAFT NO LEADER';
   if (consistency === 'linearizable' && whySecondCluster(status) !== undefined) return 'SECOND CLUSTER';
-  // This is kubeadm's liveness probe. A member that waits for the others has no store to read, and a restart is no help.
+  // This is kubeadm's liveness probe. A member that waits for the others has no store to read, and a restart is no
+  // help.
   const isWaiting = (status.state === 'starting' || status.state === 'no-quorum') && isJoining(status);
   if (consistency === 'any' && (isWaiting || status.state === 'rebuilding')) return undefined;
   const control = { timeoutMs: probeTimeoutMs };

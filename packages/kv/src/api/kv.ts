@@ -219,8 +219,8 @@ export interface Kv<K = string, V = string> {
 
   /**
    * Registers a hook that runs before the store closes, for example to release locks or deregister services. Hooks run
-   * newest first, within `closeTimeoutMs`. When their time is up, the remaining hooks are called but not awaited. A hook
-   * can use the recipes that were created before it.
+   * newest first, within `closeTimeoutMs`. When their time is up, the remaining hooks are called but not awaited. A
+   * hook can use the recipes that were created before it.
    */
   onClose(fn: () => unknown): Disposable;
 }

@@ -125,7 +125,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     const [{ kv }, { close }, keeper] = [this.#parts, this.#scope, this.#keeper];
     const first = [await keeper.begin(call)];
     if (isClosing(kv)) void close();
-    else this.#scope.closeWith(kv, 'work', close);
+    else this.#scope.closeWith(kv, 'work');
     // After a malformed record, it starts again from the current state.
     inRootContext(() => void retry(this.#loop, () => keeper.follow(first.pop())).then(close));
     this.#looping = inRootContext(() => Promise.all([keeper.keep(), repeat(this.#loop, () => this.#step())]));
@@ -176,8 +176,9 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
 
   #actionOf({ state: entry, runs }: JobSnapshot, nowMs: number): Action | undefined {
     const { expression, tz, times, policy } = this.#parts;
+    if (this.#scope.closed || isClosing(this.#kv)) return undefined;
     // Another process has set a different schedule, so this one stands by.
-    if (this.#scope.closed || entry?.value.expression !== expression || entry.value.tz !== tz) return undefined;
+    if (entry?.value.expression !== expression || entry.value.tz !== tz) return undefined;
     const due = dueOf(entry.value, new Set(runs.map(({ ticket }) => ticket.data as number)), times, policy, nowMs);
     return due === undefined ? undefined : { due, state: entry.value, stateRevision: entry.modRevision, runs };
   }

@@ -49,12 +49,14 @@ export interface ElectionParts<T extends AnyKv> {
   readonly sessions: Sessions;
   readonly queue: Queue;
   readonly logger: Logger | undefined;
+  readonly isService?: boolean;
 }
 
-export function electionAt<T extends AnyKv, D>({ kv, sessions, queue, logger }: ElectionParts<T>): Election<T, D> {
+export function electionAt<T extends AnyKv, D>(parts: ElectionParts<T>): Election<T, D> {
+  const { kv, sessions, queue, logger, isService } = parts;
   const { clock, ttlMs } = sessions;
   const tickets = ticketsOf(kv);
-  const work = { kv, clock, ttlMs, name: queue.name, logger: loggerOf(kv, logger) };
+  const work = { kv, clock, ttlMs, isService, name: queue.name, logger: loggerOf(kv, logger) };
   const campaign = async (opts?: CallOptions & { value?: D | undefined }): Promise<HeldLead<T, D>> => {
     const { value, ...call } = callOptions(opts, ['value']);
     if (value !== undefined) jsonText(value, 'value');

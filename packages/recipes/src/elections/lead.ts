@@ -146,15 +146,15 @@ export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T,
   }
 
   /** Runs the leader's work. The leadership is not released before that has ended. */
-  async work<R>(fn: (lead: Lead<T, D>) => R | PromiseLike<R>): Promise<R> {
-    this.#working = this.#holding.hasScope = true;
-    return fn(this);
+  async work<R>(fn: (lead: Lead<T, D>) => R | PromiseLike<R>, isService = false): Promise<R> {
+    this.#working = true;
+    this.#holding.hasScope = isService;
+    return this.#holding.during(Promise.resolve(fn(this)));
   }
 
   /** Leaves it to the session to wait for the work when the store closes. */
-  abandon(work: Promise<unknown>): void {
+  abandon(): void {
     this.#holding.hasScope = false;
-    void this.#holding.during(work);
   }
 
   /** After the work has ended, passes the leadership to the named successor or the next candidate. */

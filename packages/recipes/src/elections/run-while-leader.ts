@@ -5,7 +5,7 @@ import type { Background } from '../kernel/background.js';
 import { report } from '../kernel/report.js';
 import { again, retry } from '../kernel/retry.js';
 import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
-import { TaskScope } from '../kernel/task-scope.js';
+import { afterGrace, TaskScope } from '../kernel/task-scope.js';
 import { sleep } from '../kernel/waiting.js';
 import type { HeldLead, Lead } from './lead.js';
 
@@ -29,6 +29,8 @@ export interface WorkParts<T extends AnyKv, D> extends Background {
   readonly kv: T;
   readonly name: string;
   readonly ttlMs: number;
+  /** Other work calls it, so a closing store ends it after that work. */
+  readonly isService?: boolean | undefined;
   campaign(opts: EndlessOptions & { value: D | undefined }): Promise<HeldLead<T, D>>;
 }
 
@@ -71,19 +73,23 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
     isFatal,
   };
   let lead: HeldLead<T, D> | undefined;
-  const scope = new TaskScope(() => {
+  const stop = (): unknown => {
     stopCampaigning();
     lead?.stop(new CoterieError('ERR_CLOSED', { message: `${name}: the store is closing` }));
     return terms.catch(() => undefined);
-  });
+  };
+  const scope = new TaskScope(() => (parts.isService === true ? afterGrace(kv, stop) : stop()));
   const unlisten = onceAborted(signal, stopCampaigning);
   const terms = retry(loop, async (progress): Promise<End<Awaited<R>> | typeof again | undefined> => {
-    scope.closeWith(kv, 'work', stopCampaigning);
-    for (; !signal.aborted && !loop.signal.aborted; progress()) {
+    scope.closeWith(kv, parts.isService === true ? 'services' : 'work', stopCampaigning);
+    while (!signal.aborted && !loop.signal.aborted) {
       lead = await parts.campaign({ signal: loop.signal, value });
-      if (loop.signal.aborted) return void (await lead.close());
+      if (loop.signal.aborted) return lead.close().then(() => undefined);
       const end = await runTerm(parts, lead, fn, signal, drainMs);
-      if (end.how === 'over') continue;
+      if (end.how === 'over') {
+        progress();
+        continue;
+      }
       // A hook of the closing store may have closed what the work uses.
       if (end.how === 'done' || (onError === 'reject' && (signal.aborted || !loop.signal.aborted))) return end;
       report(logger, `${name}: the work of the leader failed`, end.error);
@@ -115,7 +121,7 @@ async function runTerm<T extends AnyKv, D, R>(
   // Work that resigns by itself counts as done or failed, like any other.
   const isOver = (): boolean => lead.signal.aborted && (signal.aborted || !lead.resigned);
   const ended: Promise<End<Awaited<R>>> = lead
-    .work(fn)
+    .work(fn, parts.isService)
     .then(
       (value) => (isOver() ? { how: 'over' as const } : { how: 'done' as const, value: value as Awaited<R> }),
       (error: unknown) => (isOver() ? { how: 'over' as const } : { how: 'failed' as const, error }),
@@ -128,7 +134,7 @@ async function runTerm<T extends AnyKv, D, R>(
       return end;
     }
     // Work that ignores the signal keeps the leadership for as long as a dead process would.
-    lead.abandon(ended);
+    lead.abandon();
     void sleep(parts.ttlMs, parts.clock, settled.signal).then(() => lead.end());
     return { how: 'over' };
   } finally {

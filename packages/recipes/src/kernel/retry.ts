@@ -95,6 +95,9 @@ export async function retry<T>(
 /** Runs a step again and again, and pauses only after an error. The step must wait until there is more to do. */
 export async function repeat(loop: Loop, step: (progress: () => void) => Promise<unknown>): Promise<void> {
   await retry(loop, async (progress) => {
-    for (; !loop.signal.aborted; progress()) await step(progress);
+    while (!loop.signal.aborted) {
+      await step(progress);
+      progress();
+    }
   });
 }

@@ -7,7 +7,7 @@ import { follow } from './follow.js';
 import { keyOf } from './names.js';
 import { retry, type Loop } from './retry.js';
 import { forCalls, unref, type RecipeClock } from './system-clock.js';
-import { graceMsOf, TaskScope } from './task-scope.js';
+import { afterGrace, graceMsOf, isClosing, TaskScope } from './task-scope.js';
 import { placeIn, unfenced } from './unfenced.js';
 import { sleep } from './waiting.js';
 
@@ -70,7 +70,7 @@ export class Session {
   readonly #guard: EntryGuard;
   readonly #timer: unknown;
   /** Interrupts the present waiters and holders. Hooks and work that is finishing can still take locks. */
-  readonly #work = new TaskScope(() => this.#stop());
+  readonly #work = new TaskScope(() => afterGrace(this.#kv, () => this.#stop()));
   readonly #last = new TaskScope(() => this.#stop());
   #removing = false;
   #count = 0;
@@ -92,7 +92,8 @@ export class Session {
     });
     // First, because it throws if the store has closed, and nothing needs cleaning up yet.
     this.#work.closeWith(kv, 'work');
-    this.#last.closeWith(kv, 'sessions');
+    this.#last.closeWith(kv, 'sessions', () => this.#interruptSlowWork());
+    if (isClosing(kv)) void this.#interruptSlowWork();
     this.#timer = unref(clock.setInterval(() => this.#closeIfIdle(), lease.ttlMs));
     lease.signal.addEventListener('abort', () => this.#end(), { once: true });
     if (lease.signal.aborted) this.#end();
@@ -134,11 +135,6 @@ export class Session {
   enter(id: string, dependent: SessionDependent): void {
     if (this.lease.signal.aborted) dependent.lost(ended);
     else this.#dependents.set(id, dependent);
-    // Work that waits for another process must not use up the store's deadline.
-    if (this.#work.closed)
-      void sleep(graceMsOf(this.#kv), forCalls(this.clock), this.lease.signal).then(() =>
-        this.#dependents.get(id)?.stop?.(),
-      );
   }
 
   leave(id: string): void {
@@ -216,6 +212,14 @@ export class Session {
     const idle = !this.#used && this.size === 0;
     this.#used = false;
     if (idle) this.lease.close().catch(() => undefined);
+  }
+
+  /** Work that holds a lock, or waits for one, must not use up a closing store's deadline. A hook may. */
+  async #interruptSlowWork(): Promise<void> {
+    while (!this.lease.signal.aborted) {
+      await sleep(graceMsOf(this.#kv), forCalls(this.clock), this.lease.signal);
+      if (placeIn(this.#kv).lifecycle?.phase !== undefined) void this.#stop();
+    }
   }
 
   async #stop(): Promise<void> {

@@ -21,7 +21,8 @@ export class State<V> extends Map<string, Entry<string, V>> {
       if (type === 'put') this.set(entry.key, entry);
       else this.delete(entry.key);
     }
-    return Object.assign(this, { isWhole, revision, changed: ordered.map(({ entry }) => entry.key) });
+    Object.assign(this, { isWhole, revision, changed: ordered.map(({ entry }) => entry.key) });
+    return this;
   }
 }
 

@@ -11,6 +11,19 @@ export const isClosing = (kv: AnyKv): boolean => placeIn(kv).closing?.aborted ==
 export const graceMsOf = (kv: AnyKv): number =>
   Math.min(graceMsMax, (placeIn(kv).lifecycle?.timeoutMs ?? Infinity) / 2);
 
+/** For each closing store, the end of the grace that its running jobs have. */
+const graces = new WeakMap<object, Promise<unknown>>();
+
+/** Keeps the locks and services of a closing store working until the promise resolves, which is within the grace. */
+export function holdGrace(kv: AnyKv, until: Promise<unknown>): void {
+  const { store } = placeIn(kv);
+  graces.set(store, Promise.all([graces.get(store), until]));
+}
+
+/** Stops something that running jobs may use. */
+export const afterGrace = (kv: AnyKv, stop: () => unknown): unknown =>
+  graces.get(placeIn(kv).store)?.then(stop) ?? stop();
+
 /** The lifetime of a recipe or of its task. It ends with `close()`, or in its phase of the store's closing. */
 export class TaskScope {
   readonly #abort = new AbortController();
@@ -63,7 +76,7 @@ export class TaskScope {
     // Assigned first, because a listener of the signal may call `close` again.
     this.#closed = new Promise<void>((resolve) => (settle = resolve)).finally(() => this.detach());
     this.#abort.abort();
-    settle((async () => void (await this.#finish()))());
+    settle(new Promise((resolve) => resolve(this.#finish())).then(() => undefined));
     return this.#closed;
   };
 }

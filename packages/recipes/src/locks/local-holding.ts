@@ -3,7 +3,7 @@ import type { AnyKv } from '@coterie/kv';
 import { lockLost } from '../kernel/errors.js';
 import type { Hold } from '../kernel/hold.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
-import { TaskScope } from '../kernel/task-scope.js';
+import { afterGrace, TaskScope } from '../kernel/task-scope.js';
 
 /** A lock among the callers of this process, unknown to the store. */
 export class LocalHolding implements Hold {
@@ -13,7 +13,7 @@ export class LocalHolding implements Hold {
   readonly name: string;
   readonly clock: RecipeClock;
   readonly #leave: () => void;
-  readonly #scope = new TaskScope(() => this.#stop());
+  readonly #scope: TaskScope;
   readonly #abort = new AbortController();
   #endReason: string | undefined;
   #released = false;
@@ -24,7 +24,7 @@ export class LocalHolding implements Hold {
     this.name = name;
     this.clock = clock;
     this.#leave = leave;
-    this.#scope.closeWith(kv, 'work');
+    this.#scope = new TaskScope(() => afterGrace(kv, () => this.#stop())).closeWith(kv, 'work');
   }
 
   get signal(): AbortSignal {

@@ -3,6 +3,7 @@ import { hasCode } from '@coterie/errors';
 import { ClaimLoop, type ClaimLayout } from '../claims/claim-loop.js';
 import { startIdleTimer } from '../kernel/background.js';
 import { isForbidden, leaseIsGone, mayBeApplied, storeIsClosed } from '../kernel/errors.js';
+import { warn } from '../kernel/report.js';
 import { Retries } from '../kernel/retry.js';
 import { Arrivals } from './arrivals.js';
 import { Claim, type ClaimContext } from './claim.js';
@@ -90,7 +91,11 @@ export class JobClaims implements ClaimLayout<Claim> {
 
   /** Never rejects: a lease that is not revoked expires. */
   async revoke(): Promise<void> {
-    await this.#lease?.close().catch(() => undefined);
+    const { logger, name } = this.#context.place;
+    await this.#lease?.close().catch((error: unknown) => {
+      if (isForbidden(error))
+        warn(logger, { queue: name, error: String(error) }, "the worker's lease is left to expire");
+    });
   }
 
   async #take(lease: Lease, limit: number): Promise<readonly Claim[] | 'lost'> {

@@ -1,11 +1,11 @@
 import { AsyncResource } from 'node:async_hooks';
-import { isReloadable, placeOf, type CallOptions, type Closable } from '@coterie/kv';
+import { isReloadable, onceAborted, placeOf, type CallOptions, type Closable } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { callOptions } from '../kernel/arguments.js';
 import { closedError, storeIsClosed } from '../kernel/errors.js';
 import { pauseIfBusy } from '../kernel/pacing.js';
 import { report, warn } from '../kernel/report.js';
-import { graceMsOf, TaskScope } from '../kernel/task-scope.js';
+import { graceMsOf, holdGrace, TaskScope } from '../kernel/task-scope.js';
 import { reloadSafeMap } from '../kernel/unfenced.js';
 import { within } from '../kernel/waiting.js';
 import { attempt, type Handler } from './attempt.js';
@@ -52,7 +52,12 @@ export class Worker implements QueueWorker {
     this.#handler = handler;
     this.#settings = settings;
     this.#store = place.store;
-    const scope = new TaskScope(() => this.close({ timeoutMs: graceMsOf(kv) }));
+    const scope = new TaskScope(() => {
+      const { signal } = this.#deadline;
+      if (this.#running.size > 0 && !signal.aborted)
+        holdGrace(kv, new Promise<void>((end) => onceAborted(signal, end)));
+      return this.close({ timeoutMs: graceMsOf(kv) });
+    });
     scope.closeWith(kv, 'work', scope.close);
     const workers = workersOf(this.#store);
     for (const [older, its] of isReloadable(place) ? workers : []) {

@@ -54,7 +54,7 @@ export function createSingletons<T extends AnyKv>(kv: T, opts?: SessionOptions):
       const calls = kv.withEncoding<CallRecord>({ value: 'json' }).withEncoding({ key: 'utf8' });
       const service = { kv: calls, sessions, logger, id: name, name: what, prefix: `${base}/calls/` };
       const queue = { name: what, prefix: `${base}/lead/`, rule: alone };
-      const election = electionAt<T, unknown>({ kv, sessions, queue, logger });
+      const election = electionAt<T, unknown>({ kv, sessions, queue, logger, isService: true });
       const make = typeof methods === 'function' ? methods : methods && (() => methods);
       return new StoredSingleton<T, M>(service, election, make);
     },

@@ -81,7 +81,8 @@ export class GroupSource implements MessageSource {
     const retries = new Retries({ ...this.#loop, isFatal: (error) => isLimited || !isOutage(error) });
     for (;;) {
       try {
-        return await write(limits);
+        await write(limits);
+        return;
       } catch (error) {
         if (!(await retries.failed(error))) throw error;
       }

@@ -12,12 +12,13 @@ export interface CloseListener {
  *
  * - `work` finishes or is handed back. It ends after the handlers that were registered later, which may use it, and
  *   before the earlier ones, which may close what it uses.
+ * - `services`, which work may call, follow it before the next handler.
  * - `sessions` then refuse new locks, and wait for the last holders.
  * - `resources`, such as caches, serve until then.
  */
 export type ClosePhase = (typeof phases)[number];
 
-const phases = ['work', 'sessions', 'resources'] as const;
+const phases = ['work', 'services', 'sessions', 'resources'] as const;
 
 interface Handler {
   readonly fn: () => unknown;
@@ -41,6 +42,8 @@ export class KvLifecycle {
   readonly closing?: AbortSignal = this.#closing.signal;
   /** The time that `runHandlers` gets, if its caller has set a limit. */
   timeoutMs?: number;
+  /** The phase whose tasks are ending. Undefined while a handler runs. */
+  phase?: ClosePhase | undefined;
   #closed = false;
 
   get closed(): boolean {
@@ -97,11 +100,13 @@ export class KvLifecycle {
 
   #takeNext(): readonly Handler[] {
     const newest = this.#handlers.at(-1)?.order ?? 0;
-    for (const phase of newest > 0 ? ['work'] : phases) {
+    for (const phase of newest > 0 ? phases.slice(0, 2) : phases) {
       const due = [...this.#tasks].filter((task) => task.phase === phase && task.order > newest);
       for (const task of due) this.#tasks.delete(task);
+      this.phase = phase;
       if (due.length > 0) return due.reverse();
     }
+    this.phase = undefined;
     return this.#handlers.splice(-1);
   }
 

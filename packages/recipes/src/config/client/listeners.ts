@@ -38,7 +38,9 @@ export class Listeners<A extends readonly unknown[]> {
     checkFunction(fn);
     const entry: Entry<A> = { fn, waiting: [] };
     this.#entries.add(entry);
-    return () => void (this.#entries.delete(entry) && entry.endTurn?.());
+    return () => {
+      if (this.#entries.delete(entry)) entry.endTurn?.();
+    };
   }
 
   /** Captures the present listeners. The returned function calls those that were not removed meanwhile. */

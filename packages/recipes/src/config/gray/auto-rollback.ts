@@ -97,7 +97,10 @@ async function monitor(
     } catch (error) {
       if (storeIsClosed(error)) break;
       if (hasCode(error, 'ERR_CONFLICT') && !error.retryable) return 'ended';
-      if (isForbidden(error)) return failed(error) ?? 'denied';
+      if (isForbidden(error)) {
+        failed(error);
+        return 'denied';
+      }
       await retries.failed(error);
     }
     await sleep(intervalMs, clock, signal);

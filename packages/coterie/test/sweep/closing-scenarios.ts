@@ -1,0 +1,100 @@
+import * as coterie from '../../src/index.js';
+import { session, type App } from './app.js';
+import type { Run, Scenario, Scenarios } from './run.js';
+
+type Work = (signal: AbortSignal) => Promise<unknown>;
+
+/** The recipes that run the application's work. Each starts it once, within 600 ms. */
+const runners = {
+  'a cron run': ({ a }: Run, work: Work) =>
+    a.open(() =>
+      coterie
+        .createCron(a.kv, session)
+        .schedule('daily', '0 3 * * *', ({ signal }) => work(signal), { tz: 'UTC', signal: a.signal }),
+    ),
+  async 'a job'({ a, b, randomBytes }: Run, work: Work) {
+    const queueOf = ({ kv }: App) => coterie.createQueue(kv, { name: 'q', attempts: 1, randomBytes });
+    await queueOf(b).add(1);
+    return a.open(() => queueOf(a).process(({ signal }) => work(signal), session));
+  },
+  'a leader'({ a }: Run, work: Work) {
+    const election = coterie.createElections(a.kv, session).election('e');
+    void a.try(() => election.runWhileLeader(({ signal }) => work(signal), { signal: a.signal }));
+    return Promise.resolve();
+  },
+};
+type Runner = keyof typeof runners;
+
+const section = (run: Run, ms: number) =>
+  coterie
+    .createLocks(run.a.kv, session)
+    .mutex('m')
+    .run(({ signal }) => run.sleep(ms, signal), { timeoutMs: 1_000 });
+
+/** Closes the store just after the work has begun. The check runs if there is no other fault. */
+async function closeDuring(run: Run, hasBegun: () => boolean, check: () => void): ReturnType<Scenario> {
+  for (let step = 0; step < 10 && !hasBegun(); step++) await run.sleep(100);
+  await run.sleep(50);
+  await run.a.closeStore(run.fault === undefined);
+  return () => run.fault === undefined && check();
+}
+
+const afterHook =
+  (runner: Runner): Scenario =>
+  async (run) => {
+    let [hasBegun, hasWritten] = [false, false];
+    await run.a.try(() => section(run, 50));
+    await run.a.try(() => run.a.kv.onClose(() => run.a.kv.put('k', 'v').then(() => (hasWritten = true))));
+    await runners[runner](run, () => ((hasBegun = true), section(run, 3_000)));
+    return closeDuring(
+      run,
+      () => hasBegun,
+      () => run.check(hasWritten, 'the hook can still write'),
+    );
+  };
+
+const finishes =
+  (runner: Runner, isLocked: boolean): Scenario =>
+  async (run) => {
+    const { a } = run;
+    let [hasBegun, answer]: [boolean, unknown] = [false, undefined];
+    const service = await a.open(() => coterie.createSingletons(a.kv, session).singleton('s', { ping: () => 'pong' }));
+    await runners[runner](run, async () => {
+      hasBegun = true;
+      await (isLocked ? section(run, 400) : run.sleep(400));
+      answer = await service?.call('ping', undefined, { timeoutMs: 500 });
+    });
+    return closeDuring(
+      run,
+      () => hasBegun,
+      () => run.check(answer === 'pong', 'the work finishes'),
+    );
+  };
+
+const beforeHook =
+  (runner: Runner, expected: string): Scenario =>
+  async (run) => {
+    const order: string[] = [];
+    await runners[runner](
+      run,
+      (signal) => (order.push('work'), run.sleep(3_000, signal).finally(() => order.push('end'))),
+    );
+    await run.a.try(() => run.a.kv.onClose(() => (order.push('hook'), run.sleep(200).then(() => order.push('done')))));
+    return closeDuring(
+      run,
+      () => order.length > 0,
+      () => run.check(order.join() === expected, `the order: ${order.join()}`),
+    );
+  };
+
+/** Work that uses other recipes while its store closes. */
+export const closingScenarios: Scenarios = {
+  ...Object.fromEntries(
+    (Object.keys(runners) as Runner[]).flatMap((runner) => [
+      [`onClose: ${runner} after a hook holds a lock of an older session`, afterHook(runner)],
+      [`onClose: ${runner} calls a singleton`, finishes(runner, runner === 'a job')],
+    ]),
+  ),
+  'onClose: a later hook can wait for a cron run': beforeHook('a cron run', 'work,hook,done,end'),
+  'onClose: a leader that is elected after a hook ends before it': beforeHook('a leader', 'work,end,hook,done'),
+};
