@@ -44,6 +44,8 @@ interface Request {
 const defaultJoinTimeoutMs = 60_000;
 /** A request is evaluated at least this often before silent members count as down. */
 const roundsMin = 10;
+/** How long a change waits for the answer of a spare learner, which may have been shut down. */
+const spareMs = 300;
 /** The most requests that are remembered. */
 const requestsMax = 256;
 /** A joining member that is silent for this many election timeouts does not hold back the feature level. */
@@ -168,7 +170,7 @@ export class ChangeLeader {
     );
     const plan = planChange(change, members, host.clientNames ?? []);
     const waited = ++request.rounds > roundsMin && host.now() - request.sinceMs > host.electionTimeoutMs;
-    if ('edit' in plan) this.#proposeWithSpare(plan.edit, status, members, waited);
+    if ('edit' in plan) this.#proposeWithSpare(plan.edit, status, members, host.now() - request.sinceMs > spareMs);
     else if (!plan.transient || waited) return plan.refusal;
     else for (const m of members) if (!m.healthy && (m.voter || m.name === change.name)) host.ping(m.id);
     return undefined;
