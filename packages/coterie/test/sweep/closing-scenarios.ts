@@ -87,14 +87,66 @@ const beforeHook =
     );
   };
 
+const waitsForService =
+  (runner: Runner): Scenario =>
+  async (run) => {
+    const { a } = run;
+    let [hasBegun, hasWritten] = [false, false];
+    await a.try(() => a.kv.onClose(() => a.kv.put('k', 'v').then(() => (hasWritten = true))));
+    const methods = ({ signal }: { signal: AbortSignal }) => ({ wait: () => run.sleep(3_000, signal) });
+    const service = await a.open(() => coterie.createSingletons(a.kv, session).singleton('s', methods));
+    await runners[runner](run, async () => ((hasBegun = true), service?.call('wait', undefined, { timeoutMs: 4_000 })));
+    return closeDuring(
+      run,
+      () => hasBegun,
+      () => run.check(hasWritten, 'the hook can still write'),
+    );
+  };
+
+const outlastsSlowWork =
+  (runner: Runner): Scenario =>
+  async (run) => {
+    let [own, wasAborted]: [AbortSignal?, (boolean | undefined)?] = [];
+    await run.a.try(() => section(run, 50));
+    await runners[runner](run, (signal) => run.sleep(3_000, (own = signal)));
+    await run.a.try(() => run.a.kv.onClose(() => (wasAborted = own?.aborted)));
+    await runners[runner === 'a leader' ? 'a cron run' : 'a leader'](run, () => run.sleep(2_000));
+    await run.sleep(500);
+    return closeDuring(
+      run,
+      () => own !== undefined,
+      () => run.check(wasAborted === false, 'it runs until the hook'),
+    );
+  };
+
+const cleansUp: Scenario = async (run) => {
+  let [hasBegun, isClean] = [false, false];
+  await runners['a job'](run, () => run.sleep(1_500));
+  await runners['a cron run'](run, async () => {
+    hasBegun = true;
+    await run.sleep(800);
+    await section(run, 700);
+    isClean = true;
+  });
+  return closeDuring(
+    run,
+    () => hasBegun,
+    () => run.check(isClean, 'a lock gets a second of its own'),
+  );
+};
+
 /** Work that uses other recipes while its store closes. */
 export const closingScenarios: Scenarios = {
   ...Object.fromEntries(
     (Object.keys(runners) as Runner[]).flatMap((runner) => [
       [`onClose: ${runner} after a hook holds a lock of an older session`, afterHook(runner)],
       [`onClose: ${runner} calls a singleton`, finishes(runner, runner === 'a job')],
+      [`onClose: ${runner} waits for a singleton that waits for its signal`, waitsForService(runner)],
     ]),
   ),
+  'onClose: a leader before a hook outlasts slow work after it': outlastsSlowWork('a leader'),
+  'onClose: a cron run before a hook outlasts slow work after it': outlastsSlowWork('a cron run'),
+  'onClose: a run takes a lock late, beside a job': cleansUp,
   'onClose: a later hook can wait for a cron run': beforeHook('a cron run', 'work,hook,done,end'),
   'onClose: a leader that is elected after a hook ends before it': beforeHook('a leader', 'work,end,hook,done'),
 };

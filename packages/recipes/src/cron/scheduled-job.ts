@@ -9,7 +9,7 @@ import type { Holding } from '../kernel/holding.js';
 import { meterOf } from '../kernel/meters.js';
 import { endless } from '../kernel/observing.js';
 import type { QueueEntry, Ticket } from '../kernel/queue.js';
-import { report, warn } from '../kernel/report.js';
+import { ofHandler, report, warn } from '../kernel/report.js';
 import { repeat, retry, type Loop } from '../kernel/retry.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { startTimer } from '../kernel/system-clock.js';
@@ -219,6 +219,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     const holding = await claimRun(kv, sessions, { runs: queue, at, compare, success }, call, this.#loop);
     if (holding?.held !== true) return;
     if (this.#scope.closed || isClosing(kv)) return this.#handBack(holding, at, before.last);
+    holding.phase = 'work';
     const work = holding.during(this.#run(holding, at)).finally(() => this.#running.delete(holding));
     this.#running.set(holding, work);
     sessions.clock.waitFor?.(work);
@@ -243,7 +244,9 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
       // A run that was stopped because this process is closing is repeated elsewhere, as after a crash.
       if (policy.again && holding.held && (holding.signal.aborted || isClosing(kv))) return holding.close();
       error = String(reason);
-      this.#report(reason);
+      // A run that obeys its signal at a reload has no bug.
+      const isStopped = holding.held && holding.signal.aborted && isAbortOf(holding.signal, reason);
+      if (!isStopped) report(this.#parts.logger, this.#place.runs.name, reason, ofHandler);
     }
     const meter = meterOf(kv).cronRuns.of(this.name);
     meter.record(error === undefined, sessions.clock.now() - startedMs);
@@ -271,13 +274,9 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     try {
       if (await retry({ ...this.#loop, signal, isFatal: isLasting }, write)) await this.#parts.history.prune();
     } catch (error) {
-      this.#report(error);
+      report(this.#parts.logger, this.#place.runs.name, error);
     }
     await holding.close();
-  }
-
-  #report(error: unknown): void {
-    report(this.#parts.logger, this.#place.runs.name, error);
   }
 
   /** Records a run whose process has died. */
@@ -308,4 +307,9 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
+}
+
+/** Node.js and the store wrap a signal's reason as the `cause` of their errors. */
+function isAbortOf({ reason }: AbortSignal, error: unknown): boolean {
+  return error === reason || (error as Error | undefined)?.cause === reason;
 }

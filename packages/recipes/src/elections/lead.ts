@@ -148,13 +148,13 @@ export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T,
   /** Runs the leader's work. The leadership is not released before that has ended. */
   async work<R>(fn: (lead: Lead<T, D>) => R | PromiseLike<R>, isService = false): Promise<R> {
     this.#working = true;
-    this.#holding.hasScope = isService;
+    this.#holding.phase = isService ? 'services' : 'work';
     return this.#holding.during(Promise.resolve(fn(this)));
   }
 
   /** Leaves it to the session to wait for the work when the store closes. */
   abandon(): void {
-    this.#holding.hasScope = false;
+    this.#holding.phase = undefined;
   }
 
   /** After the work has ended, passes the leadership to the named successor or the next candidate. */

@@ -2,10 +2,10 @@ import { CoterieError, invalidWrite } from '@coterie/errors';
 import { onceAborted, type AnyKv, type EndlessOptions } from '@coterie/kv';
 import { checkDuration, checkFunction, endlessOptions } from '../kernel/arguments.js';
 import type { Background } from '../kernel/background.js';
-import { report } from '../kernel/report.js';
+import { ofHandler, report } from '../kernel/report.js';
 import { again, retry } from '../kernel/retry.js';
 import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
-import { afterGrace, TaskScope } from '../kernel/task-scope.js';
+import { afterWork, TaskScope } from '../kernel/task-scope.js';
 import { sleep } from '../kernel/waiting.js';
 import type { HeldLead, Lead } from './lead.js';
 
@@ -78,7 +78,7 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
     lead?.stop(new CoterieError('ERR_CLOSED', { message: `${name}: the store is closing` }));
     return terms.catch(() => undefined);
   };
-  const scope = new TaskScope(() => (parts.isService === true ? afterGrace(kv, stop) : stop()));
+  const scope = new TaskScope(() => (parts.isService === true ? afterWork(kv, parts.clock, stop) : stop()));
   const unlisten = onceAborted(signal, stopCampaigning);
   const terms = retry(loop, async (progress): Promise<End<Awaited<R>> | typeof again | undefined> => {
     scope.closeWith(kv, parts.isService === true ? 'services' : 'work', stopCampaigning);
@@ -92,7 +92,7 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
       }
       // A hook of the closing store may have closed what the work uses.
       if (end.how === 'done' || (onError === 'reject' && (signal.aborted || !loop.signal.aborted))) return end;
-      report(logger, `${name}: the work of the leader failed`, end.error);
+      report(logger, `${name}: the work of the leader failed`, end.error, ofHandler);
       // It rejoins at the end of the queue, so a leader that always fails does not starve the others.
       return again;
     }

@@ -27,8 +27,7 @@ export class Holding implements Hold, SessionDependent {
   readonly entries: Entries;
   readonly name: string;
   readonly session: Session;
-  /** The scope of its recipe stops the work when the store closes, so the session does not. */
-  hasScope = false;
+  phase: SessionDependent['phase'];
   readonly #kv: Kv<string, Ticket>;
   readonly #seenAt: number;
   readonly #abort = new LazySignal();
@@ -135,7 +134,7 @@ export class Holding implements Hold, SessionDependent {
   }
 
   async stop(): Promise<void> {
-    if (this.hasScope) return;
+    if (this.phase === 'services') return;
     this.stopWork(new CoterieError('ERR_CLOSED', { message: `${this.name}: the store is closing` }));
     await this.#work?.catch(() => undefined);
   }

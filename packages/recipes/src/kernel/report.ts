@@ -1,9 +1,12 @@
 import type { Logger } from '@coterie/kv';
 
+/** The fields of a record about an exception in the application's own function. */
+export const ofHandler = { warning: 'HANDLER' } as const;
+
 /** Logs a background error. An error of the application's logger is ignored. */
-export function report(logger: Logger | undefined, what: string, error: unknown): void {
+export function report(logger: Logger | undefined, what: string, error: unknown, fields?: object): void {
   try {
-    logger?.error({ error: error instanceof Error ? (error.stack ?? String(error)) : String(error) }, what);
+    logger?.error({ ...fields, error: error instanceof Error ? (error.stack ?? String(error)) : String(error) }, what);
   } catch {
     // There is nowhere else to log it.
   }

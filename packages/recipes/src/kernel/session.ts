@@ -1,4 +1,4 @@
-import type { AnyKv, AnyOp, Kv, Lease, Logger } from '@coterie/kv';
+import type { AnyKv, AnyOp, ClosePhase, Kv, Lease, Logger } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import type { Background } from './background.js';
 import { EntryGuard } from './entry-guard.js';
@@ -15,6 +15,7 @@ import { sleep } from './waiting.js';
 const removalsAtOnce = 64;
 /** Namespaces in which a session keeps a watch for notices. In further ones only the guard's watches report them. */
 const listenedMax = 4;
+const checksPerGrace = 10;
 const remainingShareMin = 1 / 4;
 const deleted = 'its key was deleted from the store';
 const ended = 'its session was not renewed in time, or ended';
@@ -25,6 +26,16 @@ export interface SessionDependent {
   lost(why: string): void;
   /** Stops its work because the store is about to close. Absent if it has a scope of its own. */
   stop?(): Promise<void>;
+  /** Set if the scope of its recipe ends it in this phase. */
+  readonly phase?: ClosePhase | undefined;
+}
+
+interface Entered {
+  readonly dependent: SessionDependent;
+  /** Among the store's hooks and tasks. */
+  readonly position: number;
+  /** How often a closing store has found it. */
+  checks: number;
 }
 
 /** A wait that fails when its session is lost or its store closes. */
@@ -63,14 +74,14 @@ export class Session {
   readonly clock: RecipeClock;
   readonly logger: Logger | undefined;
   readonly #kv: Kv;
-  readonly #dependents = new Map<string, SessionDependent>();
+  readonly #dependents = new Map<string, Entered>();
   /** Pending deletes of entries that may or may not exist. */
   readonly #removals: AnyOp[] = [];
   readonly #listened = new Set<string>();
   readonly #guard: EntryGuard;
   readonly #timer: unknown;
   /** Interrupts the present waiters and holders. Hooks and work that is finishing can still take locks. */
-  readonly #work = new TaskScope(() => afterGrace(this.#kv, () => this.#stop()));
+  readonly #work = new TaskScope(() => afterGrace(this.#kv, this.#stop.bind(this, [...this.#dependents.keys()])));
   readonly #last = new TaskScope(() => this.#stop());
   #removing = false;
   #count = 0;
@@ -134,7 +145,7 @@ export class Session {
   /** If the session has already ended, the dependent is told at once, because no later event would do so. */
   enter(id: string, dependent: SessionDependent): void {
     if (this.lease.signal.aborted) dependent.lost(ended);
-    else this.#dependents.set(id, dependent);
+    else this.#dependents.set(id, { dependent, position: placeIn(this.#kv).lifecycle?.position?.() ?? 0, checks: 0 });
   }
 
   leave(id: string): void {
@@ -153,7 +164,7 @@ export class Session {
   }
 
   #evict(id: string, why: string): void {
-    this.#dependents.get(id)?.lost(why);
+    this.#dependents.get(id)?.dependent.lost(why);
     this.leave(id);
   }
 
@@ -217,13 +228,17 @@ export class Session {
   /** Work that holds a lock, or waits for one, must not use up a closing store's deadline. A hook may. */
   async #interruptSlowWork(): Promise<void> {
     while (!this.lease.signal.aborted) {
-      await sleep(graceMsOf(this.#kv), forCalls(this.clock), this.lease.signal);
-      if (placeIn(this.#kv).lifecycle?.phase !== undefined) void this.#stop();
+      await sleep(graceMsOf(this.#kv) / checksPerGrace, forCalls(this.clock), this.lease.signal);
+      // What is older than the next hook stays for that hook.
+      const after = placeIn(this.#kv).lifecycle?.ending?.after ?? Infinity;
+      for (const each of this.#dependents.values())
+        if (++each.checks > checksPerGrace && each.position >= after && each.dependent.phase === undefined)
+          void each.dependent.stop?.();
     }
   }
 
-  async #stop(): Promise<void> {
-    await Promise.allSettled([...this.#dependents.values()].map(async (dependent) => dependent.stop?.()));
+  async #stop(ids = [...this.#dependents.keys()]): Promise<void> {
+    await Promise.allSettled(ids.map(async (id) => this.#dependents.get(id)?.dependent.stop?.()));
   }
 
   #end(): void {
@@ -234,7 +249,7 @@ export class Session {
     this.#dependents.clear();
     this.#guard.clear();
     this.#removals.length = 0;
-    for (const dependent of dependents) dependent.lost(ended);
+    for (const { dependent } of dependents) dependent.lost(ended);
   }
 }
 

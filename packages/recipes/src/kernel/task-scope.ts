@@ -1,5 +1,7 @@
 import { onceAborted, type AnyKv, type ClosePhase } from '@coterie/kv';
+import type { RecipeClock } from './system-clock.js';
 import { placeIn } from './unfenced.js';
+import { within } from './waiting.js';
 
 /** What a closing store gives work before it interrupts it, unless its deadline leaves less. */
 const graceMsMax = 1_000;
@@ -23,6 +25,13 @@ export function holdGrace(kv: AnyKv, until: Promise<unknown>): void {
 /** Stops something that running jobs may use. */
 export const afterGrace = (kv: AnyKv, stop: () => unknown): unknown =>
   graces.get(placeIn(kv).store)?.then(stop) ?? stop();
+
+/** Stops a service once the work that may call it has ended. That may be waiting for it, so the wait has a limit. */
+export function afterWork(kv: AnyKv, clock: RecipeClock, stop: () => unknown): Promise<unknown> {
+  const { store, lifecycle } = placeIn(kv);
+  const ended = Promise.all([lifecycle?.ending?.work, graces.get(store)]);
+  return within(ended, { timeoutMs: graceMsOf(kv) }, clock).then(stop, stop);
+}
 
 /** The lifetime of a recipe or of its task. It ends with `close()`, or in its phase of the store's closing. */
 export class TaskScope {

@@ -12,13 +12,11 @@ export interface CloseListener {
  *
  * - `work` finishes or is handed back. It ends after the handlers that were registered later, which may use it, and
  *   before the earlier ones, which may close what it uses.
- * - `services`, which work may call, follow it before the next handler.
+ * - `services` are called together with the work. That may use them, so they can wait for `ending.work`.
  * - `sessions` then refuse new locks, and wait for the last holders.
  * - `resources`, such as caches, serve until then.
  */
-export type ClosePhase = (typeof phases)[number];
-
-const phases = ['work', 'services', 'sessions', 'resources'] as const;
+export type ClosePhase = 'work' | 'services' | 'sessions' | 'resources';
 
 interface Handler {
   readonly fn: () => unknown;
@@ -42,8 +40,10 @@ export class KvLifecycle {
   readonly closing?: AbortSignal = this.#closing.signal;
   /** The time that `runHandlers` gets, if its caller has set a limit. */
   timeoutMs?: number;
-  /** The phase whose tasks are ending. Undefined while a handler runs. */
-  phase?: ClosePhase | undefined;
+  /** Set while tasks end, and not a handler. They were registered after the position `after`. */
+  ending?: { readonly after: number; readonly work: Promise<unknown> } | undefined;
+  /** The position of the latest handler or task. */
+  readonly position?: () => number = () => this.#registered;
   #closed = false;
 
   get closed(): boolean {
@@ -88,7 +88,7 @@ export class KvLifecycle {
     this.#closing.abort();
     const left = (): number => this.#handlers.length + this.#tasks.size;
     const runNext = (until?: AbortSignal): Promise<unknown> =>
-      Promise.all(this.#takeNext().map(({ fn }) => runHandler(fn, onError, until)));
+      this.#runNext(({ fn }) => runHandler(fn, onError, until));
     while (signal?.aborted !== true && left() > 0) await runNext(signal);
     if (signal?.aborted === true) {
       // They may hold ports or timers. The count is fixed, because a handler can add another one.
@@ -98,16 +98,21 @@ export class KvLifecycle {
     for (const fn of this.#lastly) await runHandler(() => fn(signal), onError, signal);
   }
 
-  #takeNext(): readonly Handler[] {
-    const newest = this.#handlers.at(-1)?.order ?? 0;
-    for (const phase of newest > 0 ? phases.slice(0, 2) : phases) {
-      const due = [...this.#tasks].filter((task) => task.phase === phase && task.order > newest);
+  #runNext(run: (handler: Handler) => Promise<void>): Promise<unknown> {
+    const after = this.#handlers.at(-1)?.order ?? 0;
+    const end = (phase: ClosePhase): Promise<void>[] => {
+      const due = [...this.#tasks].filter((task) => task.phase === phase && task.order > after);
       for (const task of due) this.#tasks.delete(task);
-      this.phase = phase;
-      if (due.length > 0) return due.reverse();
-    }
-    this.phase = undefined;
-    return this.#handlers.splice(-1);
+      return due.reverse().map(run);
+    };
+    let running = end('work');
+    this.ending = { after, work: Promise.all(running) };
+    running = [...running, ...end('services')];
+    for (const phase of ['sessions', 'resources'] as const)
+      if (after === 0 && running.length === 0) running = end(phase);
+    if (running.length > 0) return Promise.all(running);
+    this.ending = undefined;
+    return Promise.all(this.#handlers.splice(-1).map(run));
   }
 
   /** Registers a function that runs after all handlers, while calls are still served. Idempotent. */
