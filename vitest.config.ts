@@ -29,7 +29,7 @@ const exhaustive = [
   'packages/raft/test/core/{random-cluster,trace}.test.ts',
   'packages/store/test/{cached-scans,recent-changes,record-cache}.test.ts',
   'packages/mvcc/test/{session/exactly-once,integrity/checked-reads,lease/frozen-leases,lease/lease-property}.test.ts',
-  'packages/coterie/test/sweep/all-cells.test.ts',
+  'packages/coterie/test/{sweep/all-cells,handles/methods}.test.ts',
   'scripts/test/tidy.test.ts',
 ];
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];

@@ -1,5 +1,5 @@
 import { CoterieError, hasCode, invalid } from '@coterie/errors';
-import { guardedLogger, type KvLimits, type Logger } from '@coterie/kv';
+import { loggerFor, type KvLimits, type Logger } from '@coterie/kv';
 import { monotonicNow, parseUrl, pause, timerMsMax } from '@coterie/system';
 import { lastingFault, MemberDialler, type MemberDiallerOptions } from '@coterie/transport-ws';
 import { LocalDialler, readEndpoint, type ExpectedPeer } from '@coterie/transport-ws/local';
@@ -15,7 +15,8 @@ export interface LocalClientOptions {
   readonly keepAliveMs?: number | undefined;
   readonly closeTimeoutMs?: number | undefined;
   readonly limits?: Partial<KvLimits>;
-  readonly logger?: Logger | undefined;
+  /** Without one, what needs a person becomes a process warning. `false` turns those off. */
+  readonly logger?: Logger | false | undefined;
   readonly expected?: ExpectedPeer;
   /** The name that recipes report as a holder's. */
   readonly member?: string;
@@ -51,7 +52,7 @@ export async function connectLocal(options: LocalClientOptions): Promise<Cluster
       `has no shared peer that this user can attach to: ${(error as Error).message}`,
     );
   }
-  const logger = guardedLogger(options.logger);
+  const logger = loggerFor(options.logger);
   const urls: string[] = [];
   const remote = others && new MemberDialler({ ...others, urls, dialTimeoutMs, keepAliveMs, logger });
   remote?.unref();

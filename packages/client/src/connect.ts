@@ -1,8 +1,9 @@
 import {
   callControl,
   connectEngine,
-  guardedLogger,
+  emitsWarnings,
   KvHandle,
+  loggerFor,
   placeOf,
   systemScheduler,
   type CallOptions,
@@ -10,6 +11,7 @@ import {
   type CoterieKv,
   type Kv,
   type KvLimits,
+  type OrSilent,
 } from '@coterie/kv';
 import {
   memberCalls,
@@ -28,6 +30,7 @@ import { checkClientOptions, type ClientOptions } from './options.js';
 import type { ClientPorts } from './ports.js';
 import { remoteBackup, type RemoteBackupOptions } from './remote-backup.js';
 import { RemoteEngine } from './remote-engine.js';
+import { checkMs, troubleCheck } from './trouble.js';
 
 /** The status of the responding member, as returned by its `peer.status()`. */
 export type MemberStatus = Readonly<Record<string, unknown>> & { readonly name: string; readonly state: string };
@@ -92,16 +95,16 @@ class ClientHandle extends KvHandle implements ClusterClient {
 /**
  * Connects to a cluster as a remote client, without becoming a member.
  *
- * Resolves once a member has accepted the client. The client then fails over automatically, prefers the leader and
- * follows membership changes. Calls wait during a failover, and writes are applied exactly once.
+ * Resolves once a member has accepted the client, or at once with `lazy`. The client then fails over automatically,
+ * prefers the leader and follows membership changes. Calls wait during a failover, and writes are applied exactly once.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT, also if `cluster.id` differs from the members'; ERR_UNAUTHENTICATED;
  *   ERR_NO_LEADER, with the cause for each member, if none responds within `requestTimeoutMs`
  */
-export async function connect(options: ClientOptions<'secret'>): Promise<ClusterClient> {
-  const times = checkClientOptions(options);
+export async function connect(options: OrSilent<ClientOptions<'secret'>>): Promise<ClusterClient> {
+  const times = checkClientOptions(options as ClientOptions<'secret'>);
   const { urls, cluster, name, tls } = options;
-  const logger = guardedLogger(options.logger);
+  const logger = loggerFor(options.logger);
   const insecure = cluster.insecure === true;
   const secrets = cluster.secret === undefined ? [] : [cluster.secret];
   const dialler = new MemberDialler({ ...times, clusterId: cluster.id, name, urls, tls, logger, insecure, secrets });
@@ -112,6 +115,7 @@ export async function connect(options: ClientOptions<'secret'>): Promise<Cluster
     logger,
     urls: [...new Set(urls)],
     member: name,
+    lazy: options.lazy,
     patient: options.requestTimeoutMs === undefined,
     policy: new FollowPolicy(urls, insecure),
     lasting: (error, url) => lastingFault(error, url, cluster.id),
@@ -131,6 +135,7 @@ interface ClientParts extends PoolOptions, Pick<ClientPorts, 'logger' | 'lasting
   /** Undefined if no advertised address may be dialled. */
   readonly policy: FollowPolicy | undefined;
   readonly patient: boolean;
+  readonly lazy?: boolean | undefined;
   readonly member?: string | undefined;
   readonly limits?: Partial<KvLimits> | undefined;
   /** How long a close waits for its handlers, leases and session. Default 5,000. */
@@ -144,17 +149,22 @@ export async function openClient(parts: ClientParts): Promise<ClusterClient> {
   const ports = portsOf(parts, clock, () => engine.pool.report?.members ?? []);
   const engine: RemoteEngine = new RemoteEngine(ports, parts);
   const holder = setInterval(() => undefined, timerMsMax);
+  let checker: NodeJS.Timeout | undefined = undefined;
   const end = async (): Promise<void> => {
+    clearInterval(checker);
     await engine.close(closeTimeoutMs / 2);
     await dialler.close();
     clearInterval(holder);
   };
   try {
-    await engine.pool.link('the first connection', {});
+    const linked = engine.pool.link('the first connection', {});
+    if (parts.lazy === true) linked.catch(() => undefined);
+    else await linked;
   } catch (error) {
     await end();
     throw error;
   }
+  if (emitsWarnings(logger)) checker = setInterval(troubleCheck(engine.pool, logger, parts.home), checkMs).unref();
   const client = new ClientHandle(engine, {
     limits,
     member,
@@ -162,7 +172,7 @@ export async function openClient(parts: ClientParts): Promise<ClusterClient> {
     closeTimeoutMs,
     trackLeases: (leases) => engine.trackLeases(leases),
     logger,
-    onHandlerError: (error) => logger.error({ error: String(error) }, 'an onClose handler failed'),
+    onHandlerError: (error) => logger.error({ warning: 'HANDLER', error: String(error) }, 'an onClose handler failed'),
     keepAlive: (on) => {
       for (const each of [holder, clock, dialler]) {
         if (on) each.ref?.();

@@ -157,7 +157,7 @@ export class MemberFinder {
     if (outsiders === undefined || this.#warnedEpoch === this.#history.epoch) return;
     this.#warnedEpoch = this.#history.epoch;
     this.#ports.logger.warn(
-      { member: name, others: outsiders },
+      { warning: 'FAULT', member: name, others: outsiders },
       'two clusters have this cluster id, and other clients may be using the other one: stop the members of one of them',
     );
   }

@@ -1,6 +1,6 @@
 import { fromPlainError, hasCode, invariant, type CoterieError } from '@coterie/errors';
 import type { CallControl, EngineStream } from '@coterie/kv';
-import { type Deadlines, type MemberReport } from '@coterie/session';
+import type { Deadlines, MemberReport } from '@coterie/session';
 import { inRootContext } from '@coterie/system';
 import { AwaitedAnswers } from './awaited-answers.js';
 import { closedError } from './call-errors.js';
@@ -106,6 +106,10 @@ export class MemberPool {
   /** See {@link MemberFinder.redials}. */
   get redials(): number {
     return this.#finder.redials;
+  }
+
+  get seeking(): boolean {
+    return this.#seeking;
   }
 
   get closed(): boolean {
@@ -260,7 +264,7 @@ export class MemberPool {
       invariant(why === undefined, 'a client moves only to a successor of its cluster', { why });
       this.history.adopt(report, sameUid);
     } catch (error) {
-      this.#ports.logger.error({ error: String(error) }, 'the client has stopped');
+      this.#ports.logger.error({ warning: 'STOPPED', error: String(error) }, 'the client has stopped');
       this.close();
     }
     this.#seeking = seeking;

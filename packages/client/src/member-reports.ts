@@ -1,4 +1,4 @@
-import { onceAborted, type CallControl, type VersionsPage, type VersionsRequest } from '@coterie/kv';
+import { onceAborted, type CallControl, type EngineStream, type VersionsPage, type VersionsRequest } from '@coterie/kv';
 import { keyAlone, type KeyRange } from '@coterie/kv/commands';
 import { memberCapabilities, type MemberEngine, type MemberReport } from '@coterie/session';
 import type { MemberLink } from './ports.js';
@@ -103,4 +103,10 @@ export async function rolledBack(
   });
   const report = await readReport(link, signal);
   return epoch === history.epoch && isBehind(report) ? report : undefined;
+}
+
+export async function readAll<T>(stream: EngineStream<T>): Promise<readonly T[]> {
+  const items: T[] = [];
+  for (let more = await stream.next(); more !== undefined; more = await stream.next()) items.push(...more);
+  return items;
 }

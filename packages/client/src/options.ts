@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { checkMethods, checkName, checkOptionNames, type Logger } from '@coterie/kv';
+import { checkName, checkOptionNames, type Logger } from '@coterie/kv';
 import type { CertificateFiles } from '@coterie/transport-ws';
 import type { SecureContextOptions } from 'node:tls';
 
@@ -35,12 +35,15 @@ export interface ClientOptions<Tls extends 'secret' = never> {
    * check of the member list at least every 30 s. Default 300,000.
    */
   idleTimeoutMs?: number | undefined;
+  /** Makes `connect` return without waiting for a member. Calls then wait for one, and report a refusal. */
+  lazy?: boolean | undefined;
+  /** Without one, what needs a person becomes a process warning. `false` turns those off. */
   logger?: Logger | undefined;
 }
 
 const times = { dialTimeoutMs: 2_000, requestTimeoutMs: 10_000, keepAliveMs: 1_000, idleTimeoutMs: 300_000 } as const;
 
-const known = { urls: true, cluster: true, name: true, tls: true, logger: true, ...times };
+const known = { urls: true, cluster: true, name: true, tls: true, lazy: true, logger: true, ...times };
 const knownOfCluster = { id: true, secret: true, insecure: true };
 
 const example = "{ urls: ['ws://127.0.0.1:7001'], cluster: { id: 'orders' } }";
@@ -62,8 +65,8 @@ export function checkClientOptions(options: ClientOptions<'secret'>): Readonly<R
     throw invalid('cluster.secret', "must be a string of 16 characters or more (32 with tls: 'secret')");
   if (name !== undefined && (typeof name !== 'string' || name === ''))
     throw invalid('name', "must be a name in the members' clients option");
+  if (typeof (options.lazy ?? false) !== 'boolean') throw invalid('lazy', 'must be true or false');
   checkTls(options.tls, options.urls);
-  checkMethods('logger', options.logger, ['debug', 'info', 'warn', 'error']);
   const complete: Record<keyof typeof times, number> = { ...times };
   for (const each of Object.keys(times) as (keyof typeof times)[]) {
     const value: unknown = options[each] ?? times[each];

@@ -33,7 +33,7 @@ import {
 } from '@coterie/session';
 import { backoffDelay, RetryBudget } from '@coterie/system';
 import { closedError, isGone, outdatedError, timeoutError } from './call-errors.js';
-import { currentRevision, readVersions, requireCapability } from './member-reports.js';
+import { currentRevision, readAll, readVersions, requireCapability } from './member-reports.js';
 import { isHistoryBound, replacedText } from './cluster-history.js';
 import { MemberPool, type PoolOptions, type Use } from './member-pool.js';
 import { openWatch } from './open-watch.js';
@@ -42,6 +42,7 @@ import type { ClientPorts } from './ports.js';
 import { RemoteManagement } from './remote-management.js';
 import { RemoteSession, sentBytesMax } from './remote-session.js';
 import { ReopenQueue } from './reopen-queue.js';
+import { withCause } from './trouble.js';
 import { WatchFeeds } from './watch-feeds.js';
 
 /** The wait before a call is sent again: at random up to a bound that doubles from the first to the longest. */
@@ -171,7 +172,8 @@ export class RemoteEngine implements KvEngine {
         .race('an iterate', {}, timeoutMs, () => stream.next())
         .catch((error: unknown) => {
           if (!hasCode(error, 'ERR_TIMEOUT') || this.#leaderKnown) throw error;
-          throw this.pool.outage ?? new CoterieError('ERR_NO_LEADER', { message: `no leader within ${timeoutMs} ms` });
+          const message = `no leader within ${timeoutMs} ms`;
+          throw withCause(this.pool.outage ?? new CoterieError('ERR_NO_LEADER', { message }), this.pool);
         });
     };
     return { next: () => (begun ? stream.next() : first()), close: () => stream.close() };
@@ -196,7 +198,7 @@ export class RemoteEngine implements KvEngine {
         asked = true;
         // All at once: a list of two members would have leases twice, or not at all.
         const read = this.#read('leases', control, async (engine, { timeoutMs = 0 }) =>
-          this.#noted(engine, all(engine.leases({ timeoutMs }))),
+          this.#noted(engine, readAll(engine.leases({ timeoutMs }))),
         );
         return read.catch((error: unknown) => {
           if (closed.signal.aborted) return undefined;
@@ -317,11 +319,13 @@ export class RemoteEngine implements KvEngine {
           if (clock.now() >= untilMs) throw lost ? timeoutError(what, timeoutMs, error) : error;
           if (!lost && (control.signal?.aborted === true || !this.#passes(error))) throw error;
           if (isGone(error)) this.pool.distrust(link);
-          await this.#pause(attempt, control.signal);
+          await this.#pause(attempt, control.signal, untilMs - clock.now());
         } finally {
           end();
         }
       }
+    } catch (error) {
+      throw withCause(error, this.pool);
     } finally {
       this.pool.leave('call');
     }
@@ -335,9 +339,9 @@ export class RemoteEngine implements KvEngine {
     return error.retryable && error.code === 'ERR_OVERLOADED' && this.#budget.retry();
   }
 
-  #pause(attempt: number, signal: AbortSignal | undefined): Promise<void> {
+  #pause(attempt: number, signal: AbortSignal | undefined, msMax = Infinity): Promise<void> {
     const ms = this.#ports.random() * backoffDelay(firstPauseMs, longestPauseMs, attempt);
-    return this.#deadlines.pause(Math.max(1, ms), signal);
+    return this.#deadlines.pause(Math.max(1, Math.min(ms, msMax)), signal);
   }
 
   /** A member that is behind waits until it has applied what this client has seen. */
@@ -441,10 +445,4 @@ export class RemoteEngine implements KvEngine {
       },
     };
   }
-}
-
-async function all<T>(stream: EngineStream<T>): Promise<readonly T[]> {
-  const items: T[] = [];
-  for (let more = await stream.next(); more !== undefined; more = await stream.next()) items.push(...more);
-  return items;
 }

@@ -14,6 +14,7 @@ import type {
 import { inRootContext } from '@coterie/system';
 import type { MemberPool } from './member-pool.js';
 import type { ClientPorts, MemberLink } from './ports.js';
+import { withCause } from './trouble.js';
 
 /** What is said of the session as a whole, when a member begins to tell of it. */
 type State = Extract<SessionEvent, { kind: 'state' }>;
@@ -21,8 +22,6 @@ type State = Extract<SessionEvent, { kind: 'state' }>;
 type Ask = (ask: (engine: MemberEngine, control: CallControl) => Promise<WriteResult>) => Promise<WriteResult>;
 
 const none: State = { kind: 'state', last: 0, outcomes: [] };
-const notJoinedText =
-  'has not joined a cluster yet: start the other members. If none has data, each must list all of them in cluster.peers';
 /** A refusal by the member counts for so long: then it is asked again. */
 const refusedMs = 50;
 /** The send window of a client. Further writes wait in the client, because a member would refuse them repeatedly. */
@@ -64,6 +63,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
       this.#proposer?.leaderChanged();
     });
     pool.listen((link) => {
+      if (link !== undefined) this.#shutOut = undefined;
       if (link === undefined) this.#attached = undefined;
       else if (this.#needed) void this.#attach(link);
     });
@@ -96,10 +96,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
     const known = { cause: error, outcome: error.outcome ?? 'unknown' };
     const refusal = this.#shutOut ?? this.#pool.refusal;
     if (refusal !== undefined) return new CoterieError(refusal.code, { ...known, message: refusal.message });
-    const { outage, report } = this.#pool;
-    const reason = outage?.message ?? (report?.history === null ? `'${report.name}' ${notJoinedText}` : undefined);
-    if (reason === undefined) return error;
-    return new CoterieError(error.code, { ...known, message: `${error.message}; ${reason}` });
+    return withCause(error, this.#pool);
   }
 
   /** Why a member refused a command, by its sequence. */
@@ -170,7 +167,6 @@ export class RemoteSession implements SessionReplica, SessionLookup {
     try {
       const link = await this.#pool.link('a session', { timeoutMs: 0 });
       this.#beginning = false;
-      this.#shutOut = undefined;
       await this.#attach(link);
     } catch (error) {
       this.#beginning = false;

@@ -31,6 +31,7 @@ export type {
   ClientRole,
   ClusterOptions,
   Logger,
+  OrSilent,
   AutopilotOptions,
   DiscoveryService,
   ThreadOptions,
@@ -100,7 +101,13 @@ export { traceWithOpenTelemetry, type Tracing, type TracingOptions } from '@cote
 export type { TracingApi, TracingProvider, TracingSpan, TracingSpanContext } from '@coterie/kv';
 export type { TraceContext, TracedCall, TracedCommit, TracedWrite } from '@coterie/kv';
 export { createHttpHandler, createMetricProducer, registerOpenTelemetry, registerPromClient } from '@coterie/peer';
-export { toPrometheusText, type HttpHandler, type HttpHandlerOptions, type MetricsRegistration } from '@coterie/peer';
+export {
+  toPrometheusText,
+  type HttpHandler,
+  type HttpHandlerOptions,
+  type MetricsRegistration,
+  type MonitoredPeer,
+} from '@coterie/peer';
 export type { OpenTelemetryMetricsOptions, PeerMetricProducer, PromClientRegistry } from '@coterie/peer';
 export type { HistogramMetric, Metric, MetricLabels, PeerMetrics, ValueMetric } from '@coterie/peer';
 export type { FreeOps, HistogramValue, Updated, UpdateOptions } from '@coterie/kv';

@@ -42,7 +42,8 @@ export type { AttachLeaseOptions, Lease, LeaseInfo, LeaseOptions, NewLeaseOption
 export { leaseAgeMs } from './api/lease/lease.js';
 export { KvLifecycle, type ClosePhase } from './api/runtime/lifecycle.js';
 export { defaultKvLimits, resolveKvLimits, type KvLimits } from './api/limits.js';
-export { guardedLogger, type Logger } from './api/logger.js';
+export { guardedLogger, type Logger, type OrSilent } from './api/logger.js';
+export { emitsWarnings, loggerFor } from './api/system-warnings.js';
 export { claimOp, enqueueOp } from './api/txn/operations.js';
 export { cmp, op } from './api/txn/operations.js';
 export { checkName, checkOptionNames, nearestName, shown } from './api/options/option-checks.js';
@@ -120,3 +121,4 @@ export { Histogram, type HistogramValue } from './metrics/histogram.js';
 export { metricNamesMax, recipeMeterOf } from './metrics/recipe-meter.js';
 export type { ConfigReading, LockMeter, NamedMeters, OperationMeter } from './metrics/recipe-meter.js';
 export type { QueueMeter, RecipeMeter } from './metrics/recipe-meter.js';
+export { ProcessHold } from './api/runtime/process-hold.js';

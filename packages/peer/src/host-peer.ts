@@ -2,6 +2,7 @@ import fs from 'node:fs';
 import { hasCode, invalid } from '@coterie/errors';
 import { directoryError, diskPorts, type DataDirLock } from '@coterie/mvcc';
 import { preloadLevel } from '@coterie/store';
+import { ensureWorkingDirectory } from '@coterie/system';
 import type { Peer } from './api/peer.js';
 import { preparePeer, type PreparedPeer } from './assembly/start-engine.js';
 import { openPeerHandle } from './open-peer.js';
@@ -55,6 +56,7 @@ export async function tryHostPeer(
   let peer: Peer | undefined;
   lock.keepCrashMark?.(true);
   try {
+    ensureWorkingDirectory();
     if (!signal.aborted) peer = await openPeerHandle(options, { check: () => undefined, take: async () => lock });
     return peer;
   } finally {

@@ -13,7 +13,7 @@
  * ```
  */
 export { restoreBackup, type RestoreOptions } from './offline/restore-backup.js';
-export type { Logger } from '@coterie/kv';
+export type { Logger, OrSilent } from '@coterie/kv';
 export type { Access, ClientAccount, ClientRole } from './options/client-accounts.js';
 export { closeOnSignals, type CloseOnSignalsOptions } from './signals/close-on-signals.js';
 export {
@@ -42,7 +42,7 @@ export type {
   ReplicaOptions,
   ThreadOptions,
 } from './options/peer-options.js';
-export type { Members, Peer, PeerClosed, Quotas } from './api/peer.js';
+export type { Members, MonitoredPeer, Peer, PeerClosed, Quotas } from './api/peer.js';
 export { memberCalls, type MemberChange } from '@coterie/session';
 export { PeerHandle } from './calls/peer-handle.js';
 export {

@@ -1,3 +1,4 @@
+import type { OrSilent } from '@coterie/kv';
 import type { DataDirPorts } from '@coterie/mvcc';
 import { inRootContext } from '@coterie/system';
 import type { Engine, PeerStatus } from './api/engine.js';
@@ -22,8 +23,8 @@ import { ThreadedPeer } from './thread/threaded-peer.js';
  * @throws CoterieError ERR_INVALID_ARGUMENT before anything is opened; ERR_DATA_DIR_MISMATCH, ERR_DATA_DIR_IN_USE or
  *   ERR_LISTEN before anything is written; ERR_CORRUPT, ERR_STORAGE
  */
-export function openPeer(options: PeerOptions | ReplicaOptions): Promise<Peer> {
-  return inRootContext(() => openPeerHandle(options));
+export function openPeer(options: OrSilent<PeerOptions | ReplicaOptions>): Promise<Peer> {
+  return inRootContext(() => openPeerHandle(options as PeerOptions));
 }
 
 /** An engine in this thread or in a worker. */
@@ -51,7 +52,7 @@ export async function openPeerHandle(
     closeTimeoutMs,
     initial: open.status,
     kv: { logger },
-    onHandlerError: (error) => logger.error({ error: String(error) }, 'an onClose handler failed'),
+    onHandlerError: (error) => logger.error({ warning: 'HANDLER', error: String(error) }, 'an onClose handler failed'),
     keepAlive: (on) => open.keepAlive(on),
   });
   return withGatewayHost(peer, {

@@ -34,3 +34,4 @@ export { inspectStorage } from './offline/recover-storage.js';
 export { restoreBackupAt } from './offline/restore-backup.js';
 export type { SystemPorts } from './replica/replica.js';
 export { runEngineWorker } from './thread/worker-main.js';
+export { HostedMember } from './calls/hosted-member.js';

@@ -1,4 +1,4 @@
-import type { PlainError } from '@coterie/errors';
+import type { PeerTrouble, PlainError } from '@coterie/errors';
 import type { RawEntry, WriteRequest, WriteResult } from '@coterie/kv/commands';
 import {
   kvSurface,
@@ -51,6 +51,8 @@ export interface MemberReport {
   readonly outsiders?: readonly string[];
   /** The names in the member's {@link memberCapabilities}. Releases up to 0.3.0 leave it out. */
   readonly capabilities?: readonly string[];
+  /** Why the member may have no leader. Releases up to 0.4.0 leave it out. */
+  readonly problems?: readonly PeerTrouble[];
 }
 
 /**

@@ -38,3 +38,4 @@ export {
   wallNow,
 } from './system-timers.js';
 export { coterieVersion } from './version.js';
+export { ensureWorkingDirectory } from './system-working-directory.js';

@@ -22,6 +22,7 @@ export async function connectWith(options: Options, keepAliveMs?: number): Promi
   const file = options['secret-file'];
   const secret = file === undefined ? variable('COTERIE_SECRET') : await readSecretFile('--secret-file', file);
   return connect({
+    logger: false,
     keepAliveMs,
     urls: urls.split(',').map((url) => url.trim()),
     cluster: { id, secret, insecure: options.insecure },
@@ -47,7 +48,13 @@ async function attach(given: string, options: Options, keepAliveMs?: number): Pr
       throw new CoterieError('ERR_NO_LEADER', { message: `no process hosts the shared peer of ${given}` });
     await pause(25);
   }
-  return connectLocal({ keepAliveMs, dataDir, argument: '--data-dir', requestTimeoutMs: requestTimeoutMs(options) });
+  return connectLocal({
+    logger: false,
+    keepAliveMs,
+    dataDir,
+    argument: '--data-dir',
+    requestTimeoutMs: requestTimeoutMs(options),
+  });
 }
 
 /** An empty variable counts as unset. */

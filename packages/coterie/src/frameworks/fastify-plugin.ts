@@ -34,7 +34,8 @@ async function plugin(app: FastifyInstance, options: FastifyCoterieOptions): Pro
   if (typeof drainTimeoutMs !== 'number' || !(drainTimeoutMs >= 0))
     throw invalid('drainTimeoutMs', 'must be a non-negative number of ms, or Infinity');
   if (app.hasDecorator('coterie')) throw invalid('options', 'cannot be used: the plugin is already registered');
-  const opening = openKv(options, app.log.child({ module: 'coterie' }), ownOptions);
+  // Fastify's default logger discards everything, and has no level.
+  const opening = openKv(options, app.log.level ? app.log.child({ module: 'coterie' }) : undefined, ownOptions);
   const drained = drainOnClose(app, drainTimeoutMs);
   // Fastify runs these hooks in reverse order, so later plugins can still use the store in theirs.
   app.addHook('onClose', async () => {
@@ -91,7 +92,7 @@ function addRoutes(app: FastifyInstance, prefix: string, { kv }: OpenedKv): void
     livez: async () => probe(closed ? 'closed' : undefined),
     readyz: async () => probe(await whyUnavailable(kv)),
     metrics: async () => {
-      const peer = ((kv as { peer?: Peer }).peer ?? kv) as Partial<Peer>;
+      const peer = kv as Partial<Peer>;
       const metrics = (await (peer.metrics?.() ?? memberMetrics(kv))) as PeerMetrics | undefined;
       return metrics === undefined ? [404, 'this store has no metrics\n'] : [200, toPrometheusText(metrics)];
     },

@@ -30,7 +30,11 @@ const confirmMs = 800;
  * @param others the names of the integration's own options
  * @throws CoterieError ERR_INVALID_ARGUMENT; the errors of `openSharedPeer` and `connect`
  */
-export async function openKv(source: KvSource, logger: Logger, others: Record<string, true>): Promise<OpenedKv> {
+export async function openKv(
+  source: KvSource,
+  logger: Logger | undefined,
+  others: Record<string, true>,
+): Promise<OpenedKv> {
   if (typeof source !== 'object' || source === null)
     throw invalid('options', `must be an object, not ${kindOf(source)}`);
   const { sharedPeer, client, kv } = source;

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { guardedLogger, placeOf, recipeMeterOf } from '@coterie/kv';
+import { loggerFor, placeOf, recipeMeterOf } from '@coterie/kv';
 import { tryHostPeer, type Peer } from '@coterie/peer';
 import {
   clearInterval,
@@ -141,7 +141,7 @@ export class Hosting {
       this.fault = undefined;
       // The peer reports the recipes that run on this process's handles.
       recipeMeterOf(placeOf(peer).store, this);
-      guardedLogger(this.#options.logger).info({ pid: process.pid }, 'this process hosts the shared peer');
+      loggerFor(this.#options.logger).info({ pid: process.pid }, 'this process hosts the shared peer');
       this.#locked = lockCheck(this.#options.dataDir);
       const timer = setInterval(() => this.#checkLock(), lockCheckMs.every).unref();
       this.#runHook();
@@ -159,7 +159,7 @@ export class Hosting {
   #runHook(): void {
     const { peer } = this;
     const ran = new Promise((resolve) => resolve(peer && this.#options.onHost?.(peer)));
-    ran.catch((error: unknown) => this.#report('onHost failed', error));
+    ran.catch((error: unknown) => this.#report('HANDLER', 'onHost failed', error));
   }
 
   /** Otherwise writes would go to deleted files, while another process hosts a new directory at the same path. */
@@ -183,15 +183,12 @@ export class Hosting {
     this.#defer(this.#failure.waitMs);
     const what = 'this process cannot host the shared peer';
     const fault = `${what}: ${String(error)}`;
-    if (fault !== this.fault) this.#report(what, error);
+    if (fault !== this.fault) this.#report('STOPPED', what, error);
     this.fault = fault;
   }
 
-  /** No call fails with these errors while another process hosts the peer, so they must be visible without a logger. */
-  #report(what: string, error: unknown): void {
-    const { logger } = this.#options;
-    if (logger === undefined) process.emitWarning(`${what}: ${String(error)}`, 'CoterieWarning');
-    else guardedLogger(logger).error({ error: String(error) }, what);
+  #report(warning: string, what: string, error: unknown): void {
+    loggerFor(this.#options.logger).error({ warning, error: String(error) }, what);
   }
 }
 

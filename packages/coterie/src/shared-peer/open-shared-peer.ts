@@ -1,11 +1,13 @@
 import path from 'node:path';
 import { connectLocal, type ClusterClient } from '@coterie/client';
 import { CoterieError, invalid } from '@coterie/errors';
-import { markReloadable, placeOf, recipeMeterOf, type CoterieKv } from '@coterie/kv';
+import { markReloadable, placeOf, recipeMeterOf, type OrSilent } from '@coterie/kv';
 import { prepareSharedPeer, type PeerOptions } from '@coterie/peer';
+import { HostedMember } from '@coterie/peer/parts';
 import { inRootContext, monotonicNow } from '@coterie/system';
 import { readEndpoint } from '@coterie/transport-ws/local';
 import { Hosting, type HostingOptions } from './hosting.js';
+import { handleOf } from './shared-handle.js';
 import type { SharedPeer, SharedPeerOptions } from './shared-peer.js';
 
 type Prepared = Awaited<ReturnType<typeof prepareSharedPeer>>;
@@ -15,7 +17,8 @@ const newHostMs = 5_000;
 
 /** What all handles of one data directory in this process share. */
 interface Attachment {
-  readonly hosting: Pick<Hosting, 'reopen' | 'peer' | 'close'>;
+  readonly hosting: Pick<Hosting, 'reopen' | 'peer' | 'fault' | 'close'>;
+  member?: HostedMember;
   readonly client: Promise<ClusterClient>;
   readonly name: string;
   readonly clusterId: string;
@@ -44,8 +47,8 @@ function attachments(): Map<string, Attachment> {
  *   ERR_DATA_DIR_MISMATCH for another `name` or `cluster.id`; ERR_DATA_DIR_IN_USE after `openTimeoutMs`; the other
  *   errors of `openPeer`
  */
-export function openSharedPeer(options: SharedPeerOptions): Promise<SharedPeer> {
-  return inRootContext(() => open(withAbsoluteFiles({ ...options })));
+export function openSharedPeer(options: OrSilent<SharedPeerOptions>): Promise<SharedPeer> {
+  return inRootContext(() => open(withAbsoluteFiles({ ...options } as SharedPeerOptions)));
 }
 
 /** A takeover reads the files later, possibly after `process.chdir`. The options are not validated yet. */
@@ -67,7 +70,7 @@ async function open(given: SharedPeerOptions): Promise<SharedPeer> {
     throw invalid('openTimeoutMs', 'must be a positive number of ms');
   const prepared = await prepareSharedPeer(peerOptions);
   const { dataDir = '', cluster } = prepared.options;
-  const options = { ...given, dataDir };
+  const options = { ...given, dataDir, logger: given.logger ?? prepared.logger };
   const attachment = attachments().get(dataDir) ?? attach(options, prepared, openTimeoutMs);
   const { name, clusterId, hosting } = attachment;
   if (cluster.id !== clusterId || (given.name ?? name) !== name) {
@@ -82,14 +85,20 @@ async function open(given: SharedPeerOptions): Promise<SharedPeer> {
   if (token !== undefined && token !== attachment.host.token)
     attachment.host = { token, reached: client.status({ timeoutMs: newHostMs }).catch(() => undefined) };
   await attachment.host.reached;
+  const member = (attachment.member ??= new HostedMember({
+    ...{ dataDir, expected: { clusterId, name: given.name }, requestTimeoutMs: given.requestTimeoutMs ?? 10_000 },
+    whyUnhosted: () => hosting.fault,
+  }));
   const end = async (): Promise<void> => {
     attachments().delete(dataDir);
     // The client's last writes need a host, which may have to be this process if all of them are closing.
     await client.close();
+    member.close();
     await hosting.close();
   };
   const close = (): Promise<void> => (attachment.closing ??= end());
-  const handle = handleOf(client, hosting, async () => (--attachment.handles > 0 ? undefined : close()));
+  const release = async (): Promise<void> => (--attachment.handles > 0 ? undefined : close());
+  const handle = handleOf({ name, client, member, hosting, release });
   // For closeOnSignals: the process is ending, and abandoned handles are never closed.
   return Object.defineProperty(handle, Symbol.for('coterie.close-at-exit'), {
     value: (attachment.whole ??= { close }),
@@ -157,31 +166,4 @@ function otherMembers(
   const secrets = [cluster.secret ?? []].flat();
   const [insecure, plain] = [cluster.insecure === true || lenient, listen?.tls === undefined || lenient];
   return { clusterId: cluster.id, secrets, tls: listen?.tls, serviceName, insecure, plain };
-}
-
-/** A view, and not a client of its own: a handle that is never closed then costs nothing. */
-function handleOf(client: ClusterClient, hosting: Attachment['hosting'], release: () => Promise<void>): SharedPeer {
-  let closing: Promise<void> | undefined;
-  const close = (): Promise<void> => (closing ??= release());
-  const own: Omit<SharedPeer, keyof CoterieKv> = {
-    get peer() {
-      return hosting.peer;
-    },
-    members: client.members,
-    status: (opts) => client.status(opts),
-    transferLeadership: (opts) => client.transferLeadership(opts),
-    ref: () => {
-      client.ref();
-      return handle;
-    },
-    unref: () => {
-      client.unref();
-      return handle;
-    },
-    close,
-    [Symbol.asyncDispose]: close,
-  };
-  const view: object = client.withEncoding({});
-  const handle = Object.defineProperties(view, Object.getOwnPropertyDescriptors(own)) as SharedPeer;
-  return handle;
 }

@@ -1,10 +1,11 @@
-import type { ClusterClient } from '@coterie/client';
-import type { Peer, PeerOptions, ReplicaOptions } from '@coterie/peer';
+import type { ClusterClient, MemberStatus } from '@coterie/client';
+import type { CallOptions } from '@coterie/kv';
+import type { Peer, PeerOptions, PeerStatus, ReplicaOptions } from '@coterie/peer';
 
 /** Options of {@link openSharedPeer}: those of `openPeer`, and two more. `dataDir` is required. */
 export type SharedPeerOptions = (PeerOptions | ReplicaOptions) & {
   /**
-   * Runs whenever this process starts to host the peer. Start the etcd gateway, the console or metrics here, and stop
+   * Runs whenever this process starts to host the peer. Start the etcd gateway or the console here, and stop
    * them in `peer.onClose`. It is not awaited, and its errors are logged.
    */
   onHost?: ((peer: Peer) => unknown) | undefined;
@@ -13,7 +14,14 @@ export type SharedPeerOptions = (PeerOptions | ReplicaOptions) & {
 };
 
 /** A handle of the peer that the processes of a host share. It stays valid when another process takes the peer over. */
-export interface SharedPeer extends ClusterClient {
+export interface SharedPeer
+  extends
+    ClusterClient,
+    Pick<Peer, 'name' | 'ready' | 'statusChanges' | 'quotas' | 'backup' | 'metrics' | 'diagnostics'> {
+  /** Returns the status of this host's member. While that does not answer, another member's may be returned. */
+  status(opts?: CallOptions): Promise<MemberStatus & PeerStatus>;
+  /** Removes this host's member from the cluster, as `members.remove` does, and then closes this handle. */
+  leave(opts?: CallOptions): Promise<void>;
   /** The peer while this process hosts it, otherwise `undefined`. */
   readonly peer: Peer | undefined;
   /**

@@ -1,10 +1,11 @@
+import { hasCode } from '@coterie/errors';
 import type { KvEngine } from '../engine/engine.js';
 import { keyCodec, valueCodec } from './encoding/codecs.js';
 import type { CoterieKv } from './coterie-kv.js';
 import type { ExtendedKv } from './extended-kv.js';
 import { LeaseKeeper } from './lease/lease-keeper.js';
 import type { Lease } from './lease/lease.js';
-import { silentLogger, type Logger } from './logger.js';
+import { verboseOf, type Logger } from './logger.js';
 import { KvLifecycle } from './runtime/lifecycle.js';
 import { resolveKvLimits, type KvLimits } from './limits.js';
 import { Pacer } from './runtime/pacing.js';
@@ -12,6 +13,7 @@ import { systemClock, systemRandom, systemScheduler, type KvClock, type KvSchedu
 import { KvView, type SharedContext } from './kv-view.js';
 import { ViewCodec } from './encoding/view-codec.js';
 import { tracedEngine } from '../tracing/traced-engine.js';
+import { emitsWarnings } from './system-warnings.js';
 
 /** Options of `createKv`. */
 export interface CreateKvOptions {
@@ -59,11 +61,15 @@ class RootView extends KvView {
     const clock = options.clock ?? systemClock;
     const uncounted = tracedEngine(engine, options.member);
     let answered = 0;
-    const [count, ignore] = [() => answered++, () => undefined];
+    const count = (): number => answered++;
+    const failed = (error: unknown): void => {
+      if (hasCode(error, 'ERR_NO_SPACE') && emitsWarnings(options.logger))
+        options.logger?.warn({ warning: 'NO_SPACE', error: error.message }, 'a write was refused');
+    };
     const write: KvEngine['write'] = (request, control) => {
       core.leases.sendMerged();
       const written = uncounted.write(request, control);
-      written.then(count, ignore);
+      written.then(count, failed);
       return written;
     };
     const traced = { ...uncounted, write };
@@ -74,7 +80,7 @@ class RootView extends KvView {
       leases: new LeaseKeeper(traced, clock, lifecycle),
       random: options.random ?? systemRandom,
       recipeClock: options.recipeClock,
-      logger: options.logger === silentLogger ? undefined : options.logger,
+      logger: verboseOf(options.logger),
       member: options.member,
       sharedName: options.sharedName,
       answeredWrites: () => answered,

@@ -1,4 +1,4 @@
-/** A logger with pino's call signature. By default, nothing is logged. */
+/** A logger with pino's call signature. Without one, what needs a person becomes a process warning. */
 export interface Logger {
   debug(obj: object, msg?: string): void;
   info(obj: object, msg?: string): void;
@@ -6,9 +6,12 @@ export interface Logger {
   error(obj: object, msg?: string): void;
 }
 
+/** Options that also allow `logger: false`. Their own type does not, because programs read a `Logger` from it. */
+export type OrSilent<T> = T extends unknown ? T | (Omit<T, 'logger'> & { logger?: Logger | false | undefined }) : never;
+
 const ignore = (): void => undefined;
 
-/** Stands for a missing logger. */
+/** Stands for `logger: false`. */
 export const silentLogger: Logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 
 /** A logger that throws is the application's fault, and must not become one of ours: what it throws is dropped. */
@@ -24,4 +27,12 @@ export function guardedLogger(logger: Logger | undefined): Logger {
       }
     };
   return { debug: guarded('debug'), info: guarded('info'), warn: guarded('warn'), error: guarded('error') };
+}
+
+/** Registered, because hot reload may load another copy of this package. */
+export const verboseSymbol: unique symbol = Symbol.for('coterie.verbose-logger');
+
+/** The default logger's variant for recipes, which shows every warning. Any other logger is its own variant. */
+export function verboseOf(logger: Logger | undefined): Logger | undefined {
+  return (logger as { [verboseSymbol]?: Logger } | undefined)?.[verboseSymbol] ?? logger;
 }

@@ -66,7 +66,8 @@ export class LocalStore extends KvHandle implements KvStore {
       limits,
       closeTimeoutMs,
       logger,
-      onHandlerError: (error) => logger.error({ error: String(error) }, 'an onClose handler failed'),
+      onHandlerError: (error) =>
+        logger.error({ warning: 'HANDLER', error: String(error) }, 'an onClose handler failed'),
       keepAlive: (on) => parts.keepAlive(on),
       closeEngine: () => engine.close(null, {}),
     });

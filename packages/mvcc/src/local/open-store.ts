@@ -5,13 +5,14 @@ import { diskPorts, memoryPorts } from '../data-dir/data-dir-ports.js';
 import { heldLevel } from '@coterie/kv/commands';
 import {
   checkMethods,
-  guardedLogger,
   isPlainObject,
   kindOf,
-  type KvLimits,
-  type Logger,
+  loggerFor,
   resolveKvLimits,
   systemScheduler,
+  type KvLimits,
+  type Logger,
+  type OrSilent,
 } from '@coterie/kv';
 import type { Durability } from './local-log.js';
 import { resolveStoreLimits } from './local-limits.js';
@@ -46,6 +47,7 @@ export interface OpenStoreOptions {
    * lowered. Default: the newest level that this build supports.
    */
   readonly featureLevelMax?: number | undefined;
+  /** Without one, what needs a person becomes a process warning. `false` turns those off. */
   readonly logger?: Logger | undefined;
   /** Monotonic time, in ms. Default: `performance.now` and timers. */
   readonly clock?: Clock | undefined;
@@ -72,8 +74,8 @@ const known: Readonly<Record<keyof OpenStoreOptions, true>> = {
  * @throws CoterieError ERR_INVALID_ARGUMENT before anything is opened; ERR_DATA_DIR_IN_USE, or ERR_DATA_DIR_MISMATCH
  *   for a peer's directory, before anything is written; ERR_CORRUPT, ERR_STORAGE
  */
-export async function openStore(options: OpenStoreOptions = {}): Promise<KvStore> {
-  const open = await inRootContext(() => openStoreEngine(options));
+export async function openStore(options: OrSilent<OpenStoreOptions> = {}): Promise<KvStore> {
+  const open = await inRootContext(() => openStoreEngine(options as OpenStoreOptions));
   return new LocalStore({ ...open, closeTimeoutMs: options.closeTimeoutMs ?? 5000 });
 }
 
@@ -90,7 +92,7 @@ export async function openStoreEngine(options: OpenStoreOptions = {}): Promise<O
   checkOptions(options);
   const limits = resolveStoreLimits(options.limits);
   const ownClock = new SystemClock();
-  const logger = guardedLogger(options.logger);
+  const logger = loggerFor(options.logger);
   const engine = await StoreEngine.open({
     dir: new DataDir(options.dir === undefined ? memoryPorts() : diskPorts(options.dir, limits.checkpointBytes)),
     clock: options.clock ?? ownClock,
@@ -132,5 +134,4 @@ function checkOptions(options: OpenStoreOptions): void {
   }
   heldLevel(options.featureLevelMax);
   checkMethods('clock', options.clock, ['now', 'setInterval', 'clearInterval']);
-  checkMethods('logger', options.logger, ['debug', 'info', 'warn', 'error']);
 }

@@ -275,7 +275,10 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     if (this.#error !== undefined) return;
     const error = storageError('the store stopped itself', cause) as CoterieError;
     this.#error = error;
-    this.#parts.logger.error({ error: error.message, code: error.code }, 'the store has stopped serving');
+    this.#parts.logger.error(
+      { warning: 'STOPPED', error: error.message, code: error.code },
+      'the store has stopped serving',
+    );
     this.#halt(error);
     this.#settleStopped({ reason: 'failed', error: toPlainError(error) });
     void this.machine.close().catch(() => undefined);

@@ -34,7 +34,7 @@ export class CheckpointRetry {
     }
     if (!this.#logged) {
       const message = 'the disk is full: checkpoints cannot be written and the log keeps growing; retrying';
-      this.#logger.error({ error: noSpace.message }, message);
+      this.#logger.error({ warning: 'NO_SPACE', error: noSpace.message }, message);
       this.#logged = true;
     }
     if (++this.#ticks < this.#backoff) return;

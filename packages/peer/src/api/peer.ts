@@ -112,3 +112,8 @@ export interface Peer extends CoterieKv, AsyncDisposable {
    */
   unref(): this;
 }
+
+/** What monitoring needs: a peer, or the handle of a shared peer in any of its processes. */
+export interface MonitoredPeer extends Pick<Peer, 'name' | 'ready' | 'metrics' | 'onClose'> {
+  status(): PeerStatus | Promise<PeerStatus>;
+}

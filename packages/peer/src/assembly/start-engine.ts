@@ -1,4 +1,4 @@
-import { guardedLogger, type Logger } from '@coterie/kv';
+import { emitsWarnings, loggerFor, type Logger } from '@coterie/kv';
 import { heldLevel, newestFeatureLevel } from '@coterie/kv/commands';
 import type { Transport } from '@coterie/raft';
 import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
@@ -9,6 +9,7 @@ import type { PeerStorage } from '../data-dir/storage.js';
 import { configuredDiscovery, type ConfiguredDiscovery } from '../discovery/configured-source.js';
 import { completeOptions } from '../discovery/replica-defaults.js';
 import { EngineMeter } from '../metrics/engine-meter.js';
+import { warnOfLastingTrouble } from '../metrics/lasting-trouble.js';
 import { keptHistory, resolvePeerLimits, type PeerLimits } from '../options/peer-limits.js';
 import type { AutopilotSettings } from '../options/autopilot-options.js';
 import { asksForCertificates } from '../options/check-options.js';
@@ -23,8 +24,10 @@ export const defaultRequestTimeoutMs = 10_000;
 export interface PreparedPeer {
   readonly options: PeerOptions;
   readonly limits: PeerLimits;
-  /** The application's logger, or a silent one. Never throws. */
+  /** The application's logger, or the default one. Never throws. */
   readonly logger: Logger;
+  /** Whether the logger leads to process warnings. */
+  readonly warns?: boolean;
   readonly autopilot: AutopilotSettings | undefined;
   readonly discovery: ConfiguredDiscovery | undefined;
 }
@@ -33,7 +36,7 @@ export interface PreparedPeer {
 export interface OpenEngine {
   readonly engine: PeerEngine;
   readonly limits: PeerLimits['kv'];
-  /** The application's logger, or a silent one. Never throws. */
+  /** The application's logger, or the default one. Never throws. */
   readonly logger: Logger;
   keepAlive(on: boolean): void;
 }
@@ -51,9 +54,9 @@ export async function preparePeer(given: PeerOptions | ReplicaOptions): Promise<
   const leaseReads =
     (Object.keys(peers).length > 1 || (join ?? discovery) !== undefined) && options.leaseReads === true;
   const limits = resolvePeerLimits(options.limits, { ...options, leaseReads });
-  const logger = guardedLogger(options.logger);
+  const logger = loggerFor(options.logger);
   warnOfIgnoredOptions(options, logger);
-  return { options, limits, logger, discovery, autopilot: autopilotOf(options, logger) };
+  return { options, limits, logger, warns: emitsWarnings(logger), discovery, autopilot: autopilotOf(options, logger) };
 }
 
 /** Assembles an engine in the current thread, opens its data and listens. */
@@ -102,7 +105,10 @@ export async function startEngine(prepared: PreparedPeer, storage: PeerStorage):
   await storage.untilLeft();
   clients.open(engine, limits.kv);
   await engine.start();
-  meter.runUntil(engine.stopped(null, {}));
+  const stopped = engine.stopped(null, {});
+  meter.runUntil(stopped);
+  const describe = (): string => engine.network.view.problems.describe();
+  if (prepared.warns === true) warnOfLastingTrouble({ status: () => engine.status, describe, stopped }, logger);
   const keepAlive = (on: boolean): void => {
     for (const each of holdsProcess(transport) ? [ownClock, transport] : [ownClock]) {
       if (on) each.ref();

@@ -425,14 +425,14 @@ const reportOfStatus = new WeakMap<PeerStatus, { readonly report: MemberReport; 
 function reportOf(status: PeerStatus): { readonly report: MemberReport; readonly text: string } {
   const known = reportOfStatus.get(status);
   if (known !== undefined) return known;
-  const { name, state, leader, members, featureLevel, doubt } = status;
+  const { name, state, leader, members, featureLevel, doubt, problems } = status;
   const outsiders = otherClusterPeers(status);
   const report: MemberReport = {
     name,
     state,
     featureLevel,
     capabilities: Object.keys(memberCapabilities),
-    ...(leader === undefined ? {} : { leader }),
+    ...(leader === undefined ? problems && { problems } : { leader }),
     ...(doubt === undefined ? {} : { refusal: doubt }),
     ...(outsiders.length === 0 ? {} : { outsiders }),
     members: members.map((member) => ({ name: member.name, url: member.url, voter: member.voter })),

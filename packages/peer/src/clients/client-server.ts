@@ -6,6 +6,7 @@ import type { PeerEngine } from '../calls/peer-engine.js';
 import type { ClientAccount } from '../options/client-accounts.js';
 import { ClientHandler } from './client-handler.js';
 import { AccountLoad, ClientReads, type SharedLimits } from './client-reads.js';
+import { hostSurface, type HostEngine } from './host-calls.js';
 import { Rights } from './rights.js';
 import { endOfRound, TxnRounds } from './txn-rounds.js';
 
@@ -38,7 +39,7 @@ export class ClientServer implements ClientService {
     return account.secret === undefined ? 'certificate' : [account.secret].flat();
   }
 
-  accept(port: ClientPort, { name, address, isCertifiedFor }: RemoteClient): void {
+  accept(port: ClientPort, { name, address, isCertifiedFor }: RemoteClient, ofHost?: HostEngine): void {
     const engine = this.#engine;
     if (engine === undefined) {
       port.close();
@@ -53,7 +54,12 @@ export class ClientServer implements ClientService {
       this.#rounds.set(name, new TxnRounds(() => endOfRound(engine.replica)));
     const rights = account && new Rights(name, account);
     const handler = new ClientHandler(engine, rights, passesAsPeer, reads, this.#rounds.get(name));
-    serveEngine<MemberEngine>(handler, port, { surface: memberSurface, limits: memberPortLimits, hold: reads.hold });
+    const surface = { ...memberSurface, ...(ofHost && hostSurface) };
+    serveEngine<MemberEngine>(Object.assign(handler, ofHost), port, {
+      surface,
+      limits: memberPortLimits,
+      hold: reads.hold,
+    });
     this.#logger.debug({ client: name, remote: address }, 'client connected');
     port.on('close', () => this.#logger.debug({ client: name, remote: address, why: port.whyClosed }, 'client gone'));
   }

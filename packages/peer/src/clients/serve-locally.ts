@@ -5,6 +5,7 @@ import { LocalServer } from '@coterie/transport-ws/local';
 import type { PeerEngine } from '../calls/peer-engine.js';
 import type { PeerOptions } from '../options/peer-options.js';
 import { ClientServer } from './client-server.js';
+import { hostCalls } from './host-calls.js';
 
 /** How long the only member's open waits for overdue leases to end, and how often it checks. */
 const overdueMs = { wait: 2_000, every: 5 };
@@ -18,7 +19,9 @@ const overdueMs = { wait: 2_000, every: 5 };
 export async function serveLocally(engine: PeerEngine, options: PeerOptions, logger: Logger): Promise<void> {
   const clients = new ClientServer({}, logger);
   clients.open(engine, {});
-  const server = new LocalServer(options.name, (port) => clients.accept(port, { name: '', address: 'local' }));
+  const server = new LocalServer(options.name, (port) =>
+    clients.accept(port, { name: '', address: 'local' }, hostCalls(engine)),
+  );
   try {
     await endOverdueLeases(engine, logger);
     await server.start(options.dataDir!, options.cluster.id);

@@ -362,7 +362,10 @@ export class PeerLifecycle {
   #fail(error: unknown): void {
     if (this.#stage.name === 'stopped') return;
     const shown = asCoterieError(error, 'the peer stopped itself');
-    this.#parts.logger.error({ error: shown.message, code: shown.code }, 'the peer has stopped serving');
+    this.#parts.logger.error(
+      { warning: 'STOPPED', error: shown.message, code: shown.code },
+      'the peer has stopped serving',
+    );
     this.#stop('failed', shown);
   }
 

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { CoterieError, invalid } from '@coterie/errors';
 import { discardBody, limitPipelining } from '@coterie/system';
-import type { Peer } from '../api/peer.js';
+import type { MonitoredPeer } from '../api/peer.js';
 import { toPrometheusText } from './prometheus-text.js';
 import { optionsOf, peersOf } from './sources.js';
 import { processMetricsText } from './system-process.js';
@@ -45,7 +45,10 @@ interface Reply {
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
-export function createHttpHandler(peer: Peer | readonly Peer[], opts?: HttpHandlerOptions): HttpHandler {
+export function createHttpHandler(
+  peer: MonitoredPeer | readonly MonitoredPeer[],
+  opts?: HttpHandlerOptions,
+): HttpHandler {
   const peers = peersOf(peer);
   const { prefix, processMetrics } = settingsOf(opts);
   const routes = new Map<string, () => Promise<Reply>>([
@@ -94,25 +97,34 @@ function shared(route: () => Promise<Reply>): () => Promise<Reply> {
   return () => (pending ??= route().finally(() => (pending = undefined)));
 }
 
-async function scrape(peers: readonly Peer[], processMetrics: boolean): Promise<Reply> {
+async function scrape(peers: readonly MonitoredPeer[], processMetrics: boolean): Promise<Reply> {
   const ofPeers = toPrometheusText(await Promise.all(peers.map((peer) => peer.metrics())));
   const body = processMetrics ? ofPeers + (await processMetricsText()) : ofPeers;
   return { status: 200, body, headers: { 'content-type': 'text/plain; version=0.0.4; charset=utf-8' } };
 }
 
-async function probe(peers: readonly Peer[], whyNot: (peer: Peer) => Promise<string | undefined>): Promise<Reply> {
+async function probe(
+  peers: readonly MonitoredPeer[],
+  whyNot: (peer: MonitoredPeer) => Promise<string | undefined>,
+): Promise<Reply> {
   const reasons = await Promise.all(peers.map(whyNot));
   const body = reasons.map((reason, at) => (reason === undefined ? '' : `${peers[at]!.name}: ${reason}\n`)).join('');
   return body === '' ? { status: 200, body: 'ok\n' } : { status: 503, body };
 }
 
-async function whyNotLive(peer: Peer): Promise<string | undefined> {
-  const { state } = peer.status();
+/** A shared peer's `status()` waits for a host, and may be another member's. */
+function statusOf(peer: MonitoredPeer): ReturnType<MonitoredPeer['status']> {
+  const probed = Reflect.get(peer, Symbol.for('coterie.probed-status')) as MonitoredPeer['status'] | undefined;
+  return probed?.() ?? peer.status();
+}
+
+async function whyNotLive(peer: MonitoredPeer): Promise<string | undefined> {
+  const { state } = await statusOf(peer);
   return state === 'failed' || state === 'removed' || state === 'closed' ? state : undefined;
 }
 
-async function whyNotReady(peer: Peer): Promise<string | undefined> {
-  const { state, catchingUp, members, doubt } = peer.status();
+async function whyNotReady(peer: MonitoredPeer): Promise<string | undefined> {
+  const { state, catchingUp, members, doubt } = await statusOf(peer);
   if (state !== 'ready') return state;
   if (doubt?.fields['reason'] === 'second-cluster') return 'refusing writes, because a second cluster exists';
   if (catchingUp !== undefined) return `catching up, ${catchingUp.entries} entries behind`;

@@ -1,7 +1,7 @@
 import { checkMethods } from '@coterie/kv';
 import { clearInterval, setInterval } from '@coterie/system';
 import type { MetricLabels } from '../api/metrics.js';
-import type { Peer } from '../api/peer.js';
+import type { MonitoredPeer } from '../api/peer.js';
 import { catalog } from '../metrics/catalog.js';
 import { seriesOf } from './prometheus-text.js';
 import { ExportedPeers, optionsOf, peersOf, type MetricsRegistration } from './sources.js';
@@ -41,7 +41,7 @@ function globalProvider(): Provider | undefined {
  * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_CLOSED
  */
 export function registerOpenTelemetry(
-  peer: Peer | readonly Peer[],
+  peer: MonitoredPeer | readonly MonitoredPeer[],
   opts?: OpenTelemetryMetricsOptions,
 ): MetricsRegistration {
   const { meterProvider } = optionsOf(opts, { meterProvider: true });

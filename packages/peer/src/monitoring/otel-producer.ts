@@ -1,6 +1,6 @@
 import { systemWall } from '@coterie/system';
 import type { Metric } from '../api/metrics.js';
-import type { Peer } from '../api/peer.js';
+import type { MonitoredPeer } from '../api/peer.js';
 import { ExportedPeers, peersOf, type MetricsRegistration } from './sources.js';
 
 /** A `MetricProducer` for the `metricProducers` option of an OpenTelemetry metric reader. */
@@ -9,7 +9,7 @@ export interface PeerMetricProducer {
    * Exports one or several peers until they close.
    * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_CLOSED
    */
-  add(peer: Peer | readonly Peer[]): MetricsRegistration;
+  add(peer: MonitoredPeer | readonly MonitoredPeer[]): MetricsRegistration;
   /** Called by the reader. Resolves with the SDK's `CollectionResult`, a type that Coterie does not import. */
   collect(): Promise<never>;
 }

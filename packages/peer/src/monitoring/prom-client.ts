@@ -1,7 +1,7 @@
 import { invalid } from '@coterie/errors';
 import { checkMethods } from '@coterie/kv';
 import type { Metric } from '../api/metrics.js';
-import type { Peer } from '../api/peer.js';
+import type { MonitoredPeer } from '../api/peer.js';
 import { catalog } from '../metrics/catalog.js';
 import { seriesOf } from './prometheus-text.js';
 import { ExportedPeers, peersOf, type MetricsRegistration } from './sources.js';
@@ -58,7 +58,10 @@ const collectors = new WeakMap<PromClientRegistry, Collector>();
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT, also if other code has registered one of the names; ERR_CLOSED
  */
-export function registerPromClient(peer: Peer | readonly Peer[], registry: PromClientRegistry): MetricsRegistration {
+export function registerPromClient(
+  peer: MonitoredPeer | readonly MonitoredPeer[],
+  registry: PromClientRegistry,
+): MetricsRegistration {
   const peers = peersOf(peer);
   checkMethods('registry', registry ?? null, ['registerMetric', 'getSingleMetric', 'removeSingleMetric']);
   const collector = collectors.get(registry) ?? new Collector(registry);

@@ -1,16 +1,22 @@
 import { invalid } from '@coterie/errors';
 import { checkOptionNames, kindOf } from '@coterie/kv';
 import type { Metric, PeerMetrics } from '../api/metrics.js';
-import type { Peer } from '../api/peer.js';
+import type { MonitoredPeer } from '../api/peer.js';
 
 /**
  * Validates the first argument of an exporter.
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
-export function peersOf(given: Peer | readonly Peer[]): readonly Peer[] {
+export function peersOf(given: MonitoredPeer | readonly MonitoredPeer[]): readonly MonitoredPeer[] {
   const peers = [...new Set([given].flat())];
-  if (peers.length === 0 || peers.some((peer) => typeof (peer as Partial<Peer> | null)?.metrics !== 'function'))
-    throw invalid('peer', 'must be a peer that openPeer() has resolved with, or an array of such peers');
+  if (
+    peers.length === 0 ||
+    peers.some((peer) => typeof (peer as Partial<MonitoredPeer> | null)?.metrics !== 'function')
+  )
+    throw invalid(
+      'peer',
+      'must be a peer that openPeer() or openSharedPeer() has resolved with, or an array of such peers',
+    );
   return peers;
 }
 
@@ -50,7 +56,7 @@ export interface MetricsRegistration extends Disposable {
 /** The peers of one exporter. A peer stays until it closes, or until all its registrations have. */
 export class ExportedPeers {
   /** The close hook of each peer of each registration. */
-  readonly #hooks = new Map<Disposable, Peer>();
+  readonly #hooks = new Map<Disposable, MonitoredPeer>();
   readonly #onEmpty: (() => void) | undefined;
 
   /** @param onEmpty called when the last peer has left */
@@ -59,7 +65,7 @@ export class ExportedPeers {
   }
 
   /** @throws CoterieError ERR_CLOSED if a peer is closed */
-  add(peers: readonly Peer[]): MetricsRegistration {
+  add(peers: readonly MonitoredPeer[]): MetricsRegistration {
     const hooks: Disposable[] = [];
     const close = (): void => hooks.forEach((hook) => this.#remove(hook));
     try {

@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { checkMethods, checkName, checkOptionNames, shown } from '@coterie/kv';
+import { checkMethods, checkName, checkOptionNames, loggerFor, shown } from '@coterie/kv';
 import { heldLevel } from '@coterie/kv/commands';
 import type { Transport } from '@coterie/raft';
 import { isLoopback } from '@coterie/transport-ws';
@@ -83,7 +83,7 @@ export function checkPeerOptions(options: PeerOptions): void {
   checkOptionalString('advertise', options.advertise);
   checkAdvertise(options);
   checkMethods('clock', options.clock, ['now', 'setInterval', 'clearInterval']);
-  checkMethods('logger', options.logger, ['debug', 'info', 'warn', 'error']);
+  loggerFor(options.logger);
   for (const name of ['heartbeatMs', 'electionTimeoutMs', 'requestTimeoutMs', 'closeTimeoutMs'] as const) {
     const value: unknown = options[name];
     if (value !== undefined && !isWhole(value, 1, 2 ** 31 - 1)) {

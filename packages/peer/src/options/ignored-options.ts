@@ -1,4 +1,4 @@
-import type { Logger } from '@coterie/kv';
+import { emitsWarnings, type Logger } from '@coterie/kv';
 import { autopilotSettings, type AutopilotSettings } from './autopilot-options.js';
 import type { PeerOptions } from './peer-options.js';
 
@@ -18,7 +18,7 @@ export function autopilotOf(options: PeerOptions, logger: Logger): AutopilotSett
     return autopilotSettings(options.autopilot, cluster.dns !== undefined || cluster.discovery !== undefined);
   } catch (error) {
     if (cluster.peers === undefined) throw error;
-    warnOfIgnored('autopilot', `openPeer: autopilot stays off: ${(error as Error).message}`, options.logger && logger);
+    warnOfIgnored('autopilot', `openPeer: autopilot stays off: ${(error as Error).message}`, logger);
     return undefined;
   }
 }
@@ -27,23 +27,24 @@ export function autopilotOf(options: PeerOptions, logger: Logger): AutopilotSett
 export function warnOfIgnoredOptions(options: PeerOptions, logger: Logger): void {
   if (options.cluster.lenient === true)
     logger.warn({ option: 'cluster.lenient' }, 'unauthenticated peers are accepted until cluster.lenient is removed');
+  const secrets = [options.cluster, ...Object.values(options.clients ?? {})].flatMap(({ secret }) => secret ?? []);
+  if (secrets.some((secret) => secret.trim() === '')) {
+    const text = 'a secret is only white space, so anyone can guess it: replace it with one from `npx coterie secret`';
+    warnOfIgnored('secret', text, logger, 'COTERIE_WEAK_SECRET');
+  }
   if (options.cluster.solo !== true) return;
   for (const option of ['autopilot', 'listen', 'transport'] as const) {
     const text = `openPeer: the option ${option} has no effect with cluster.solo: a solo peer does not use the network`;
-    if (options[option] !== undefined && options[option] !== false)
-      warnOfIgnored(option, text, options.logger && logger);
+    if (options[option] !== undefined && options[option] !== false) warnOfIgnored(option, text, logger);
   }
 }
 
-/**
- * Without a logger, emits a process warning once. A peer is otherwise silent, but this is a programming mistake, and
- * `--no-warnings` suppresses it.
- */
-export function warnOfIgnored(option: string, text: string, logger: Logger | undefined): void {
-  if (logger !== undefined) {
+/** Without a logger, this warns once per process, however many peers have the option. */
+export function warnOfIgnored(option: string, text: string, logger: Logger, code = 'COTERIE_IGNORED_OPTION'): void {
+  if (!emitsWarnings(logger)) {
     logger.warn({ option }, text);
   } else if (!warned.has(text)) {
     warned.add(text);
-    process.emitWarning(text, 'CoterieWarning');
+    process.emitWarning(text, 'CoterieWarning', code);
   }
 }

@@ -142,6 +142,7 @@ export interface PeerOptions<Tls extends 'secret' = 'secret'> {
    * Default false. See `docs/engine-thread.md`.
    */
   thread?: boolean | ThreadOptions | undefined;
+  /** Without one, what needs a person becomes a process warning. `false` turns those off. */
   logger?: Logger | undefined;
   clock?: Clock | undefined;
   limits?: Readonly<Record<string, number | undefined>> | undefined;

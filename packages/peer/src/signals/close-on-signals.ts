@@ -1,6 +1,6 @@
 import { onStopRequest, stopSignals, timerMsMax } from '@coterie/system';
 import { invalid } from '@coterie/errors';
-import { guardedLogger, nearestName, shown, type Logger } from '@coterie/kv';
+import { guardedLogger, loggerFor, nearestName, shown, type Logger, type OrSilent } from '@coterie/kv';
 import { warnOfIgnored } from '../options/ignored-options.js';
 import { CloseInOrder } from './close-in-order.js';
 import type { Closing } from './close-thing.js';
@@ -16,6 +16,7 @@ export interface CloseOnSignalsOptions {
    * the timeout.
    */
   timeoutMs?: number | undefined;
+  /** Without one, what needs a person becomes a process warning. `false` turns those off. */
   logger?: Logger | undefined;
 }
 
@@ -53,13 +54,13 @@ const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder
  * @throws CoterieError ERR_INVALID_ARGUMENT for an item that cannot be closed, or invalid `signals` or `timeoutMs`.
  *   Unknown options only cause a warning.
  */
-export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsOptions = {}): Disposable {
+export function closeOnSignals(things: readonly Closing[], opts: OrSilent<CloseOnSignalsOptions> = {}): Disposable {
   if (opts === null) throw invalid('opts', 'must be an object such as { timeoutMs: 5000 }, or omitted, not null');
   const signals = opts.signals ?? stopSignals;
   const timeoutMs = opts.timeoutMs ?? defaultTimeoutMs;
   check(things, signals, timeoutMs);
-  const logger = guardedLogger(opts.logger);
-  warnOfUnknown(opts, opts.logger && logger);
+  const logger = opts.logger ? guardedLogger(opts.logger) : loggerFor(opts.logger === false ? false : undefined);
+  warnOfUnknown(opts, logger);
   const closing = new CloseInOrder(things, logger, timeoutMs);
   const group = (groups[Symbol.for(`coterie.close-on ${[...signals].sort().join()}`)] ??= { lists: new Set() });
   group.lists.add(closing);
@@ -96,7 +97,7 @@ export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsO
       // A list that timed out on a shared resource ends just after the others.
       await new Promise((resolve) => setImmediate(resolve));
       for (const { timeoutMs } of ending ? [] : open)
-        logger.warn({ signal, timeoutMs }, 'closing took too long: exiting');
+        logger.warn({ warning: 'FAULT', signal, timeoutMs }, 'closing took too long: exiting');
       end(signal);
     });
   };
@@ -112,7 +113,7 @@ function after(ms: number, work: () => void): NodeJS.Timeout {
 }
 
 /** Unknown options only cause a warning, so that existing programs keep running. */
-function warnOfUnknown(opts: unknown, logger: Logger | undefined): void {
+function warnOfUnknown(opts: unknown, logger: Logger): void {
   if (typeof opts !== 'object' || opts === null || Array.isArray(opts)) {
     const text = `closeOnSignals: opts has no effect: it must be an object such as { timeoutMs: 5000 }, not ${shown(opts)}`;
     warnOfIgnored('opts', text, logger);

@@ -38,6 +38,8 @@ export interface EngineSetup {
   readonly autopilot: AutopilotSettings | undefined;
   /** Whether the application has a logger. */
   readonly logs: boolean;
+  /** Whether it has the default logger instead, which needs only warnings and errors. */
+  readonly warns: boolean;
   /** Whether the engine serves the local socket of a shared peer. */
   readonly shared: boolean;
   /** Describes the source behind `cluster.discovery`, which stays in the application's thread. */

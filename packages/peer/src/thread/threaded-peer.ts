@@ -52,7 +52,8 @@ export class ThreadedPeer {
     const host = new ApplicationHost(options.dataDir, source, held);
     const setup = {
       ...{ options: { ...portableOptions(options), dataDir: host.dataDir }, limits, autopilot },
-      logs: options.logger !== undefined,
+      logs: Boolean(options.logger),
+      warns: prepared.warns === true,
       shared: held !== undefined,
       source: source && { option: source.option, name: source.name, adviceIfUnlisted: source.adviceIfUnlisted },
     };
@@ -175,7 +176,10 @@ export class ThreadedPeer {
 
   #onDeath(error: CoterieError): void {
     if (this.#status === undefined || this.#ending !== undefined) return;
-    this.#prepared.logger.error({ error: error.message, code: error.code }, 'the peer has stopped serving');
+    this.#prepared.logger.error(
+      { warning: 'STOPPED', error: error.message, code: error.code },
+      'the peer has stopped serving',
+    );
     this.#status.set({ ...this.status, state: 'failed' });
     this.#onStopped({ reason: 'failed', error: toPlainErrorWithCause(error) });
   }

@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { callChannel, traceCall, type AnyOp, type TxnResult, type TxnSpec } from '@coterie/kv';
 import { backoffDelay } from '@coterie/system';
 import { startIdleTimer } from '../kernel/background.js';
-import { warn } from '../kernel/report.js';
+import { ofHandler, warn } from '../kernel/report.js';
 import { isClosing } from '../kernel/task-scope.js';
 import type { Claim, Failure } from './claim.js';
 import type { QueuePlace } from './job-record.js';
@@ -61,7 +61,8 @@ export async function attempt(place: QueuePlace, claim: Claim, handler: Handler,
   } catch (thrown) {
     place.meter.attempts.record(false, clock.now() - startedMs);
     const failure = describe(thrown);
-    if (!claim.abort.aborted) warn(place.logger, { queue, id: claim.id, attempt: used, ...failure }, 'a job threw');
+    if (!claim.abort.aborted)
+      warn(place.logger, { ...ofHandler, queue, id: claim.id, attempt: used, ...failure }, 'a job threw');
     if (isClosing(place.kv)) void claim.release();
     else if (used < attempts) claim.retry(used, backoffDelay(...backoffMs, used - 1));
     else claim.fail({ ...failure, used });

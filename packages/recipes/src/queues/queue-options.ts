@@ -1,6 +1,6 @@
 import { invalidWrite } from '@coterie/errors';
 import { isPlainObject, kindOf, type CallOptions } from '@coterie/kv';
-import { optionsOf } from '../kernel/arguments.js';
+import { checkFlag, optionsOf } from '../kernel/arguments.js';
 import type { BackgroundOptions } from '../kernel/background.js';
 import { wellFormed } from '../kernel/names.js';
 import { integerIn, numberIn, ttlMsMin, yearMs } from '../kernel/numbers.js';
@@ -53,6 +53,11 @@ export interface QueueWorkerOptions {
   timeoutMs?: number | undefined;
   /** How long `close` lets running jobs finish. Default 30,000. */
   closeTimeoutMs?: number | undefined;
+  /**
+   * On a shared peer, whether this worker closes those that the process started earlier for the queue with another
+   * handler, as hot reload needs. Workers that start in one synchronous run never replace each other. Default true.
+   */
+  replace?: boolean | undefined;
 }
 
 /** Options of `failed`. */
@@ -130,13 +135,17 @@ export function jobSettings(opts: QueueJobOptions, defaults: Retries): JobSettin
 }
 
 /** Checked {@link QueueWorkerOptions}. */
-export type WorkerSettings = Readonly<Record<keyof QueueWorkerOptions, number>>;
+export type WorkerSettings = Readonly<
+  Record<Exclude<keyof QueueWorkerOptions, 'replace'>, number> & { replace: boolean }
+>;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function workerSettings(opts: QueueWorkerOptions | undefined): WorkerSettings {
-  const given = optionsOf(opts, ['concurrency', 'ttlMs', 'timeoutMs', 'closeTimeoutMs']);
-  const { concurrency = 1, ttlMs = 10_000, timeoutMs = Infinity, closeTimeoutMs = 30_000 } = given;
+  const given = optionsOf(opts, ['concurrency', 'ttlMs', 'timeoutMs', 'closeTimeoutMs', 'replace']);
+  const { concurrency = 1, ttlMs = 10_000, timeoutMs = Infinity, closeTimeoutMs = 30_000, replace = true } = given;
+  checkFlag(replace, 'replace');
   return {
+    replace,
     // A slot holds up to two jobs, and a lease up to 5,000.
     concurrency: integerIn(concurrency, 'concurrency', 1, 2_000),
     ttlMs: integerIn(ttlMs, 'ttlMs', ttlMsMin, 2 ** 31 - 1),

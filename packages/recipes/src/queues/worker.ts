@@ -30,7 +30,13 @@ const releaseTimeoutMs = 1_000;
 
 /** The open workers of a store. */
 const workersOf = (store: object) =>
-  reloadSafeMap<QueueWorker, { readonly queue: string; readonly handler: Handler }>('coterie.queue-workers', store);
+  reloadSafeMap<QueueWorker, Readonly<{ queue: string; handler: Handler; run?: object }>>(
+    'coterie.queue-workers',
+    store,
+  );
+
+/** Identifies the current synchronous run of the application. */
+let run: object | undefined;
 
 export class Worker implements QueueWorker {
   readonly closed: Promise<void>;
@@ -60,13 +66,18 @@ export class Worker implements QueueWorker {
     });
     scope.closeWith(kv, 'work', scope.close);
     const workers = workersOf(this.#store);
-    for (const [older, its] of isReloadable(place) ? workers : []) {
+    run ??= Promise.resolve().then(() => (run = undefined));
+    for (const [older, its] of settings.replace && isReloadable(place) ? workers : []) {
       // On a shared peer, another handler for one queue comes from a reloaded module.
-      if (its.queue !== queue || its.handler === handler) continue;
-      warn(logger, { queue: name }, 'a new worker replaces the older one of this process');
+      if (its.queue !== queue || its.handler === handler || its.run === run) continue;
+      warn(
+        logger,
+        { queue: name },
+        'a new worker replaces the older one of this process: pass replace: false to run both',
+      );
       void older.close();
     }
-    workers.set(this, { queue, handler });
+    workers.set(this, { queue, handler, run });
     this.#claims = new JobClaims(context, settings.ttlMs, random, this.#stop.signal);
     this.closed = inRootContext(() => this.#live()).finally(() => {
       workers.delete(this);

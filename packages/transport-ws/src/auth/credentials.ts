@@ -77,7 +77,10 @@ export class Credentials<Given extends SecureContextOptions = SecureContextOptio
     } catch (error) {
       const fault = String(error);
       if (fault !== this.#fault)
-        this.#logger.warn({ error: fault }, 'the new certificate cannot be used; keeping the old one');
+        this.#logger.warn(
+          { warning: 'REFUSED', error: fault },
+          'the new certificate cannot be used; keeping the old one',
+        );
       this.#fault = fault;
       return false;
     }

@@ -117,7 +117,7 @@ export async function checkToken(settings: Settings, { cluster, listen, dataDir 
   const [secret] = [cluster.secret].flat();
   try {
     const options = { urls: cluster.join, cluster: { id, secret, insecure }, tls: listen?.tls };
-    await (await connect({ ...options, requestTimeoutMs: probeTimeoutMs })).close();
+    await (await connect({ ...options, logger: false, requestTimeoutMs: probeTimeoutMs })).close();
   } catch (error) {
     // The member itself reports any other problem, and keeps trying.
     if (!hasCode(error, 'ERR_INVALID_ARGUMENT') || error.argument !== 'cluster.id') return;

@@ -220,7 +220,8 @@ export class Feed {
     const { logger, name } = this.#context;
     const messages = new Set(problems.map(String));
     for (const error of messages)
-      if (!this.#logged.has(error)) logger.warn({ namespace: name, error }, 'keeping the last good configuration');
+      if (!this.#logged.has(error))
+        logger.warn({ warning: 'CONFIG', namespace: name, error }, 'keeping the last good configuration');
     this.#logged = messages;
   }
 

@@ -1,6 +1,6 @@
 import { checkFunction } from '../../kernel/arguments.js';
 import { startIdleTimer, type Background } from '../../kernel/background.js';
-import { report, warn } from '../../kernel/report.js';
+import { ofHandler, report, warn } from '../../kernel/report.js';
 
 /** A listener's next call waits for at most this long for its previous one. */
 const turnMsMax = 10_000;
@@ -60,7 +60,7 @@ export class Listeners<A extends readonly unknown[]> {
 
   #callNext(entry: Entry<A>): void {
     const [{ fn, waiting }, { clock, logger }] = [entry, this.#background];
-    const failed = (error: unknown): void => report(logger, `${this.#description} failed`, error);
+    const failed = (error: unknown): void => report(logger, `${this.#description} failed`, error, ofHandler);
     while (entry.endTurn === undefined && waiting.length > 0 && this.#entries.has(entry)) {
       try {
         const result = fn(...waiting.shift()!) as PromiseLike<unknown> | undefined;

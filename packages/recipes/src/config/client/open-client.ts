@@ -95,7 +95,10 @@ async function lastGoodOf(context: Context, file: LastGoodFile, signal?: AbortSi
     return stored && (await accept(context, stored, signal));
   } catch (error) {
     if (signal?.aborted === true) throw error;
-    context.logger.warn({ namespace: context.name, error: String(error) }, 'ignoring the last-good file');
+    context.logger.warn(
+      { warning: 'CONFIG', namespace: context.name, error: String(error) },
+      'ignoring the last-good file',
+    );
     return undefined;
   }
 }

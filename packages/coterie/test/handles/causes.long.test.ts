@@ -1,0 +1,96 @@
+import { freePort } from '@coterie/examples/free-ports';
+import { afterAll, describe, test } from 'vitest';
+import { collectWarnings, kinds, secret, Site, type Handle } from './handles.js';
+
+interface Mistake {
+  /** Starts the second member, and opens the handle. */
+  make(site: Site, open: (changes?: { cluster: object }) => Promise<Handle>): Promise<Handle>;
+  /** What each error and the warning must say. */
+  readonly cause: RegExp;
+  readonly warning: string;
+}
+
+const second =
+  (changes: (site: Site) => Record<string, unknown> | Promise<Record<string, unknown>>): Mistake['make'] =>
+  async (site, open) => {
+    await site.other(1, await changes(site));
+    return open();
+  };
+
+const mistakes: Record<string, Mistake> = {
+  'a member that has not started': { make: (_, open) => open(), cause: /start 'm\d+b'/, warning: 'NO_QUORUM' },
+  'a wrong address': {
+    make: second(async () => ({ listen: { port: await freePort() } })),
+    cause: /'m\d+b'.*correct its address/,
+    warning: 'NO_QUORUM',
+  },
+  'a wrong secret': {
+    make: second(() => ({ cluster: { secret: `${secret}-mistyped` } })),
+    cause: /same cluster\.secret/,
+    warning: 'REFUSED|NO_QUORUM',
+  },
+  'another cluster id': {
+    make: second(() => ({ cluster: { id: 'other' } })),
+    cause: /same cluster\.id/,
+    warning: 'NO_QUORUM',
+  },
+  'another list of peers': {
+    make: second(async ({ peers }) => ({ cluster: { peers: { ...peers, z: `ws://127.0.0.1:${await freePort()}` } } })),
+    cause: /cluster\.peers differs/,
+    warning: 'NO_QUORUM',
+  },
+  'a lost quorum': {
+    async make(site, open) {
+      const [other, kv] = await Promise.all([site.other(1), open()]);
+      await kv.put('k', 'v');
+      await other.close();
+      return kv;
+    },
+    cause: /start 'm\d+b'/,
+    warning: 'NO_QUORUM',
+  },
+  'a member that was removed': {
+    async make(site, open) {
+      const [other, kv] = await Promise.all([site.other(1), open()]);
+      await kv.put('k', 'v');
+      // An idle client looks for no other member.
+      await kv.lease({ ttlMs: 60_000 });
+      await other.members.remove(site.names[0]!);
+      await (site.server ?? kv.peer ?? kv).closed;
+      await other.close();
+      return kv;
+    },
+    cause: /removed/,
+    warning: 'STOPPED|NO_QUORUM',
+  },
+};
+
+let warnings: ReturnType<typeof collectWarnings> | undefined;
+afterAll(() => warnings?.[Symbol.dispose]());
+
+// Each test waits 10 s for its warning, so all handles of a mistake run at once.
+describe.each(Object.entries(mistakes))('%s', (_, mistake) => {
+  test.concurrent.for(kinds.filter((kind) => kind !== 'store'))(
+    'is named by the warning and by each error of a %s',
+    async (kind, { expect }) => {
+      const all = (warnings ??= collectWarnings());
+      await using site = await Site.of(2);
+      const kv = await mistake.make(site, (changes) => site.open(kind, { ...changes, requestTimeoutMs: 5_000 }));
+      const marks = [...site.names, ...Object.values(site.peers)];
+      const own = () => all.filter((line) => marks.some((mark) => line.includes(mark)));
+      const warning = new RegExp(`^COTERIE_(${mistake.warning}) .*${mistake.cause.source}`);
+      await expect.poll(own, { timeout: 30_000 }).toContainEqual(expect.stringMatching(warning));
+      const opts = { timeoutMs: 1_000 };
+      const calls = {
+        ...{ get: kv.get('k', opts), range: kv.range({ all: true }, opts), put: kv.put('k', 'v', opts) },
+        ...{ lease: kv.lease({ ttlMs: 5_000, ...opts }), leases: kv.leases(opts) },
+        ...{ remove: kv.members.remove(site.names[1]!, opts) },
+        ...(kind !== 'client' && { ready: kv.ready(opts), quotas: kv.quotas.list(opts) }),
+      };
+      const outcomes = Object.entries(calls).map(async ([name, call]) => `${name}: ${await call.then(String, String)}`);
+      expect((await Promise.all(outcomes)).filter((text) => !mistake.cause.test(text))).toEqual([]);
+      expect(own()).toEqual([...new Set(own())]);
+      expect(all.join()).not.toContain(secret);
+    },
+  );
+});

@@ -1,0 +1,64 @@
+import { monotonicNow } from '@coterie/system';
+import { guardedLogger, silentLogger, verboseOf, verboseSymbol, type Logger } from './logger.js';
+import { checkMethods } from './options/arguments.js';
+
+/** The remedy for each code. A log record names its code in the field `warning`. */
+const remedies = {
+  NO_QUORUM: 'Calls fail until a majority of the members is connected, and at a first start all of them',
+  MEMBER: 'The cluster still has a leader, but tolerates fewer failures',
+  REFUSED: 'Compare the secrets and certificates of both ends',
+  NO_SPACE: 'Delete keys, raise the quota or free disk space, and writes resume',
+  STOPPED: 'Fix the cause, and restart this process',
+  HANDLER: 'Fix the handler, or catch the error in it',
+  CONFIG: "The client's `problem` has the details. Publish a valid release, or restore the connection",
+  FAULT: 'Pass a logger to see every occurrence',
+} as const;
+
+/** The fields that tell one cause from another. No other field is shown, except for the error. */
+const subjects = ['member', 'queue', 'job', 'topic', 'group', 'cache', 'limiter', 'lock', 'namespace', 'code'];
+const repeatMs = 300_000;
+/** The most warnings of one code in that time. */
+const warningsMax = 20;
+const textMax = 4_000;
+
+/** Turns the log records that need a person into process warnings. */
+function warningLogger(): Logger {
+  const shown = new Map<string, Map<string, number>>();
+  const emit = (record: object, message = ''): void => {
+    const fields = record as Record<string, string | undefined>;
+    const code = (fields['warning'] ?? 'FAULT') as keyof typeof remedies;
+    const named = subjects.flatMap((name) => (fields[name] === undefined ? [] : `${name} ${fields[name]}`));
+    const what = named.length === 0 ? message : `${message} (${named.join(', ')})`;
+    const [times, nowMs] = [shown.get(code) ?? new Map<string, number>(), monotonicNow()];
+    for (const [each, atMs] of times) if (nowMs - atMs >= repeatMs) times.delete(each);
+    // Several layers notice the same lack of space.
+    if (times.has(what) || times.size >= (code === 'NO_SPACE' ? 1 : warningsMax)) return;
+    shown.set(code, times.set(what, nowMs));
+    // A schema's messages may quote stored values.
+    const error: unknown = code === 'CONFIG' ? undefined : fields['error'];
+    const cause = error === undefined ? '' : `: ${textOf(error).split('\n    at ', 1)[0]}`;
+    const detail = /^ {4}at .*/ms.exec(textOf(fields['stack'] ?? error))?.[0];
+    const text = `${what}${cause}. ${remedies[code]} (docs/troubleshooting.md)`;
+    process.emitWarning(text, { type: 'CoterieWarning', code: `COTERIE_${code}`, ...(detail && { detail }) });
+  };
+  // An engine also warns of what passes by itself, such as a member that restarts.
+  const warn: Logger['warn'] = (fields, message) => ('warning' in fields ? emit(fields, message) : undefined);
+  const verbose = guardedLogger({ ...silentLogger, warn: emit, error: emit });
+  return Object.assign(guardedLogger({ ...verbose, warn }), { [verboseSymbol]: verbose });
+}
+
+const textOf = (value: unknown): string => String(value).slice(0, textMax);
+
+/**
+ * The logger that the option `logger` of a handle stands for. It never throws.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
+export function loggerFor(option: Logger | false | undefined): Logger {
+  if (option === false) return silentLogger;
+  checkMethods('logger', option, ['debug', 'info', 'warn', 'error']);
+  return option === undefined ? warningLogger() : emitsWarnings(option) ? option : guardedLogger(option);
+}
+
+/** Whether this is the default logger. It drops repeats, so a lasting condition may be logged to it at every check. */
+export const emitsWarnings = (logger: Logger | undefined): boolean => verboseOf(logger) !== logger;

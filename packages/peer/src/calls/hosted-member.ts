@@ -1,0 +1,180 @@
+import { CoterieError, hasCode } from '@coterie/errors';
+import { callControl, connectEngine, onceAborted, options, ProcessHold, signalOf } from '@coterie/kv';
+import type { CallControl, CallOptions, EndlessOptions, EngineConnection, EngineStream, Surface } from '@coterie/kv';
+import { backUp, type BackupOptions, type BackupReport, type ByteSink } from '@coterie/mvcc';
+import { Deadlines, memberSurface, remaining, withOutcome, type MemberEngine } from '@coterie/session';
+import { monotonicNow, pause, SystemClock, timerMsMax } from '@coterie/system';
+import { LocalDialler, type ExpectedPeer } from '@coterie/transport-ws/local';
+import type { PeerDiagnostics, PeerStatus } from '../api/engine.js';
+import type { PeerMetrics } from '../api/metrics.js';
+import type { Quotas } from '../api/peer.js';
+import { hostSurface, type HostEngine } from '../clients/host-calls.js';
+import { closedError } from '../replica/peer-errors.js';
+import { deferredStream } from './deferred-stream.js';
+import { quotaCalls } from './quota-calls.js';
+
+type Host = HostEngine & Required<MemberEngine>;
+
+/** The dependencies of a {@link HostedMember}. */
+export interface HostedMemberParts {
+  readonly dataDir: string;
+  readonly expected: ExpectedPeer;
+  readonly requestTimeoutMs: number;
+  /** Why no process hosts the peer, if that is known. */
+  whyUnhosted(): string | undefined;
+}
+
+const redialMs = 25;
+/** The host's own timeout names the cause, so its answer is awaited for this much longer. */
+const answerMs = 150;
+
+/**
+ * The calls on a shared peer's own member, in whichever process hosts it. They have a connection of their own, because
+ * the one for keys moves to other members.
+ */
+export class HostedMember {
+  readonly quotas: Quotas;
+  readonly #parts: HostedMemberParts;
+  readonly #dialler: LocalDialler;
+  readonly #deadlines: Deadlines;
+  readonly #hold = new ProcessHold();
+  readonly #closing = new AbortController();
+  #connection: Promise<EngineConnection<Host>> | undefined;
+
+  constructor(parts: HostedMemberParts) {
+    const clock = new SystemClock();
+    clock.unref();
+    this.#parts = parts;
+    this.#deadlines = new Deadlines(clock);
+    this.#dialler = new LocalDialler({ ...parts, keepAliveMs: timerMsMax });
+    this.#hold.storeHolds(false);
+    this.quotas = quotaCalls({
+      quotas: (_, control) => this.#held('quotas', control, (host, left) => host.quotas(null, left)),
+      write: (request, control) => {
+        let sent = 0;
+        // It sets an absolute value, so it can be repeated after a takeover.
+        const written = this.#held('quotas', control, (host, left) => (sent++, host.writeQuota(request, left)));
+        return written.catch((error: unknown) => {
+          const outcome = sent === 0 ? 'not-applied' : sent === 1 ? (error as CoterieError).outcome : undefined;
+          throw withOutcome(error as CoterieError, outcome ?? 'unknown');
+        });
+      },
+    });
+  }
+
+  async ready(opts?: CallOptions): Promise<void> {
+    await this.#call('ready', { timeoutMs: 0, ...callControl(opts) }, (host, left) => host.ready(null, left));
+  }
+
+  async status(opts?: CallOptions): Promise<PeerStatus> {
+    return this.#held<object>('status', callControl(opts), (host, left) =>
+      host.status(null, left),
+    ) as Promise<PeerStatus>;
+  }
+
+  async metrics(opts?: CallOptions): Promise<PeerMetrics> {
+    return this.#held('metrics', callControl(opts), (host, left) => host.metrics(null, left) as Promise<PeerMetrics>);
+  }
+
+  async diagnostics(opts?: CallOptions): Promise<PeerDiagnostics> {
+    return this.#held('diagnostics', callControl(opts), (host, left) => host.diagnostics(null, left));
+  }
+
+  /** A backup cannot continue on the next host, so it fails if it has begun. */
+  backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport> {
+    const open: HostEngine['backupChunks'] = (request) =>
+      this.#stream('backup', {}, (host) => host.backupChunks(request));
+    return this.#hold.during(backUp(open, to, opts)).catch((cause: unknown) => {
+      if (!this.#isTakeover(cause)) throw cause;
+      const message = 'the host of the shared peer stopped during the backup: start it again';
+      throw new CoterieError('ERR_NO_LEADER', { message, cause });
+    });
+  }
+
+  async *statusChanges(opts?: EndlessOptions): AsyncIterableIterator<PeerStatus> {
+    const signal = signalOf(options(opts, 'statusChanges')?.signal);
+    while (signal?.aborted !== true && !this.#closing.signal.aborted) {
+      const stream = this.#stream('statusChanges', { timeoutMs: 0 }, (host) => host.statuses(null));
+      const unlisten = signal && onceAborted(signal, () => stream.close());
+      try {
+        for (let next = await stream.next(); next !== undefined; next = await stream.next())
+          yield* next.filter(({ state }) => state !== 'closed');
+      } catch (error) {
+        if (!hasCode(error, 'ERR_CLOSED') && !hasCode(error, 'ERR_ABORTED')) throw error;
+      } finally {
+        unlisten?.();
+        stream.close();
+      }
+      await pause(redialMs);
+    }
+  }
+
+  close(): void {
+    this.#closing.abort();
+    void this.#connection?.then((connection) => connection.close(), String);
+    this.#dialler.close();
+    this.#hold.storeHolds(true);
+  }
+
+  /** The first page is part of the call, which waits for a host. */
+  #stream<T>(what: string, control: CallControl, open: (host: Host) => EngineStream<T>): EngineStream<T> {
+    return deferredStream((signal) =>
+      this.#call(what, { ...control, signal }, async (host) => {
+        const stream = open(host);
+        onceAborted(signal, () => stream.close());
+        const first = [await stream.next()];
+        return { next: async () => (first.length > 0 ? first.pop() : stream.next()), close: () => stream.close() };
+      }),
+    );
+  }
+
+  #held<T>(what: string, control: CallControl, ask: (host: Host, left: CallControl) => Promise<T>): Promise<T> {
+    return this.#hold.during(this.#call(what, control, ask));
+  }
+
+  /** Repeats a call until a host has answered it. */
+  async #call<T>(what: string, control: CallControl, ask: (host: Host, left: CallControl) => Promise<T>): Promise<T> {
+    const [begunMs, { timeoutMs = this.#parts.requestTimeoutMs }] = [monotonicNow(), control];
+    const call = { isOver: false, isAnswered: false };
+    const repeat = async (): Promise<T> => {
+      for (;;) {
+        if (this.#closing.signal.aborted) throw closedError();
+        try {
+          const { engine } = await (this.#connection ??= this.#dial());
+          if (call.isOver) throw closedError();
+          return await ask(engine, remaining(control, timeoutMs, monotonicNow() - begunMs));
+        } catch (error) {
+          call.isAnswered = error instanceof CoterieError && !this.#isTakeover(error);
+          if (call.isAnswered || call.isOver) throw error;
+        }
+        await pause(redialMs, { ref: false });
+      }
+    };
+    try {
+      return await this.#deadlines.race(what, { ...control, timeoutMs: timeoutMs && timeoutMs + answerMs }, 0, repeat);
+    } catch (cause) {
+      const old = `${what} needs release 0.5.0 or newer in the process that hosts the shared peer: finish the reload`;
+      if (hasCode(cause, 'ERR_PROTOCOL'))
+        throw new CoterieError('ERR_FEATURE_LEVEL', { message: old, cause, outcome: 'not-applied' });
+      if (call.isAnswered || !hasCode(cause, 'ERR_TIMEOUT')) throw cause;
+      const why = this.#parts.whyUnhosted() ?? 'the host of the shared peer has not answered';
+      throw new CoterieError('ERR_TIMEOUT', {
+        message: `${what} did not finish within ${timeoutMs} ms: ${why}`,
+        cause,
+      });
+    } finally {
+      call.isOver = true;
+    }
+  }
+
+  #isTakeover(error: unknown): boolean {
+    return hasCode(error, 'ERR_CLOSED') && !this.#closing.signal.aborted;
+  }
+
+  #dial(): Promise<EngineConnection<Host>> {
+    const surface = { ...memberSurface, ...hostSurface } as Surface<Host>;
+    const dialed = this.#dialler.dial(this.#closing.signal).then(({ port }) => connectEngine<Host>(port, { surface }));
+    void dialed.then(({ closed }) => closed, String).then(() => (this.#connection = undefined));
+    return dialed;
+  }
+}

@@ -1,0 +1,30 @@
+import { invalidWrite } from '@coterie/errors';
+import type { Surface } from '@coterie/kv';
+import { checkRequest } from '@coterie/kv/commands';
+import type { Engine } from '../api/engine.js';
+
+/** What the host of a shared peer serves on its local socket besides the calls of a client, from release 0.5.0 on. */
+export interface HostEngine extends Pick<Engine, 'ready' | 'quotas' | 'diagnostics' | 'statuses'> {
+  readonly writeQuota: Engine['write'];
+  readonly backupChunks: Engine['backup'];
+}
+
+export const hostSurface: Surface<HostEngine> = {
+  ...{ ready: 'read', quotas: 'read', diagnostics: 'read' },
+  ...{ statuses: 'stream', writeQuota: 'write', backupChunks: 'stream' },
+};
+
+export function hostCalls(engine: Engine): HostEngine {
+  return {
+    ready: (_, control) => engine.ready(null, control),
+    quotas: (_, control) => engine.quotas(null, control),
+    diagnostics: (_, control) => engine.diagnostics(null, control),
+    statuses: () => engine.statuses(null),
+    backupChunks: (request) => engine.backup(request),
+    writeQuota: async (request, control) => {
+      if (request.kind !== 'setQuota' && request.kind !== 'removeQuota') throw invalidWrite('request', 'is no quota');
+      checkRequest(request);
+      return engine.write(request, control);
+    },
+  };
+}

@@ -1,0 +1,72 @@
+import type { Logger } from '@coterie/kv';
+import { clearInterval, setInterval } from '@coterie/system';
+import type { PeerStatus, ProblemReason, StopReason } from '../api/engine.js';
+
+/** What is watched. */
+export interface Watched {
+  status(): PeerStatus;
+  /** The state of the link to each member. */
+  describe(): string;
+  readonly stopped: Promise<StopReason>;
+}
+
+interface Trouble {
+  readonly afterMs: number;
+  readonly message: string;
+  readonly fields: { readonly warning: string; readonly member: string; readonly error: string };
+}
+
+/** Checks are counted instead of time, so that a blocked event loop is not taken for an outage. */
+const checkMs = 500;
+/** An election or a restart takes less. */
+const lastingMs = 10_000;
+/** A member that stops during a handshake looks like a refusal until the next dial. */
+const refusedMs = 3_000;
+const refusals: readonly ProblemReason[] = ['not-admitted', 'tls', 'certificate'];
+
+/** Warns of each condition that lasts, at every check. @param logger drops the repeats */
+export function warnOfLastingTrouble(peer: Watched, logger: Logger): void {
+  let lastedMs = new Map<string, number>();
+  const check = (): void => {
+    const before = lastedMs;
+    lastedMs = new Map();
+    for (const { afterMs, fields, message } of troublesOf(peer)) {
+      const key = `${fields.warning} ${fields.member}`;
+      lastedMs.set(key, (before.get(key) ?? 0) + checkMs);
+      if (lastedMs.get(key)! >= afterMs) logger.warn(fields, message);
+    }
+  };
+  const timer = setInterval(check, checkMs).unref();
+  void peer.stopped.then(({ reason }) => {
+    clearInterval(timer);
+    const error = 'it was removed from the cluster, and can rejoin only with an empty data directory';
+    if (reason === 'removed')
+      logger.warn({ warning: 'STOPPED', member: peer.status().name, error }, 'the peer has stopped serving');
+  });
+}
+
+function* troublesOf(peer: Watched): Generator<Trouble> {
+  const { name, state, noSpace, members, problems = [] } = peer.status();
+  if (noSpace !== undefined)
+    yield {
+      afterMs: 0,
+      message: 'the disk is full',
+      fields: { warning: 'NO_SPACE', member: name, error: noSpace.message },
+    };
+  if (state === 'starting' || state === 'no-quorum') {
+    const fields = { warning: 'NO_QUORUM', member: name, error: peer.describe() };
+    yield { afterMs: lastingMs, message: 'there is no quorum', fields };
+  }
+  for (const { name: member, reason, message: error } of problems) {
+    // A join that has to wait is reported as `not-admitted` under this peer's name.
+    if (refusals.includes(reason) && (member !== name || reason === 'certificate'))
+      yield {
+        afterMs: refusedMs,
+        message: 'a secret or certificate is at fault',
+        fields: { warning: 'REFUSED', member, error },
+      };
+    // A learner that was shut down remains a member until autopilot removes it.
+    else if (state === 'ready' && members.find((each) => each.name === member)?.voter !== false)
+      yield { afterMs: lastingMs, message: 'a member needs attention', fields: { warning: 'MEMBER', member, error } };
+  }
+}
