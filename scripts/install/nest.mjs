@@ -7,8 +7,7 @@ import { pinned } from './integrations.mjs';
 
 /** What Nest 11 needs besides the libraries of the integrations. */
 export const nest11 = [
-  ...pinned('@nestjs/terminus'),
-  '@nestjs/testing@11.2.14',
+  ...pinned('@nestjs/terminus', '@nestjs/testing'),
   '@types/jest@30',
   'ts-jest@29.4.15',
   'typescript@5.9',
