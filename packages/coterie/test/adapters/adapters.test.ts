@@ -7,10 +7,12 @@ import { createCache } from 'cache-manager';
 import session from 'express-session';
 import fastify from 'fastify';
 import Keyv from 'keyv';
+import { Keyv as Keyv6 } from 'keyv6';
 import { createStorage } from 'unstorage';
 import { afterAll, describe, expect, test, vi } from 'vitest';
 import { CallOrder } from '../../src/adapters/call-order.js';
 import { CoterieStore } from '../../src/express-session.js';
+import { openPeer } from '../../src/index.js';
 import { KeyvCoterie } from '../../src/keyv.js';
 import { openStore } from '../../src/mvcc.js';
 import { coterieDriver } from '../../src/unstorage.js';
@@ -106,6 +108,58 @@ describe('keyv', () => {
     expect(await cache.mget(['none', 'a'])).toEqual([undefined, { n: 1 }]);
     await cache.set('a', 2, 0.5);
     await vi.waitFor(async () => expect((await kv.range({ all: true }, { countOnly: true })).count).toBe(0), 20_000);
+  });
+
+  test('clears and lists only its own namespace under Keyv 6, with the keys of 0.4.0', async () => {
+    const kv = view();
+    const [users, plain] = [new Keyv6(new KeyvCoterie(kv), { namespace: 'users' }), new Keyv6(new KeyvCoterie(kv))];
+    const stored = async () => (await kv.range({ all: true })).entries.map(({ key }) => key);
+    await kv.put('keyv//users::ann', { value: 'pro' });
+    await Promise.all([users.set('bob', 'free'), plain.set('page', 'html')]);
+    const listed: unknown[] = [];
+    for await (const entry of plain.iterator()) listed.push(entry);
+    await plain.clear();
+    expect(await stored()).toEqual(['keyv//users::ann', 'keyv//users::bob']);
+    expect([listed, await users.get('ann'), await users.delete('ann')]).toEqual([[['page', 'html']], 'pro', true]);
+    await plain.set('page', 'html');
+    await users.clear();
+    expect(await stored()).toEqual(['keyv//page']);
+  });
+
+  test('clears keys that contain :: under Keyv 5 without a namespace', async () => {
+    const keyv = new Keyv({ store: new KeyvCoterie(view()), namespace: undefined as never });
+    await keyv.set('::1', 'local');
+    await keyv.clear();
+    expect(await keyv.get('::1')).toBeUndefined();
+  });
+
+  test('deletes the old value and warns when cache-manager sets one that is too large', async () => {
+    const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+    await using kv = await openPeer({ name: 'a', cluster: { id: 'cache', solo: true }, logger });
+    const cache = createCache({ stores: [new Keyv({ store: new KeyvCoterie(kv) })] });
+    await cache.set('page', 'old');
+    logger.warn.mockClear();
+    await cache.set('page', 'secret'.repeat(200_000));
+    expect(await cache.get('page')).toBeUndefined();
+    expect(logger.warn).toHaveBeenCalledExactlyOnceWith(expect.anything(), expect.stringContaining('too large'));
+    expect(JSON.stringify(logger.warn.mock.calls)).not.toContain('secret');
+  });
+
+  test('deletes before later calls when a value is too large, and not after other errors', async () => {
+    await using kv = await openStore({ limits: { valueBytes: 1_000 } });
+    const store = new KeyvCoterie(kv);
+    const large = () => store.set('k', 'é'.repeat(600)).catch((error: unknown) => (error as CoterieError).code);
+    expect(await Promise.all([store.set('k', 'old'), large(), store.get('k')])).toEqual([
+      true,
+      'ERR_TOO_LARGE',
+      undefined,
+    ]);
+    await Promise.all([large(), large(), store.set('k', 'later')]);
+    const invalid = () => expect(store.set('k', {} as never)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' });
+    await invalid();
+    expect(await store.get('k')).toBe('later');
+    await Promise.all([large(), invalid()]);
+    expect(await store.get('k')).toBeUndefined();
   });
 
   test('clears more than one page, and only its namespace, also without key prefixes', async () => {

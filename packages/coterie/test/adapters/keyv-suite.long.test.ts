@@ -6,6 +6,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import Keyv from 'keyv';
+import { Keyv as Keyv6 } from 'keyv6';
 import * as vitest from 'vitest';
 import { openPeer } from '../../src/index.js';
 import { KeyvCoterie } from '../../src/keyv.js';
@@ -37,7 +38,15 @@ const peer = await openPeer({ name: 'one', cluster: { id: 'keyv', solo: true } }
 vitest.afterAll(() => peer.close());
 
 // Some of the suite's tests expect a read to take less than a TTL of 100 ms.
-vitest.describe("Keyv's test suite", { retry: 2 }, () => {
-  published.default(vitest, Keyv, () => new KeyvCoterie(peer));
-  published.keyvIteratorTests(vitest, Keyv, () => new KeyvCoterie(peer));
+vitest.describe.each([
+  [5, Keyv],
+  [6, Keyv6 as unknown as typeof Keyv],
+])("Keyv's test suite with Keyv %i", { retry: 2 }, (version, keyv) => {
+  // The suite is that of Keyv 5. Keyv 6 returns one result for each key, whatever the adapter.
+  vitest.beforeEach(({ task, skip }) =>
+    skip(version === 6 && task.name === '.deleteMany([keys]) with nonexistent keys resolves to false'),
+  );
+  const store = () => new KeyvCoterie(peer, { prefix: `${version}/` });
+  published.default(vitest, keyv, store);
+  published.keyvIteratorTests(vitest, keyv, store);
 });
