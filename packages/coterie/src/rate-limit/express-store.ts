@@ -26,7 +26,10 @@ export class CoterieRateLimitStore {
   }
 
   /** Called by the middleware. Limiters with another window or limit get counters of their own. */
-  init({ windowMs, limit }: { windowMs: number; limit?: unknown }): void {
+  init({ windowMs: given, limit }: { windowMs: number | string; limit?: unknown }): void {
+    // The middleware passes on what it was given, such as an environment variable.
+    const windowMs = Number(given);
+    if (typeof given === 'string' && !(windowMs > 0)) throw invalid('windowMs', 'must be a positive number of ms');
     const scope = `express/${windowMs}-${typeof limit === 'number' ? limit : ''}/`;
     if ((this.#limiter?.scope ?? scope) !== scope)
       throw invalid('store', 'is used by another limiter: create one for each');

@@ -57,6 +57,16 @@ describe('express-rate-limit', () => {
     expect([...statuses, (await fetch(urls[1]!)).status]).toEqual([200, 200, 429, 200]);
   });
 
+  test('accepts windowMs as a string of digits, and names the option for other strings', async () => {
+    const kv = twoViews()[0]!;
+    const store = new CoterieRateLimitStore(kv);
+    rateLimit({ windowMs: '60000' as never, store });
+    expect((await store.increment('k')).totalHits).toBe(1);
+    await cluster.advance(61_000);
+    expect(await store.get('k')).toBeUndefined();
+    for (const text of ['15m', '']) expect(() => storeOn(kv, text as never)).toThrow('windowMs');
+  });
+
   test('numbers concurrent hits without gaps, in one commit for each process', async () => {
     const [a, b] = twoViews();
     const stores = [storeOn(a!), storeOn(b!)];
