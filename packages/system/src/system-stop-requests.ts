@@ -13,7 +13,7 @@ interface Channel {
 
 /**
  * Listens for signals, and for the message `shutdown`, which PM2 sends in place of SIGINT with its option
- * `shutdown_with_message`. That is its only graceful stop on Windows.
+ * `shutdown_with_message`, or any value in `PM2_KILL_USE_MESSAGE`. That is its only graceful stop on Windows.
  *
  * @returns a function that removes the listeners
  */
@@ -27,7 +27,8 @@ export function onStopRequest(
   for (const signal of signals) process.on(signal, listener);
   // PM2 passes its options in the environment. Elsewhere, a listener would consume the messages that arrive before the
   // application listens.
-  let channel = process.env['shutdown_with_message'] === 'true' ? (process.channel as Channel | undefined) : undefined;
+  const byMessage = process.env['shutdown_with_message'] === 'true' || Boolean(process.env['PM2_KILL_USE_MESSAGE']);
+  let channel = byMessage ? (process.channel as Channel | undefined) : undefined;
   if (channel) process.on('message', onMessage);
   channel?.unrefCounted?.();
   return () => {

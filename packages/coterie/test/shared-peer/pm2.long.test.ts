@@ -27,6 +27,15 @@ function request(port: number): Promise<string | undefined> {
 
 // On Windows, all PM2 daemons of a machine use the same named pipes, whatever their PM2_HOME.
 describe.skipIf(process.platform === 'win32')('PM2 in cluster mode', () => {
+  it('closes a worker gracefully with PM2_KILL_USE_MESSAGE', async () => {
+    const [[options], [port], home] = [await hostOptions(1), await freePorts(1), temporaryFolder()];
+    const pm2 = ownPm2(home, { PM2_KILL_USE_MESSAGE: '1', SHARED_OPTIONS: JSON.stringify(options), HTTP_PORT: port });
+    await pm2('start', workerFile, '--instances', '1', '--kill-timeout', '15000');
+    await vi.waitFor(async () => expect(await request(port!)).toBeUndefined(), { timeout: 120_000 });
+    await pm2('stop', 'all');
+    expect(fs.readFileSync(path.join(home, 'pm2.log'), 'utf8').includes('SIGKILL')).toBe(false);
+  }, 180_000);
+
   it.each([1, 3] as const)(
     'fails no request during reloads of %i host(s)',
     async (count) => {

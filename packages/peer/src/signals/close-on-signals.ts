@@ -48,7 +48,7 @@ const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder
  * The application's own handlers for these signals keep working. They receive the signal again once everything is
  * closed, and then decide whether the process exits.
  *
- * Under PM2 with `shutdown_with_message`, the message `shutdown` counts as SIGINT.
+ * Under PM2 with `shutdown_with_message` or `PM2_KILL_USE_MESSAGE`, the message `shutdown` counts as SIGINT.
  *
  * @returns a disposable that removes the handlers
  * @throws CoterieError ERR_INVALID_ARGUMENT for an item that cannot be closed, or invalid `signals` or `timeoutMs`.
