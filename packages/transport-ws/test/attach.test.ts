@@ -1,7 +1,9 @@
-import { createServer, type Server } from 'node:http';
+import { once } from 'node:events';
+import { Agent, createServer, request, type IncomingMessage, type Server } from 'node:http';
 import { connect } from 'node:net';
 import { PassThrough } from 'node:stream';
-import { describe, expect, it } from 'vitest';
+import { text } from 'node:stream/consumers';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { listen, open, pause, quick, until, type End } from './ends.js';
 
@@ -70,6 +72,38 @@ describe('attached to the application\u2019s server', () => {
       late.handleUpgrade(request, socket, head, (ws) => ws.send('late'));
     });
     expect(await knock(port, '/three')).toBe('late');
+  });
+
+  it('leaves requests that offer h2c to the application, also on an earlier connection', async () => {
+    const server = createServer((incoming, response) => incoming.pipe(response));
+    const [port, agent] = [await listen(server), new Agent({ keepAlive: true })];
+    onTestFinished(() => agent.destroy());
+    const post = async (path: string): Promise<string> => {
+      const headers = { connection: 'Upgrade, HTTP2-Settings', upgrade: 'h2c', 'http2-settings': 'AAMAAABk' };
+      const sent = request({ host: '127.0.0.1', port, path, method: 'POST', headers, agent }).end('body');
+      return text((await once(sent, 'response'))[0] as IncomingMessage);
+    };
+    await post('/orders');
+    const a = await open(1, { listen: { server, path: '/one' } });
+    await link(a, await open(2, { listen: { server, path: '/two' } }));
+    expect([await post('/orders'), await post('/one')]).toEqual(['body', 'body']);
+    await a.transport.close();
+    expect(await post('/orders')).toBe('body');
+    server.on('upgrade', (_request, socket) => socket.end('HTTP/1.1 200 OK\r\n\r\nlistener'));
+    expect(await post('/orders')).toBe('listener');
+  });
+
+  it.runIf('shouldUpgradeCallback' in createServer())('is reachable despite a shouldUpgradeCallback', async () => {
+    const options: object = { shouldUpgradeCallback: ({ url }: IncomingMessage) => url === '/chat' };
+    const server = createServer(options, (_request, response) => response.end());
+    const port = await listen(server);
+    new WebSocketServer({ server }).on('connection', (ws) => ws.send('chat'));
+    const a = await open(1, { listen: { server, path: '/one' } });
+    const b = await open(2, { listen: { server, path: '/two' } });
+    await link(a, b);
+    expect([await knock(port, '/chat'), await knock(port, '/other')]).toEqual(['chat', '200']);
+    for (const { transport } of [b, a]) await transport.close();
+    expect(server).toMatchObject(options);
   });
 
   it('gives everything back when it closes, and the server goes on', async () => {
