@@ -45,8 +45,8 @@ export async function serveEtcd(peer: Peer, options: EtcdOptions = {}): Promise<
   const stopping = new AbortController();
   const routes = routesOf(host, settings, authenticator, stopping.signal);
   const dispatcher = new Dispatcher(peer, authenticator, settings, host);
-  const http2 = new GrpcTransport(routes.grpc, dispatcher, settings.limits);
   const http1 = new JsonTransport(routes.json, dispatcher, settings);
+  const http2 = new GrpcTransport(routes.grpc, dispatcher, settings.limits, http1);
   let listener: Listener | undefined;
   let hook: Disposable | undefined;
   let closing: Promise<void> | undefined;

@@ -231,11 +231,11 @@ describe('a connection', () => {
     expect(raw.session.remoteSettings.initialWindowSize).toBe(2 << 20);
   });
 
-  it('gets an explanation for JSON over HTTP/2', async () => {
+  it('gets its JSON stream closed if it keeps sending after the response', async () => {
     const { session } = new RawClient((await serve()).gateway.port);
-    const stream = session.request({ ':method': 'POST', ':path': '/v3/kv/range' }).end('{}');
-    expect((await once(stream, 'response'))[0]).toMatchObject({ ':status': 415 });
-    expect(await text(stream)).toContain('use HTTP/1.1 for the JSON API');
+    const stream = session.request({ ':method': 'POST', ':path': '/v3/kv/none' });
+    expect((await once(stream, 'response'))[0]).toMatchObject({ ':status': 404 });
+    await once(stream.resume(), 'close');
   });
 
   it('that is half closed gets the answer to a probe, and loses a watch', async () => {

@@ -21,7 +21,7 @@ function forget(this: object): void {
  *
  * @returns whether the request may be served
  */
-export function limitPipelining({ socket }: IncomingMessage, response: ServerResponse): boolean {
+export function limitPipelining({ socket }: Pick<IncomingMessage, 'socket'>, response: ServerResponse): boolean {
   const responses = unanswered.get(socket) ?? new Set();
   unanswered.set(socket, responses.add(response));
   response.once('close', () => responses.delete(response) && pipelined.delete(response));

@@ -4,6 +4,7 @@ import { ExhaustedError, type Allowance, type Budget } from '../budget/budget.js
 import type { Backend, Call, Connection, Method, User } from '../call.js';
 import type { Route } from '../services/routes.js';
 import { lengthOf, type Codec, type LongResponse, type SizeLimit } from '../wire/codec.js';
+import { grpcCodec } from '../wire/grpc-codec.js';
 import type { KeyValue } from '../wire/messages.js';
 import { gatewayError, StatusError } from '../wire/status.js';
 import { Inbox } from './inbox.js';
@@ -140,7 +141,10 @@ export class Exchange implements Call {
   async #unary(run: Extract<Method, { unary: unknown }>['unary']): Promise<void> {
     const { codec, sink } = this.channel;
     this.#arrival = setTimeout(() => this.end(tooSlow()), requestMs);
-    const request = (await this.#inbox.next())?.message ?? this.#route.request.create();
+    const parsed = await this.#inbox.next();
+    // As in grpc-go. In JSON, an empty body is an empty request.
+    if (parsed === undefined && codec === grpcCodec) throw gatewayError('Internal', 'the call has no request message');
+    const request = parsed?.message ?? this.#route.request.create();
     if ((await this.#inbox.next()) !== undefined)
       throw gatewayError('InvalidArgument', 'the body has more than one request');
     clearTimeout(this.#arrival);

@@ -2,7 +2,7 @@
  * etcd's Go client up to 3.4 opens a separate connection for each Status, Defragment or Authenticate call, and sends
  * the whole endpoint URL as `:authority`. Client 3.5.0 always sends a list of endpoints. Both are invalid (RFC 9113
  * §8.3.1). Go servers accept them, but Node resets the stream and has no option against that. So the header is replaced
- * in the connection's first request, before Node's HTTP/2 server receives the bytes. The gateway does not use it.
+ * in the connection's first request, before Node's HTTP/2 server receives the bytes. gRPC calls do not use it.
  */
 
 export const prefaceBytes = 24;
@@ -42,7 +42,7 @@ export function authorityRepair(): (chunk: Buffer) => Buffer {
 function withValidAuthority(frame: Buffer): Buffer {
   const literalAuthority = 0x41;
   if ((frame[4]! & paddedOrPriority) !== 0) return frame;
-  for (let at = frameHeadBytes; at + 1 < frame.length;) {
+  for (let at = frameHeadBytes, hasPath = false; at + 1 < frame.length;) {
     const field = frame[at++]!;
     if (field > 0x80 && field < 0xff) continue;
     const length = frame[at]! & 0x7f;
@@ -50,11 +50,13 @@ function withValidAuthority(frame: Buffer): Buffer {
     // Only a literal with an indexed name and a one-byte length is understood.
     if (field <= 0x40 || field >= 0x7f || length === 0 || length === 0x7f || end > frame.length) break;
     if (field === literalAuthority) {
+      // grpc-go sends the path first. curl and browsers do not, and a fallback handler may need their authority.
+      if (!hasPath) break;
       const repaired = Buffer.concat([frame.subarray(0, at), Buffer.from('\x01a', 'latin1'), frame.subarray(end)]);
       repaired.writeUIntBE(repaired.length - frameHeadBytes, 0, 3);
       return repaired;
     }
-    at = end;
+    [at, hasPath] = [end, true];
   }
   return frame;
 }

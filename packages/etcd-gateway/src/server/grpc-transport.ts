@@ -9,6 +9,7 @@ import { grpcCodec } from '../wire/grpc-codec.js';
 import { gatewayError, StatusError } from '../wire/status.js';
 import type { Dispatcher } from './dispatcher.js';
 import { waitingCalls, type Channel } from './exchange.js';
+import type { JsonTransport } from './json-transport.js';
 import { PacedSocket } from './paced-socket.js';
 
 /** The receive windows. Requests are read as they arrive, so a window limits the rate and holds no memory. */
@@ -31,7 +32,8 @@ const resetsPerMs = 30 / 1_000;
 const bytesPerStream = 256 << 10;
 /** The concurrent streams that clients expect at least (RFC 9113 §6.5.2). */
 const streamsMin = 100;
-const lastingCalls = /\/(?:Watch|LeaseKeepAlive|Snapshot|Lock|Campaign|Observe)$/;
+/** The paths of gRPC and of JSON. */
+const lastingCalls = /\/(?:Watch|Lease\/?KeepAlive|Snapshot|Lock|Campaign|Observe)$/i;
 
 const encodings = ['identity', 'deflate', 'gzip'];
 const responseHeaders = { ':status': 200, 'content-type': 'application/grpc' };
@@ -40,16 +42,18 @@ const withTrailers = { waitForTrailers: true, sendDate: false };
 const ok = { 'grpc-status': '0' };
 const ignore = (): void => undefined;
 
-/** Serves gRPC on connections that the listener has accepted. */
+/** Serves gRPC on connections that the listener has accepted, and passes other HTTP/2 requests on. */
 export class GrpcTransport {
   readonly #server: Http2Server;
   readonly #routes: Routes;
   readonly #dispatcher: Dispatcher;
+  readonly #json: JsonTransport;
   readonly #sessions = new Set<ServerHttp2Session>();
   readonly #pacer = new Pacer();
   readonly #streams: { readonly first: number; readonly max: number };
 
-  constructor(routes: Routes, dispatcher: Dispatcher, limits: Required<EtcdLimits>) {
+  constructor(routes: Routes, dispatcher: Dispatcher, limits: Required<EtcdLimits>, json: JsonTransport) {
+    this.#json = json;
     this.#routes = routes;
     this.#dispatcher = dispatcher;
     const first = Math.min(limits.streams, Math.max(streamsMin, Math.floor(limits.memoryBytes / bytesPerStream)));
@@ -79,7 +83,14 @@ export class GrpcTransport {
       opened.on('error', ignore).once('close', () => this.#sessions.delete(opened));
       let [lasting, streams] = [0, this.#streams.first];
       opened.on('stream', (stream, headers) => {
-        this.#serve(stream, headers, connection, lasting);
+        stream.on('error', ignore);
+        // The client may have cancelled the call in the same packet.
+        if (stream.closed || stream.destroyed) return;
+        if (headers['content-type']?.startsWith('application/grpc')) this.#serve(stream, headers, connection, lasting);
+        else {
+          if (!stream.endAfterHeaders) stream.once('finish', () => stopRequests(stream));
+          this.#json.acceptStream(stream, headers, socket, connection);
+        }
         if (stream.destroyed || !lastingCalls.test(headers[':path'] ?? '')) return;
         stream.once('close', () => lasting--);
         if (++lasting <= streams / 2 || streams === this.#streams.max) return;
@@ -97,14 +108,10 @@ export class GrpcTransport {
   }
 
   #serve(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, connection: Connection, lasting: number): void {
-    stream.on('error', ignore);
-    // The client may have cancelled the call in the same packet.
-    if (stream.closed || stream.destroyed) return;
     const channel = new GrpcChannel(stream, headers, connection);
     const route = this.#routes.get(headers[':path']) ?? gatewayError('Unimplemented', 'there is no such call');
     const encoding = headers['grpc-encoding']?.toString() ?? 'identity';
-    if (headers['content-type']?.startsWith('application/grpc') !== true) channel.refuseContentType();
-    else if (route instanceof StatusError) channel.end(route);
+    if (route instanceof StatusError) channel.end(route);
     else if (lasting >= Math.max(1, Math.floor((this.#streams.max * 7) / 8)) && waitingCalls.test(route.name)) {
       const text = `the connection has ${lasting} streams and waiting calls (limit streams)`;
       channel.end(gatewayError('unary' in route ? 'ResourceExhausted' : 'Unavailable', text));
@@ -142,22 +149,14 @@ class GrpcChannel implements Channel {
     const status = error === undefined ? ok : trailersOf(error);
     if (!stream.headersSent) {
       stream.respond({ ...responseHeaders, ...status }, { endStream: true });
-      this.#stopRequests();
+      stopRequests(stream);
       return;
     }
     stream.once('wantTrailers', () => {
       stream.sendTrailers(status);
-      this.#stopRequests();
+      stopRequests(stream);
     });
     stream.end();
-  }
-
-  refuseContentType(): void {
-    const message = 'coterie: HTTP/2 serves only application/grpc: use HTTP/1.1 for the JSON API';
-    this.sink.respond({ ':status': 415, 'content-type': 'application/json' });
-    // Node has already ended the response to a HEAD request.
-    if (!this.sink.writableEnded) this.sink.end(JSON.stringify({ error: message, message, code: 3 }));
-    this.#stopRequests();
   }
 
   expired(): StatusError {
@@ -167,14 +166,13 @@ class GrpcChannel implements Channel {
   #isOpen(): boolean {
     return !this.sink.closed && !this.sink.destroyed;
   }
+}
 
-  /** Closes a stream whose client keeps sending (RFC 9113 §8.1). An immediate reset can overtake the status. */
-  #stopRequests(): void {
-    const stream = this.source;
-    if (stream.readableEnded) return;
-    const timer = setTimeout(() => stream.close(), lingerMs);
-    stream.resume().once('close', () => clearTimeout(timer));
-  }
+/** Closes a stream whose client keeps sending (RFC 9113 §8.1). An immediate reset can overtake the status. */
+function stopRequests(stream: ServerHttp2Stream): void {
+  if (stream.readableEnded) return;
+  const timer = setTimeout(() => stream.close(), lingerMs);
+  stream.resume().once('close', () => clearTimeout(timer));
 }
 
 /** The message is percent-encoded UTF-8. */

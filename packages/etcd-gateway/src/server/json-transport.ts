@@ -1,4 +1,5 @@
 import { createServer, STATUS_CODES, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
+import { Http2ServerRequest, Http2ServerResponse, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { Peer } from '@coterie/peer';
 import { gatewayHostOf } from '@coterie/peer/gateway';
@@ -12,6 +13,7 @@ import type { Routes } from '../services/routes.js';
 import { jsonCodec } from '../wire/json-codec.js';
 import { etcdError, gatewayError, StatusError } from '../wire/status.js';
 import type { Dispatcher } from './dispatcher.js';
+import { relay } from './relay.js';
 
 interface Client {
   readonly connection: Connection;
@@ -34,9 +36,10 @@ const contentType = { 'content-type': 'application/json' };
 /** nginx would otherwise buffer the responses. */
 const streamHeaders = { ...contentType, 'x-accel-buffering': 'no' };
 
-/** Serves etcd's JSON API, `/version` and `/health` over HTTP/1.1, on connections that the listener has accepted. */
+/** Serves etcd's JSON API, `/version` and `/health` on connections that the listener has accepted. */
 export class JsonTransport {
   readonly #server: Server;
+  readonly #fallback: Server;
   readonly #routes: Routes;
   readonly #dispatcher: Dispatcher;
   readonly #settings: Settings;
@@ -51,6 +54,11 @@ export class JsonTransport {
       const connection = this.#track(request.socket, response);
       if (connection === undefined) return;
       this.#serve(request, response, connection).catch((error: unknown) => fail(response, dispatcher.statusOf(error)));
+    });
+    this.#fallback = createServer((request, response) => {
+      (async () => settings.fallback?.(request, response))().catch((error: unknown) =>
+        fail(response, dispatcher.statusOf(error)),
+      );
     });
   }
 
@@ -68,20 +76,35 @@ export class JsonTransport {
     socket.resume();
   }
 
+  /** Serves an HTTP/2 request through Node's compatibility API, which has all that the gateway's own paths use. */
+  acceptStream(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, socket: Socket, connection: Connection): void {
+    const request = new Http2ServerRequest(stream, headers, {}, []) as unknown as IncomingMessage;
+    const response = new Http2ServerResponse(stream) as unknown as ServerResponse;
+    const fallback = this.#settings.fallback && (() => relay(request, response, socket, this.#fallback));
+    this.#serve(request, response, connection, fallback).catch((error: unknown) =>
+      fail(response, this.#dispatcher.statusOf(error)),
+    );
+  }
+
   /** Closes each connection when its calls have ended. */
   close(): void {
     this.#closing = true;
     for (const [socket, { calls }] of this.#connections) if (calls.size === 0) socket.destroySoon();
   }
 
-  async #serve(request: IncomingMessage, response: ServerResponse, connection: Connection): Promise<void> {
+  async #serve(
+    request: IncomingMessage,
+    response: ServerResponse,
+    connection: Connection,
+    fallback = this.#settings.fallback,
+  ): Promise<void> {
     await pacer.turn();
     if (request.socket.destroyed) return;
     const [, path = '', query = ''] = /^(?:https?:\/\/[^/?]*)?([^?]*)\??(.*)$/.exec(request.url ?? '') ?? [];
     const name = apiPath.exec(path)?.[1];
     if (name === undefined && path !== '/version' && path !== '/health') {
-      if (this.#settings.fallback === undefined) throw gatewayError('NotFound', 'there is no such path');
-      await this.#settings.fallback(request, response);
+      if (fallback === undefined) throw gatewayError('NotFound', 'there is no such path');
+      await fallback(request, response);
       return;
     }
     if (this.#answerBrowser(request, response)) return;
@@ -178,7 +201,9 @@ async function respondWithHealth(response: ServerResponse, backend: Backend, que
 
 function respond(response: ServerResponse, status: number, json: object): void {
   const body = Buffer.from(JSON.stringify(json));
-  response.writeHead(status, { ...contentType, 'content-length': body.length }).end(body);
+  response.writeHead(status, { ...contentType, 'content-length': body.length });
+  // Over HTTP/2, a body would reset the stream.
+  response.end(response.req.method === 'HEAD' ? undefined : body);
 }
 
 function fail(response: ServerResponse, error: StatusError, status = error.httpStatus, waitMs?: number): void {

@@ -16,7 +16,7 @@ const handshakeMs = 10_000;
 const tcpKeepAliveMs = 30_000;
 const reloadMs = 10_000;
 
-/** Listens on one port, terminates TLS, and passes each connection to gRPC or JSON by its first bytes. */
+/** Listens on one port, terminates TLS, and passes each connection to HTTP/2 or HTTP/1.1 by its first bytes. */
 export class Listener {
   readonly #server: Server;
   readonly #settings: Settings;
@@ -80,8 +80,8 @@ export class Listener {
       ...credentials.options,
       requestCert: credentials.options.ca !== undefined,
       rejectUnauthorized: requireClientCert,
-      // gRPC clients offer only h2. curl and browsers offer both, and must get HTTP/1.1 for the JSON API.
-      ALPNProtocols: ['http/1.1', 'h2'],
+      // As in etcd. Some gRPC clients and proxies offer both, and gRPC needs h2.
+      ALPNProtocols: ['h2', 'http/1.1'],
       handshakeTimeout: handshakeMs,
     });
     server.on('secureConnection', (socket) => this.#accept(socket));
