@@ -3,26 +3,22 @@ import { setTimeout } from '@coterie/system';
 import { Adapter, type BroadcastOptions, type Room, type Session } from 'socket.io-adapter';
 import { offsetText } from './backlog.js';
 import type { Channel, Message, Receiver } from './channel.js';
+import { acksOf, checkSocket, emitFromServer, namespacesOf, recoveryOf, sendPacket } from './internals.js';
+import { toText } from './message-text.js';
 import { Recovery, type RecoverableSocket, type SavedSession } from './recovery.js';
 
 /** What an adapter uses of a namespace, which `socket.io-adapter` leaves untyped. */
 export interface Namespace {
   readonly name: string;
   readonly adapter?: unknown;
-  readonly server: {
-    readonly _opts: { connectionStateRecovery?: { maxDisconnectionDuration: number } };
-    readonly _nsps: Map<string, Namespace>;
-  };
+  readonly server: object;
   readonly sockets: ReadonlyMap<string, Socket>;
   listenerCount(event: unknown): number;
-  _onServerSideEmit(args: unknown[]): void;
 }
 
 interface Socket extends RecoverableSocket {
   readonly handshake: { readonly auth: unknown };
   readonly data: unknown;
-  readonly acks: Map<number | undefined, unknown>;
-  packet(packet: Packet): void;
 }
 
 interface Packet {
@@ -50,7 +46,7 @@ export class CoterieAdapter extends Adapter {
   constructor(namespace: Namespace, channel: Channel) {
     super(namespace);
     this.#channel = channel;
-    const recovery = namespace.server._opts.connectionStateRecovery;
+    const recovery = recoveryOf(namespace.server);
     if (recovery) this.#recovery = new Recovery(channel, namespace.name, recovery.maxDisconnectionDuration);
     channel.receivers.set(namespace.name, this.#receiver);
     channel.adapters.add(this);
@@ -63,11 +59,11 @@ export class CoterieAdapter extends Adapter {
     adapters.delete(this);
     if (adapters.size === 0) return this.#channel.close();
     const { name, server } = this.nsp;
-    const current = server._nsps.get(name) ?? this.nsp;
+    const current = namespacesOf(server).get(name) ?? this.nsp;
     // `io.close()` closes all namespaces at once. They keep receiving, because clients can still connect.
     await Promise.resolve();
     // Socket.IO removes an empty namespace by name, even if a newer one has that name by now.
-    if (current !== this.nsp && !server._nsps.has(name)) server._nsps.set(name, current);
+    if (current !== this.nsp && !namespacesOf(server).has(name)) namespacesOf(server).set(name, current);
     if (this.#channel.closing === undefined && receivers.get(name) === this.#receiver) receivers.delete(name);
   }
 
@@ -182,10 +178,22 @@ export class CoterieAdapter extends Adapter {
     void super.addAll(id, rooms);
     const socket = this.nsp.sockets.get(id);
     if (socket === undefined) return;
-    for (const data of this.#recovery?.connect(socket) ?? []) socket.packet({ type: eventPacket, data });
+    try {
+      // There is no socket to check at the start, and Socket.IO would not catch the error.
+      if (rooms.has(id)) checkSocket(socket, this.#recovery !== undefined);
+    } catch (error) {
+      this.#channel.parts.report('this Socket.IO is not supported', error);
+    }
+    for (const data of this.#recovery?.connect(socket) ?? []) sendPacket(socket, { type: eventPacket, data });
+    this.#recovery?.join(id, rooms);
     // Socket.IO has removed this dynamic namespace as empty while the socket was connecting. It must reconnect.
     if (!this.#channel.adapters.has(this) && this.#channel.closing === undefined)
       void Promise.resolve().then(() => socket.conn.close());
+  }
+
+  override del(id: string, room: Room): void {
+    this.#recovery?.leave(id, room);
+    void super.del(id, room);
   }
 
   override delAll(id: string): void {
@@ -213,21 +221,43 @@ export class CoterieAdapter extends Adapter {
     if (type === 'broadcast' && request !== undefined) return this.#collectAcks(data as Packet, opts, request, sender);
     if (type === 'emit' && request !== undefined && this.nsp.listenerCount((data as unknown[])[0]) > 0)
       return new Promise((resolve) => {
-        this.nsp._onServerSideEmit([...(data as unknown[]), (reply: unknown) => resolve([reply])]);
+        emitFromServer(this.nsp, [...(data as unknown[]), (reply: unknown) => resolve([reply])]);
       });
     if (type === 'fetch')
       return ((await super.fetchSockets(opts)) as Socket[]).map(({ id, handshake, rooms, data }) => {
         const auth = isDeeper(handshake.auth, authDepthMax) ? {} : handshake.auth;
         // Some session middlewares attach their store, which has cycles.
-        return { id, handshake: { ...handshake, auth, sessionStore: undefined }, rooms: [...rooms], data };
+        return {
+          id,
+          handshake: { ...handshake, auth, sessionStore: undefined },
+          rooms: [...rooms],
+          data: this.#sendable(data),
+        };
       });
     if (type === 'broadcast') this.#deliver(data as Packet, opts);
-    else if (type === 'emit') this.nsp._onServerSideEmit(data as unknown[]);
+    else if (type === 'emit') emitFromServer(this.nsp, data as unknown[]);
     else if (type === 'save') await this.#recovery?.release(data as string);
     else if (type === 'join') super.addSockets(opts, data as Room[]);
     else if (type === 'leave') super.delSockets(opts, data as Room[]);
     else if (type === 'disconnect') super.disconnectSockets(opts, data as boolean);
     return [];
+  }
+
+  /** Omits the properties of `socket.data` that have no JSON form, such as a timer. They would fail the whole reply. */
+  #sendable(data: unknown): unknown {
+    const hasText = (value: unknown): boolean => {
+      try {
+        return toText([value]) !== '';
+      } catch (error) {
+        // The error's message can quote the data.
+        this.#channel.parts.report(
+          'fetchSockets omits a part of socket.data that has no JSON form',
+          (error as Error).name,
+        );
+        return false;
+      }
+    };
+    return hasText(data) ? data : Object.fromEntries(Object.entries(data as object).filter(hasText));
   }
 
   #collectAcks(packet: Packet, opts: BroadcastOptions, request: number, sender: string): number[] {
@@ -244,7 +274,7 @@ export class CoterieAdapter extends Adapter {
     super.broadcastWithAck(packet, opts, (clients) => (missing = clients), ack);
     // Socket.IO forgets unanswered callbacks only on the server that has sent the broadcast.
     setTimeout(() => {
-      if (missing > 0) for (const socket of this.nsp.sockets.values()) socket.acks.delete(packet.id);
+      if (missing > 0) for (const socket of this.nsp.sockets.values()) acksOf(socket).delete(packet.id);
     }, opts.flags?.timeout).unref();
     return [missing];
   }

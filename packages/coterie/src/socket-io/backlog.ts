@@ -21,6 +21,12 @@ export interface Offset {
   readonly sequence: number;
 }
 
+/** A client's rooms, each with the offset at which it joined. A session of 0.4.0 has no offsets. */
+export type Rooms = Map<string, Offset | undefined>;
+
+const isAfter = (offset: Offset | undefined, { sender, sequence }: Kept, position: number): boolean =>
+  offset === undefined || (sender === offset.sender ? sequence > offset.sequence : position > offset.position);
+
 /** The form in which a client stores an offset. */
 export const offsetText = ({ position, sender, sequence }: Offset): string => `${position}-${sender}-${sequence}`;
 
@@ -79,26 +85,22 @@ export class Backlog {
    *
    * @param position how far this server has read the log
    */
-  missed(
-    offset: Offset,
-    position: number,
-    namespace: string,
-    rooms: ReadonlySet<string>,
-  ): [Kept, Offset][] | undefined {
+  missed(offset: Offset, position: number, namespace: string, rooms: Rooms): [Kept, Offset][] | undefined {
     if (offset.position < this.#completeAfter || offset.position > position) return undefined;
-    const isMissed = (kept: Kept): boolean =>
+    const isMissed = (kept: Kept, keptAt: number): boolean =>
       kept.namespace === namespace &&
-      (kept.sender !== offset.sender || kept.sequence > offset.sequence) &&
-      (kept.rooms.length === 0 || kept.rooms.some((room) => rooms.has(room))) &&
+      isAfter(offset, kept, keptAt) &&
+      (kept.rooms.length === 0 ||
+        kept.rooms.some((room) => rooms.has(room) && isAfter(rooms.get(room), kept, keptAt))) &&
       !kept.except.some((room) => rooms.has(room));
     const missed: [Kept, Offset][] = [];
     for (let at = this.#entries.length - 1; (this.#entries[at]?.position ?? -1) > offset.position; at--) {
       const entry = this.#entries[at]!;
-      if (isMissed(entry.kept)) missed.push([entry.kept, { ...offset, position: entry.position }]);
+      if (isMissed(entry.kept, entry.position)) missed.push([entry.kept, { ...offset, position: entry.position }]);
     }
     missed.reverse();
     for (const kept of this.uncommitted.values())
-      if (isMissed(kept)) missed.push([kept, { position, sender: kept.sender, sequence: kept.sequence }]);
+      if (isMissed(kept, Infinity)) missed.push([kept, { position, sender: kept.sender, sequence: kept.sequence }]);
     return missed;
   }
 }

@@ -7,6 +7,7 @@ import { adapterView } from '../adapters/text-store.js';
 import { CoterieAdapter, type Namespace } from './adapter.js';
 import { Backlog } from './backlog.js';
 import { Channel } from './channel.js';
+import { checkNamespace, recoveryOf } from './internals.js';
 
 /** Options of {@link createAdapter}. */
 export interface CoterieAdapterOptions {
@@ -56,12 +57,13 @@ export function createAdapter(kv: AnyKv, options: CoterieAdapterOptions = {}): C
   const open = new Set<Channel>();
   // Socket.IO calls it with `new`, which an arrow function refuses.
   function adapterOf(given: unknown): Adapter {
+    checkNamespace(given as Namespace);
     const { server, name } = given as Namespace;
     for (const each of open) if (each.closing !== undefined) open.delete(each);
     let channel = channels.get(server);
     // A client can open a dynamic namespace while its server closes. Only `io.adapter()` renews the main one.
     if (channel === undefined || (channel.closing !== undefined && name === '/')) {
-      const recovery = server._opts.connectionStateRecovery;
+      const recovery = recoveryOf(server);
       const backlog = recovery ? new Backlog(recovery.maxDisconnectionDuration + noticeMs) : undefined;
       channel = inRootContext(() => new Channel({ kv: view, ttlMs, report, backlog }));
       channels.set(server, channel);

@@ -2,8 +2,9 @@ import { createHash } from 'node:crypto';
 import type { EventEmitter } from 'node:events';
 import type { Session } from 'socket.io-adapter';
 import { storedTtlMs } from '../adapters/text-store.js';
-import { offsetText, parseOffset, type Offset } from './backlog.js';
+import { offsetText, parseOffset, type Offset, type Rooms } from './backlog.js';
 import type { Channel, Message } from './channel.js';
+import { sessionIdOf } from './internals.js';
 import { fromText, toText } from './message-text.js';
 
 /** What Socket.IO saves when a client disconnects. */
@@ -12,9 +13,8 @@ export type SavedSession = Omit<Session, 'missedPackets'>;
 /** What recovery uses of a socket. */
 export interface RecoverableSocket {
   readonly id: string;
-  readonly pid: string;
   readonly rooms: Set<string>;
-  readonly conn: Pick<EventEmitter, 'on' | 'off'> & { close(discard?: boolean): void };
+  readonly conn: Pick<EventEmitter, 'on'> & { close(discard?: boolean): void };
 }
 
 interface Stored extends SavedSession {
@@ -22,6 +22,8 @@ interface Stored extends SavedSession {
   readonly confirmed?: Offset | undefined;
   /** Where the server began to read the log. Offsets that it sent before that have the position 0. */
   readonly start?: Offset;
+  /** For each of `rooms`, the offset at which the client joined it, or '' if that is not known. */
+  readonly joined?: readonly string[];
 }
 
 interface Restored {
@@ -35,11 +37,22 @@ interface Connected {
   readonly socket: RecoverableSocket;
   readonly key: string;
   readonly onPong: () => void;
+  readonly rooms: Rooms;
   confirmed: Offset | undefined;
 }
 
 /** How long the other servers may take to save a session that is not found. */
 const savingMs = 2_000;
+/** By connection. Its namespaces share one listener, because Node warns of more than ten. */
+const pongHandlers = new WeakMap<object, Set<() => void>>();
+
+function listenForPongs(conn: RecoverableSocket['conn']): void {
+  pongHandlers.set(conn, new Set());
+  conn.on('heartbeat', () => pongHandlers.get(conn)!.forEach((handler) => handler()));
+}
+
+const roomsOf = ({ rooms, joined }: Stored): Rooms =>
+  new Map(rooms.map((room, at) => [room, parseOffset(joined?.[at] ?? '')]));
 
 /** Connection state recovery for one namespace. A session is either in the store, or on one server. */
 export class Recovery {
@@ -64,7 +77,9 @@ export class Recovery {
     const key = this.#keyOf(session.pid);
     const start = { ...channel.offset, position: channel.log.firstPosition };
     const write = async (): Promise<void> => {
-      const text = toText({ confirmed: this.#connected.get(session.sid)?.confirmed, start, ...session });
+      const { confirmed, rooms } = this.#connected.get(session.sid) ?? {};
+      const joined = session.rooms.map((room) => rooms?.get(room)).map((offset) => (offset ? offsetText(offset) : ''));
+      const text = toText({ confirmed, start, joined, ...session });
       // After the broadcasts that the client has received, so that a restore finds them in the log and skips them.
       await channel.log.outbox.idle();
       await channel.parts.kv.put(key, text, { ttlMs: this.#ttlMs });
@@ -101,7 +116,7 @@ export class Recovery {
     const { start, confirmed } = stored;
     const position = given.position === 0 && start?.sender === given.sender ? start.position : given.position;
     const offset = confirmed !== undefined && confirmed.position > position ? confirmed : { ...given, position };
-    const missed = this.#missed(offset, new Set(stored.rooms));
+    const missed = this.#missed(offset, roomsOf(stored));
     if (missed === undefined) return undefined;
     this.#restored.set(stored.sid, { stored: { ...stored, confirmed: offset }, missed, offset: channel.offset });
     // Socket.IO would send `missedPackets` before its middlewares can refuse the client.
@@ -120,20 +135,33 @@ export class Recovery {
     };
     const connected: Connected = {
       socket,
-      key: this.#keyOf(socket.pid),
+      key: this.#keyOf(sessionIdOf(socket)),
       onPong,
+      rooms: new Map(restored && [...roomsOf(restored.stored)].filter(([room]) => socket.rooms.has(room))),
       confirmed: restored?.stored.confirmed,
     };
     this.#connected.set(socket.id, connected).set(connected.key, connected);
-    socket.conn.on('heartbeat', onPong);
-    return restored?.missed.concat(this.#missed(restored.offset, socket.rooms) ?? []) ?? [];
+    this.join(socket.id, socket.rooms);
+    if (!pongHandlers.has(socket.conn)) listenForPongs(socket.conn);
+    pongHandlers.get(socket.conn)!.add(onPong);
+    return restored?.missed.concat(this.#missed(restored.offset, connected.rooms) ?? []) ?? [];
+  }
+
+  /** Records when a connected socket joins rooms, so that their earlier broadcasts are not replayed. */
+  join(id: string, added: ReadonlySet<string>): void {
+    const { rooms } = this.#connected.get(id)!;
+    for (const room of added) if (!rooms.has(room)) rooms.set(room, this.#channel.offset);
+  }
+
+  leave(id: string, room: string): void {
+    this.#connected.get(id)?.rooms.delete(room);
   }
 
   /** Called when a socket is gone. If it was never connected, its restored session goes back to the store. */
   forget(id: string): void {
     const [restored, connected] = [this.#restored.get(id), this.#connected.get(id)];
     if (this.#restored.delete(id)) this.save(restored!.stored);
-    connected?.socket.conn.off('heartbeat', connected.onPong);
+    if (connected) pongHandlers.get(connected.socket.conn)!.delete(connected.onPong);
     if (this.#connected.delete(id)) this.#connected.delete(connected!.key);
   }
 
@@ -145,7 +173,7 @@ export class Recovery {
     return entry && (fromText(entry.value) as Stored);
   }
 
-  #missed(offset: Offset, rooms: ReadonlySet<string>): unknown[][] | undefined {
+  #missed(offset: Offset, rooms: Rooms): unknown[][] | undefined {
     const { parts, log } = this.#channel;
     return parts.backlog?.missed(offset, log.position, this.#namespace, rooms)?.map(([kept, after]) => {
       const packet = (fromText(new TextDecoder().decode(kept.json)) as Message).data as { data: unknown[] };

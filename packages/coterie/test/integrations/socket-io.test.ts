@@ -27,6 +27,19 @@ test('bad arguments are refused', () => {
     );
 });
 
+test('a missing private field of Socket.IO is reported with the tested version', async () => {
+  const io = new Server();
+  Object.assign(io.sockets, { _onServerSideEmit: undefined });
+  expect(() => io.adapter(createAdapter(view()))).toThrow(/_onServerSideEmit.*Socket\.IO 4\.8/);
+  const server = await startServer(view());
+  server.io.use((socket, next) => {
+    Reflect.deleteProperty(socket, 'acks');
+    next();
+  });
+  await startClient(server);
+  expect(server.errors).toEqual([expect.stringMatching(/acks.*Socket\.IO 4\.8/)]);
+});
+
 describe('broadcasts', () => {
   test('follow rooms, exclusions, namespaces and the local flag, in call order', async () => {
     const { a, b, ann, bob } = await twoServers();
@@ -108,8 +121,20 @@ describe('requests', () => {
     ]);
     expect(await a.io.of('/only-here').fetchSockets()).toEqual([]);
     expect(await a.io.sockets.adapter.serverCount()).toBe(2);
-    b.io.sockets.sockets.get(bob.id)!.data = { n: 1n };
+    b.io.sockets.sockets.get(bob.id)!.handshake.auth = { n: 1n };
     await expect(a.io.fetchSockets()).rejects.toThrow('BigInt');
+  });
+
+  test('fetch sockets without the properties of their data that have a cycle', async () => {
+    const { a, b, bob } = await twoServers();
+    const socket = b.io.sockets.sockets.get(bob.id)!;
+    const user = { name: 'bob' };
+    Object.assign(socket.data, { user, owner: user, avatar: Buffer.of(1), socket, self: socket.data });
+    expect((await a.io.fetchSockets()).map(({ data }) => data)).toEqual([
+      {},
+      { user, owner: user, avatar: Buffer.of(1) },
+    ]);
+    expect(b.errors).toEqual([expect.stringContaining('socket.data')]);
   });
 
   test('reach other servers, and do not wait for one that departs', async () => {
@@ -206,6 +231,36 @@ describe('connection state recovery', () => {
     await until(() => expect(ann.names()).toEqual(['seen', 'missed', 'live']));
     expect([ann.socket.recovered, ann.socket.id, ann.events[1]![1]]).toEqual([true, ann.id, Buffer.from([1])]);
     expect(c.io.sockets.sockets.get(ann.id)!.data).toEqual({ user: 'ann' });
+  });
+
+  test('does not replay what a room received before the client joined it', async () => {
+    const { a, b, ann } = await twoServers(recovery);
+    const socket = a.io.sockets.sockets.get(ann.id)!;
+    await socket.join('room');
+    socket.emit('seen');
+    await socket.leave('room');
+    await until(() => expect(ann.names()).toEqual(['seen']));
+    b.io.to('room').emit('earlier, from another server');
+    await b.io.fetchSockets();
+    a.io.to('room').emit('earlier, not yet committed');
+    await socket.join('room');
+    ann.drop();
+    await ann.reconnect(b);
+    const recovered = b.io.sockets.sockets.get(ann.id)!;
+    ann.drop();
+    b.io.to('room').emit('missed');
+    await recovered.join('room');
+    await ann.reconnect(a);
+    expect(ann.names()).toEqual(['seen', 'missed']);
+  });
+
+  test('adds one listener to a connection with a dozen namespaces', async () => {
+    const server = await startServer(view(), recovery);
+    const { socket, id } = await startClient(server);
+    const namespaces = Array.from({ length: 12 }, (_, at) => server.io.of(`/${at}`));
+    for (const { name } of namespaces) socket.io.socket(name);
+    await until(() => expect(namespaces.every(({ sockets }) => sockets.size === 1)).toBe(true));
+    expect(server.io.sockets.sockets.get(id)!.conn.listenerCount('heartbeat')).toBe(1);
   });
 
   test('loses and repeats nothing while a client moves between busy servers with slow middlewares', async () => {
