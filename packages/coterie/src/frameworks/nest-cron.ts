@@ -3,6 +3,7 @@ import type { CoterieKv, Logger } from '@coterie/kv';
 import { createCron, type CronJob, type CronRun, type JobOptions } from '@coterie/recipes';
 import { clearTimeout, setTimeout } from '@coterie/system';
 import type { DiscoveryService } from '@nestjs/core';
+import { providersOf } from './nest-internals.js';
 
 /** Options of {@link CoterieCron}: those of a cron job, and its name. */
 export interface CoterieCronOptions extends JobOptions {
@@ -40,16 +41,20 @@ export class CronScheduler {
   readonly #kv: CoterieKv;
   readonly #discovery: DiscoveryService;
   readonly #logger: Logger;
+  readonly #isEnabled: () => Promise<boolean>;
   readonly #stopping = new AbortController();
   readonly #jobs: Promise<CronJob | undefined>[] = [];
 
-  constructor(kv: CoterieKv, discovery: DiscoveryService, logger: Logger) {
+  constructor(kv: CoterieKv, discovery: DiscoveryService, logger: Logger, isEnabled: () => Promise<boolean>) {
+    this.#isEnabled = isEnabled;
     this.#kv = kv;
     this.#discovery = discovery;
     this.#logger = logger;
   }
 
   async onApplicationBootstrap(): Promise<void> {
+    const jobs = this.#find();
+    if (jobs.size === 0 || !(await this.#isEnabled())) return;
     const cron = createCron(this.#kv, { logger: this.#logger });
     const { signal } = this.#stopping;
     const start = async ([name, { expression, run, options }]: [string, Found]): Promise<void> => {
@@ -71,7 +76,7 @@ export class CronScheduler {
       this.#jobs.push(retry().catch(report));
       await first;
     };
-    await Promise.all([...this.#find()].map(start));
+    await Promise.all([...jobs].map(start));
   }
 
   async onModuleDestroy(): Promise<void> {
@@ -84,11 +89,10 @@ export class CronScheduler {
 
   #find(): Map<string, Found> {
     const found = new Map<string, Found>();
-    for (const wrapper of [...this.#discovery.getProviders(), ...this.#discovery.getControllers()]) {
-      const isSingleton = wrapper.isDependencyTreeStatic() && !wrapper.isTransient;
+    for (const { token, isAlias, isSingleton, instance: created } of providersOf(this.#discovery)) {
       // A request-scoped factory has no instance, but its token may be the class.
-      const { prototype } = wrapper.token as { prototype?: unknown };
-      const instance = (wrapper.instance ?? (isSingleton ? undefined : prototype)) as Methods;
+      const { prototype } = token as { prototype?: unknown };
+      const instance = (created ?? (isSingleton ? undefined : prototype)) as Methods;
       for (const [key, all] of jobsOf(instance)) {
         const label = `${instance.constructor.name}.${String(key)}`;
         if (!isSingleton)
@@ -97,11 +101,11 @@ export class CronScheduler {
           const { expression, name = all.length > 1 ? `${label} ${expression}` : label, ...options } = declared;
           const earlier = found.get(name);
           // One class can be a provider of several modules, and have aliases.
-          const same = earlier?.instance === instance || earlier?.token === wrapper.token;
+          const same = earlier?.instance === instance || earlier?.token === token;
           if (earlier !== undefined && !(same && earlier.declared === declared))
             throw invalid(`@CoterieCron on ${label}`, `repeats the job name '${name}': set another name`);
           const run: Found['run'] = (cronRun) => instance[key]!(cronRun);
-          if (!wrapper.isAlias) found.set(name, { declared, instance, token: wrapper.token, expression, options, run });
+          if (!isAlias) found.set(name, { declared, instance, token, expression, options, run });
         }
       }
     }

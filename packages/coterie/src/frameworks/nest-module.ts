@@ -1,11 +1,12 @@
 /* eslint-disable @typescript-eslint/no-extraneous-class -- Nest identifies a module by its class. */
 import { invalid } from '@coterie/errors';
-import type { CoterieKv, Logger } from '@coterie/kv';
+import { isPlainObject, type CoterieKv, type Logger } from '@coterie/kv';
 import { pause } from '@coterie/system';
 import { Inject, Logger as NestLogger, type DynamicModule, type FactoryProvider } from '@nestjs/common';
-import { DiscoveryModule, DiscoveryService, ModulesContainer, Reflector } from '@nestjs/core';
+import { DiscoveryModule, DiscoveryService, ModulesContainer } from '@nestjs/core';
 import { openKv, whyUnavailable, type KvSource } from './kv-source.js';
 import { CronScheduler } from './nest-cron.js';
+import { checkModules, hasGateway, setDistance } from './nest-internals.js';
 
 /** Options of {@link CoterieModule.forRoot}. */
 export interface CoterieModuleOptions extends KvSource {
@@ -60,41 +61,50 @@ function nestLogger(): Logger {
   return { debug: level('debug'), info: level('log'), warn: level('warn'), error: level('error') };
 }
 
-/**
- * Nest starts modules by descending distance from the root, and stops them in reverse. Global modules all have the same
- * distance, so their order would otherwise depend on the order of imports.
- */
-function setDistance(modules: ModulesContainer, module: object, distance: number): void {
-  for (const each of modules.values()) if (each.metatype === module) each.distance = distance;
-}
+/** False for a mock, even one that has every method. */
+const isStore = (kv: Partial<CoterieKv> | null): boolean => typeof kv?.txn === 'function' && isPlainObject(kv.op);
 
-/** Closes the store after the server, and after the hooks of all other modules. */
-class Closer {
+/** The module's state in one application. It closes the store after the server and the hooks of all other modules. */
+class State {
+  /** Set when the module opens the store. */
+  cron: boolean | undefined;
   close: (() => Promise<void>) | undefined;
+  readonly options: () => Promise<CoterieModuleOptions>;
   readonly #modules: ModulesContainer;
 
-  constructor(modules: ModulesContainer) {
+  constructor(modules: ModulesContainer, options: State['options']) {
+    checkModules(modules);
+    this.options = options;
     this.#modules = modules;
     setDistance(modules, CoterieModule, Infinity);
   }
 
   async onApplicationShutdown(): Promise<void> {
     if (this.close === undefined) return;
-    const providers = [...this.#modules.values()].flatMap((module) => [...module.providers.values()]);
-    if (providers.some(({ metatype }) => metatype && new Reflector().get('websockets:is_gateway', metatype) === true))
-      await pause(disconnectMs);
+    if (hasGateway(this.#modules)) await pause(disconnectMs);
     await this.close();
   }
 }
 
 /** Starts after all other modules and stops before them, because jobs use their providers. */
 class CoterieCronModule {
-  static create(logger: Logger, isEnabled: () => boolean): DynamicModule {
-    const useFactory = (kv: CoterieKv, discovery: DiscoveryService, modules: ModulesContainer): object => {
+  static create(logger: Logger): DynamicModule {
+    const useFactory = (
+      kv: CoterieKv,
+      state: State,
+      discovery: DiscoveryService,
+      modules: ModulesContainer,
+    ): object => {
       setDistance(modules, CoterieCronModule, -Infinity);
-      return isEnabled() ? new CronScheduler(kv, discovery, logger) : {};
+      const isEnabled = async (): Promise<boolean> => {
+        if (state.cron !== undefined) return state.cron;
+        // A test has replaced the store. It may lack the configuration that the options need.
+        return isStore(kv) && (await state.options().catch(() => undefined))?.cron !== false;
+      };
+      return state.cron === false ? {} : new CronScheduler(kv, discovery, logger, isEnabled);
     };
-    const providers = [{ provide: CronScheduler, inject: [COTERIE, DiscoveryService, ModulesContainer], useFactory }];
+    const inject = [COTERIE, State, DiscoveryService, ModulesContainer];
+    const providers = [{ provide: CronScheduler, inject, useFactory }];
     return { module: CoterieCronModule, imports: [DiscoveryModule], providers };
   }
 }
@@ -110,30 +120,33 @@ export class CoterieModule {
   static forRootAsync(options: CoterieModuleAsyncOptions): DynamicModule {
     if (typeof options?.useFactory !== 'function') throw invalid('useFactory', 'must be a function');
     const logger = nestLogger();
-    let cron = true;
+    const inject = options.inject ?? [];
+    const optional = inject.map((token) => ({ token, ...(typeof token === 'object' && token), optional: true }));
+    const stateOf = (modules: ModulesContainer, ...args: unknown[]) =>
+      new State(modules, async () => options.useFactory(...args));
     // Only the provider of `COTERIE` opens the store, so that a test can replace it.
-    const open = async (closer: Closer, ...args: unknown[]): Promise<CoterieKv> => {
+    const open = async (state: State, ...args: unknown[]): Promise<CoterieKv> => {
       const source = await options.useFactory(...args);
-      cron = source?.cron ?? true;
-      if (typeof cron !== 'boolean') throw invalid('cron', 'must be a boolean');
+      state.cron = source?.cron ?? true;
+      if (typeof state.cron !== 'boolean') throw invalid('cron', 'must be a boolean');
       const { kv, close } = await openKv(source, logger, { cron: true });
-      if (source.kv === undefined) closer.close = close;
+      if (source.kv === undefined) state.close = close;
       return kv;
     };
     return {
       module: CoterieModule,
       global: true,
-      imports: [CoterieCronModule.create(logger, () => cron), ...(options.imports ?? [])],
+      imports: [CoterieCronModule.create(logger), ...(options.imports ?? [])],
       providers: [
-        { provide: Closer, inject: [ModulesContainer], useFactory: (all: ModulesContainer) => new Closer(all) },
-        { provide: COTERIE, inject: [Closer, ...(options.inject ?? [])], useFactory: open },
+        { provide: State, inject: [ModulesContainer, ...(optional as typeof inject)], useFactory: stateOf },
+        { provide: COTERIE, inject: [State, ...inject], useFactory: open },
         {
           provide: CoterieHealthIndicator,
           inject: [COTERIE],
           useFactory: (kv: CoterieKv) => new CoterieHealthIndicator(kv),
         },
       ],
-      exports: [COTERIE, CoterieHealthIndicator],
+      exports: [COTERIE, CoterieHealthIndicator, State],
     };
   }
 }

@@ -2,7 +2,9 @@ import 'reflect-metadata';
 import { once } from 'node:events';
 import net, { type AddressInfo } from 'node:net';
 import { Injectable, Module, Scope, type ModuleMetadata } from '@nestjs/common';
-import { NestFactory } from '@nestjs/core';
+import { NestFactory, Reflector } from '@nestjs/core';
+import { Module as ModuleRecord } from '@nestjs/core/injector/module.js';
+import { Test } from '@nestjs/testing';
 import fastify from 'fastify';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import coterie, { type FastifyCoterieOptions } from '../../src/fastify.js';
@@ -161,6 +163,50 @@ describe('NestJS', () => {
     });
     await app.close();
     expect(useFactory).not.toHaveBeenCalled();
+  });
+
+  async function startWith(store: object, metadata: ModuleMetadata) {
+    const app = await Test.createTestingModule(metadata).overrideProvider(COTERIE).useValue(store).compile();
+    return app.init();
+  }
+
+  test.each([0, 1])('starts with a mock as the store and %i jobs', async (length) => {
+    const mock = { get: vi.fn() };
+    const providers = Array.from({ length }, () => reports(vi.fn()));
+    await (
+      await startWith(mock, { imports: [CoterieModule.forRoot({ sharedPeer: sharedPeer() })], providers })
+    ).close();
+    expect(mock.get).not.toHaveBeenCalled();
+  });
+
+  test('follows the option cron if a test replaces the store', async () => {
+    await using cluster = await createTestCluster({ size: 1 });
+    const modules = {
+      off: CoterieModule.forRoot({ cron: false }),
+      computed: CoterieModule.forRootAsync({ inject: [Reflector], useFactory: (given) => ({ cron: !given }) }),
+      on: CoterieModule.forRoot({}),
+      unconfigured: CoterieModule.forRootAsync({ inject: ['absent'], useFactory: (config) => config.get('coterie') }),
+    };
+    const [runs, apps] = [[] as string[], [] as { close(): Promise<void> }[]];
+    for (const [name, module] of Object.entries(modules))
+      apps.push(
+        await startWith(cluster.peers[0].namespace(`${name}/`), {
+          imports: [module],
+          providers: [reports(() => runs.push(name))],
+        }),
+      );
+    await cluster.advance(3_600_000);
+    for (const app of apps) await app.close();
+    expect(runs.sort()).toEqual(['on', 'unconfigured']);
+  });
+
+  test('names the tested versions if Nest lacks a private field', async () => {
+    await using kv = await openPeer(solo);
+    const distance = vi.spyOn(ModuleRecord.prototype, 'distance', 'get').mockReturnValue(undefined as never);
+    onTestFinished(() => distance.mockRestore());
+    await expect(start({ imports: [CoterieModule.forRoot({ kv })] }).then(() => 'started')).rejects.toThrow(
+      /distance.*NestJS 11 and 12/,
+    );
   });
 
   test('runs a job once across replicas, and starts without a quorum', async () => {
