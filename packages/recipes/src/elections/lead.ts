@@ -94,8 +94,10 @@ export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T,
     await this.#transfer(id, call);
   }
 
-  #behind(entries: Iterable<QueueEntry>): QueueEntry[] {
-    return [...entries].filter(({ revision }) => revision > this.token);
+  /** @throws CoterieError ERR_LOCK_LOST if its own entry is gone, which the watch may not have reported yet */
+  #behind([...entries]: Iterable<QueueEntry>): QueueEntry[] {
+    if (!entries.some(({ revision }) => revision === this.token)) throw this.#lost();
+    return entries.filter(({ revision }) => revision > this.token);
   }
 
   #notCandidate(id: string): CoterieError<'ERR_CONFLICT'> {
