@@ -1,4 +1,4 @@
-import { CoterieError, invalidWrite } from '@coterie/errors';
+import { invalidWrite } from '@coterie/errors';
 import type { EndlessOptions } from '@coterie/kv';
 import { checkFlag, endlessOptions } from '../kernel/arguments.js';
 import { checkInteger } from '../kernel/numbers.js';
@@ -90,8 +90,8 @@ function intactEntry(key: string, text: string): AuditEntry | undefined {
   try {
     const entry = decodeAuditEntry(key, text);
     return auditHashOf(entry) === entry.hash ? entry : undefined;
-  } catch (error) {
-    if (error instanceof CoterieError) return undefined;
-    throw error;
+  } catch {
+    // Also a stack overflow, from an entry that is nested too deeply.
+    return undefined;
   }
 }
