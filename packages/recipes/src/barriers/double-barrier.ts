@@ -2,7 +2,7 @@ import type { CallOptions, Closable, Entry, Kv } from '@coterie/kv';
 import { enterUntil } from '../kernel/acquire.js';
 import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
-import { finalConflict, lockLost } from '../kernel/errors.js';
+import { finalConflict } from '../kernel/errors.js';
 import type { Entries as Acquired, Holding } from '../kernel/holding.js';
 import type { Ticket } from '../kernel/queue.js';
 import { alone } from '../kernel/rules.js';
@@ -70,9 +70,7 @@ export class StoredDoubleBarrier implements DoubleBarrier {
     let round = 0;
     const holding = await enterUntil(wanted, call, async (entries, lost) => {
       round = await this.#begin(entries, lost, call);
-      return true;
     });
-    if (holding === undefined) throw lockLost(name, 'its entry in the barrier was removed');
     const close = () => holding.close();
     const leave = (options?: CallOptions) => this.#leave(holding, round, options);
     return { signal: holding.signal, leave, close, [Symbol.asyncDispose]: close };

@@ -85,20 +85,19 @@ export async function tryAcquire(wanted: Wanted, call: Call): Promise<Holding | 
 /**
  * Enters the queues and waits for a custom condition instead of admission.
  *
- * @param ready resolves with true once the condition is met, or false to give up. `lost` rejects when the entries are
- *   or may be gone
- * @returns undefined if `ready` gave up
+ * @param ready resolves once the condition is met. `lost` rejects when the entries are or may be gone
  */
 export async function enterUntil(
   wanted: Wanted,
   call: Call,
-  ready: (entries: Entries, lost: Promise<never>) => Promise<boolean>,
-): Promise<Holding | undefined> {
+  ready: (entries: Entries, lost: Promise<never>) => Promise<void>,
+): Promise<Holding> {
   const entered = (await enter(wanted, call, false))!;
-  return occupy(wanted, entered, call, (waiting) => {
+  const holding = await occupy(wanted, entered, call, (waiting) => {
     guardWait(wanted, entered);
-    return ready(entered.entries, waiting.end);
+    return ready(entered.entries, waiting.end).then(() => true);
   });
+  return holding!;
 }
 
 /** Ends a wait when one of its keys is deleted, in the cases where no queue view would report that. */
