@@ -30,6 +30,8 @@ const exhaustive = [
   'packages/store/test/{cached-scans,recent-changes,record-cache}.test.ts',
   'packages/mvcc/test/{session/exactly-once,integrity/checked-reads,lease/frozen-leases,lease/lease-property}.test.ts',
   'packages/coterie/test/{sweep/all-cells,handles/methods}.test.ts',
+  'packages/client/test/{connect,read,write}-errors.test.ts',
+  'packages/recipes/test/{,config/}error-paths.test.ts',
   'scripts/test/tidy.test.ts',
 ];
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];

@@ -19,6 +19,27 @@ const invalid: Case[] = [
   ['an unknown option', ({ a }) => createConfig(a.kv, untyped({ ciper: cipher }))],
   ['a short key', ({ a }) => createConfig(a.kv, { cipher: { keys: { k: Buffer.alloc(16) } } })],
   ['a key as a string', ({ a }) => createConfig(a.kv, { cipher: untyped({ keys: { k: 'x'.repeat(32) } }) })],
+  ['a cipher that is no object', ({ a }) => createConfig(a.kv, { cipher: untyped('key') })],
+  ['a cipher without keys', ({ a }) => createConfig(a.kv, { cipher: untyped({ keyId: 'k' }) })],
+  [
+    'a secret without a key id',
+    async ({ a, configOf }) =>
+      (
+        await configOf(a, { cipher: { keys: cipher.keys } })
+          .namespace('b')
+          .draft()
+      )
+        .setSecret('a', 'x')
+        .publish(by),
+  ],
+  [
+    'a rotation without a cipher',
+    ({ a, configOf }) =>
+      configOf(a, {})
+        .namespace('app')
+        .rotate({ keyId: 'k2', ...by }),
+  ],
+  ['an anchor without a hash', ({ editor }) => editor.verifyAudit({ anchor: untyped({ sequence: 1 }) })],
   ['keep of 0', ({ a }) => createConfig(a.kv, { keep: 0 })],
   ['an empty namespace', ({ a }) => createConfig(a.kv).namespace('')],
   ['a line break in a name', ({ a }) => createConfig(a.kv).namespace('a\nb')],
@@ -42,12 +63,17 @@ const invalid: Case[] = [
   ...[[], [{}], [{ labels: {} }], [{ percent: 101 }], [{ percent: '5' }], [{ label: {} }], [{ labels: { a: 1 } }]].map(
     (rules): Case => [`the rules ${JSON.stringify(rules)}`, (given) => start(given, { rules })],
   ),
+  ['a rule that is no object', (given) => start(given, { rules: [5] })],
+  ['a rule with a key but no percent', (given) => start(given, { rules: [{ labels: { a: 'b' }, key: 'a' }] })],
+  ['a fractional priority', (given) => start(given, { priority: 0.5 })],
   ['items as a draft', (given) => start(given, { draft: { a: 1 } })],
   ['a foreign draft', async (given) => start(given, { draft: await given.configOf(given.a).namespace('b').draft() })],
   ['an unknown gray', ({ editor }) => editor.gray.open('none')],
   ['a percent for a label rule', ({ gray }) => gray.setPercent(5)],
   ['a monitor without a threshold', ({ gray }) => gray.autoRollback(untyped({ metric: () => 1 }))],
   ['labels that are no strings', ({ editor }) => editor.client({ labels: untyped({ a: 1 }) })],
+  ['labels as a string', ({ editor }) => editor.client({ labels: untyped('a=b') })],
+  ['a negative fallback delay', ({ editor }) => editor.client({ fallbackAfterMs: -1 })],
   ['an empty path', ({ editor }) => editor.client({ fallbackFile: '' })],
   ['no listener', async ({ editor }) => (await editor.client({ report: false })).on('a', untyped(undefined))],
 ];
@@ -55,6 +81,7 @@ const invalid: Case[] = [
 const shared = Array.from({ length: 30 }).reduce((value) => [value, value], 'x'.repeat(100));
 const tooLarge: Case[] = [
   ['a large value', ({ draft }) => draft.set('a', 'x'.repeat(configLimits.releaseBytes))],
+  ['a large secret', ({ draft }) => draft.setSecret('a', 'x'.repeat(configLimits.releaseBytes + 1))],
   ['a value that expands exponentially', ({ draft }) => draft.set('a', shared)],
   ['a large release', ({ draft }) => draft.set('a', 'é'.repeat(configLimits.releaseBytes / 2)).publish(by)],
   [

@@ -6,6 +6,7 @@ import { connect, type AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createConfig, createConfigHandler, type ConfigHandler, type ConfigHandlerOptions } from '../../src/index.js';
+import { never, refusal } from '../store-faults.js';
 import { World } from '../world.js';
 
 const cipher = { keyId: 'k', keys: { k: Buffer.alloc(32, 1) } };
@@ -67,6 +68,26 @@ test('a request gets the main release without its secrets', async () => {
   expect([status, body.version, body.items, body.secrets]).toEqual([200, 1, { a: 1 }, ['password']]);
   await publish(2);
   expect((await request('/v1/config/pay%2Fprod')).body).toMatchObject({ namespace: 'pay/prod', version: 2 });
+});
+
+test('a malformed version gets 400, and a deleted release 503', async () => {
+  const { request, gateway } = await serve();
+  expect((await request(`${path}?version=x`)).status).toBe(400);
+  await gateway.kv.delete({ prefix: '~config/pay%2Fprod/release/' });
+  expect((await request(path)).status).toBe(503);
+});
+
+test.each([
+  ['fails', () => Promise.reject(refusal('ERR_STORAGE'))],
+  ['hangs', never],
+])('a long poll ends with 304 if the search for removed releases %s', async (_, next) => {
+  const { request, waiting, world } = await serve({ waitMsMax: 200 });
+  const poll = request(`${path}?version=1&wait=30s`);
+  await waiting(1);
+  const watch = vi.spyOn(world.engine, 'watch').mockReturnValue({ next, close: () => undefined });
+  await world.pass(6_000, 200);
+  expect((await poll).status).toBe(304);
+  expect(watch).toHaveBeenCalled();
 });
 
 test('a long poll ends with the next release, or with 304 at waitMsMax', async () => {

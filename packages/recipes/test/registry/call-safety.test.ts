@@ -47,6 +47,8 @@ describe('a call that is not idempotent', () => {
     ['another host', '10.0.0.1', refused('10.0.0.2'), 1],
     ['another host than its name resolves to', 'localhost', refused('10.0.0.2'), 1],
     ['its IPv6 address in another notation', 'FD00:0::1', refused('fd00::1'), 2],
+    ['its own name in a message', 'pay.test', error({ code: 'ENOTFOUND' }, 'getaddrinfo ENOTFOUND pay.test'), 2],
+    ['its own address and another failure', '10.0.0.1', new AggregateError([refused('10.0.0.1'), error({})]), 1],
     ['its own name', 'Pay.test', unresolved('pay.test'), 2],
     ['another name', 'pay.test', unresolved('login.test'), 1],
     ['only its own addresses', '10.0.0.1', new AggregateError([refused('10.0.0.1'), refused('10.0.0.1')]), 2],
