@@ -4,6 +4,7 @@ import { createCache, createCron } from '../../src/index.js';
 import { adapterScenarios } from './adapter-scenarios.js';
 import { closingScenarios } from './closing-scenarios.js';
 import { holderScenarios } from './holder-scenarios.js';
+import { removalScenarios } from './removal-scenarios.js';
 import { faults, Run, type Scenarios } from './run.js';
 import { viewScenarios } from './view-scenarios.js';
 import { workScenarios } from './work-scenarios.js';
@@ -14,6 +15,7 @@ export const scenarios: Scenarios = {
   ...closingScenarios,
   ...viewScenarios,
   ...adapterScenarios,
+  ...removalScenarios,
 };
 
 /** Virtual time would not wait for the libraries that recipes load at their first use. */
