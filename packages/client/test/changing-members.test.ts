@@ -6,6 +6,16 @@ const a: Member = { name: 'a', uid: 1, led: true };
 const restoredUid = 2 ** 48;
 
 describe('behind one load-balancer address', () => {
+  it('a client that reaches a restored copy stays with its own cluster while that has a leader', async () => {
+    const own = { ...a, voters: ['a'] };
+    const world = new World({ balancer: own });
+    await world.after(100);
+    world.stop();
+    world.routes['balancer'] = [own, { ...own, uid: restoredUid }];
+    expect(await world.after(2_000)).toEqual(['a', 0]);
+    expect(world.open.size).toBe(1);
+  });
+
   it('a client dials until it reaches a member that has a leader, and keeps no other connection', async () => {
     const world = new World({ balancer: a });
     await world.after(100);
