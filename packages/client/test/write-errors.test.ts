@@ -66,6 +66,18 @@ it.each<Case>([
   expect(await member.end(written)).toMatchObject({ code, outcome });
 });
 
+it('a timeout is not blamed on an authentication failure that has ended', async () => {
+  const member = await connected();
+  const first = write(member);
+  await member.pass();
+  member.sessionState = { kind: 'state', session, last: 0, outcomes: [] };
+  await member.disconnect(fault('ERR_UNAUTHENTICATED'));
+  expect(await member.end(first)).toMatchObject({ code: 'ERR_UNAUTHENTICATED' });
+  member.dialError = undefined;
+  while ((await member.end(member.client.pool.link('a get', {}))) instanceof Error);
+  expect(await member.end(write(member))).toMatchObject({ code: 'ERR_TIMEOUT' });
+});
+
 it('after a restore, an unsent write goes on only if it refers to no lease or revision', async () => {
   const member = await connected();
   await member.disconnect(new Error('port closed'));
