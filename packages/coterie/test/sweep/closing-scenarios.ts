@@ -40,12 +40,15 @@ async function closeDuring(run: Run, hasBegun: () => boolean, check: () => void)
 }
 
 const afterHook =
-  (runner: Runner): Scenario =>
+  (runner: Runner, sections = 1): Scenario =>
   async (run) => {
     let [hasBegun, hasWritten] = [false, false];
     await run.a.try(() => section(run, 50));
     await run.a.try(() => run.a.kv.onClose(() => run.a.kv.put('k', 'v').then(() => (hasWritten = true))));
-    await runners[runner](run, () => ((hasBegun = true), section(run, 3_000)));
+    await runners[runner](run, async () => {
+      hasBegun = true;
+      for (let left = sections; left > 0; left--) await section(run, 3_000 / sections);
+    });
     return closeDuring(
       run,
       () => hasBegun,
@@ -147,6 +150,7 @@ export const closingScenarios: Scenarios = {
   'onClose: a leader before a hook outlasts slow work after it': outlastsSlowWork('a leader'),
   'onClose: a cron run before a hook outlasts slow work after it': outlastsSlowWork('a cron run'),
   'onClose: a run takes a lock late, beside a job': cleansUp,
+  'onClose: a leader takes one short lock after another': afterHook('a leader', 6),
   'onClose: a later hook can wait for a cron run': beforeHook('a cron run', 'work,hook,done,end'),
   'onClose: a leader that is elected after a hook ends before it': beforeHook('a leader', 'work,end,hook,done'),
 };

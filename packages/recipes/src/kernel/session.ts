@@ -83,6 +83,8 @@ export class Session {
   /** Interrupts the present waiters and holders. Hooks and work that is finishing can still take locks. */
   readonly #work = new TaskScope(() => afterGrace(this.#kv, this.#stop.bind(this, [...this.#dependents.keys()])));
   readonly #last = new TaskScope(() => this.#stop());
+  /** The step of a closing store that has used up its grace. */
+  #overdue: unknown;
   #removing = false;
   #count = 0;
   /** Whether it was used since the timer last fired. */
@@ -112,7 +114,7 @@ export class Session {
 
   /** Whether the store is about to close, so that nothing new may start. */
   get closing(): boolean {
-    return this.#last.closed;
+    return this.#last.closed || (this.#overdue !== undefined && this.#overdue === placeIn(this.#kv).lifecycle?.ending);
   }
 
   /** Whether it must be renewed before it is used for a lock, which would otherwise be lost at once. */
@@ -227,10 +229,13 @@ export class Session {
 
   /** Work that holds a lock, or waits for one, must not use up a closing store's deadline. A hook may. */
   async #interruptSlowWork(): Promise<void> {
-    while (!this.lease.signal.aborted) {
+    for (let step: unknown, checks = 0; !this.lease.signal.aborted; checks++) {
       await sleep(graceMsOf(this.#kv) / checksPerGrace, forCalls(this.clock), this.lease.signal);
+      const ending = placeIn(this.#kv).lifecycle?.ending;
+      if (ending !== step) [step, checks] = [ending, 0];
+      if (checks >= checksPerGrace) this.#overdue = step;
       // What is older than the next hook stays for that hook.
-      const after = placeIn(this.#kv).lifecycle?.ending?.after ?? Infinity;
+      const after = ending?.after ?? Infinity;
       for (const each of this.#dependents.values())
         if (++each.checks > checksPerGrace && each.position >= after && each.dependent.phase === undefined)
           void each.dependent.stop?.();
