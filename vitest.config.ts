@@ -32,6 +32,7 @@ const exhaustive = [
   'packages/coterie/test/{sweep/all-cells,handles/methods}.test.ts',
   'packages/client/test/{connect,read,write}-errors.test.ts',
   'packages/recipes/test/{,config/}error-paths.test.ts',
+  'packages/etcd-gateway/test/http2.test.ts',
   'scripts/test/tidy.test.ts',
 ];
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];

@@ -59,6 +59,21 @@ describe('a client that offers h2 and http/1.1', () => {
     expect((await once(open('GET', '/version', { origin: 'https://page' }), 'response'))[0][':status']).toBe(403);
   });
 
+  it.each(['write', 'end'] as const)(
+    'passes on the bodies of 40 requests to a fallback that first calls %s',
+    async (first) => {
+      const lengths: number[] = [];
+      const fallback = (request: IncomingMessage, response: ServerResponse) => {
+        void text(request).then(({ length }) => lengths.push(length) && response.end());
+        response[first]('accepted');
+      };
+      const { call } = await start({ fallback });
+      const answers = await Promise.all(Array.from({ length: 40 }, () => call('POST', '/own', 'x'.repeat(100_000))));
+      expect(new Set(answers)).toEqual(new Set(['200 accepted']));
+      await vi.waitFor(() => expect(lengths).toEqual(answers.map(() => 100_000)), 20_000);
+    },
+  );
+
   it('reaches a fallback that is written for node:http', async () => {
     const closed = vi.fn();
     const fallback = async (request: IncomingMessage, response: ServerResponse) => {

@@ -40,7 +40,7 @@ export function authorityRepair(): (chunk: Buffer) => Buffer {
  * is shorter, so the server's dynamic table keeps every entry that the client can refer to.
  */
 function withValidAuthority(frame: Buffer): Buffer {
-  const literalAuthority = 0x41;
+  const [literalAuthority, literalPaths] = [0x41, [0x44, 0x45]];
   if ((frame[4]! & paddedOrPriority) !== 0) return frame;
   for (let at = frameHeadBytes, hasPath = false; at + 1 < frame.length;) {
     const field = frame[at++]!;
@@ -56,7 +56,7 @@ function withValidAuthority(frame: Buffer): Buffer {
       repaired.writeUIntBE(repaired.length - frameHeadBytes, 0, 3);
       return repaired;
     }
-    [at, hasPath] = [end, true];
+    [at, hasPath] = [end, hasPath || literalPaths.includes(field)];
   }
   return frame;
 }

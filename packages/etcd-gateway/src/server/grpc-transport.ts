@@ -89,6 +89,7 @@ export class GrpcTransport {
         if (headers['content-type']?.startsWith('application/grpc')) this.#serve(stream, headers, connection, lasting);
         else {
           if (!stream.endAfterHeaders) stream.once('finish', () => stopRequests(stream));
+          if (headers.expect === '100-continue') stream.additionalHeaders({ ':status': 100 });
           this.#json.acceptStream(stream, headers, socket, connection);
         }
         if (stream.destroyed || !lastingCalls.test(headers[':path'] ?? '')) return;

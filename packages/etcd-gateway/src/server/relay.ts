@@ -4,10 +4,13 @@ import type { Http2ServerRequest } from 'node:http2';
 import type { Socket } from 'node:net';
 import { duplexPair } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
-import { limitPipelining } from '@coterie/system';
+
+/** The most requests in progress. Each connection may have two regardless, so that one cannot shut out the others. */
+const relayedMax = 1_024;
+const relayed = { total: 0, bySocket: new WeakMap<Socket, number>() };
 
 /** Pseudo-headers, and those of an HTTP/1.1 connection (RFC 9113 §8.2.2). */
-const ofOneProtocol = /^(?::.*|connection|keep-alive|proxy-connection|te|transfer-encoding|upgrade)$/;
+const ofOneProtocol = /^(?::.*|connection|expect|keep-alive|proxy-connection|te|transfer-encoding|upgrade)$/;
 const headersOf = ({ headers }: IncomingMessage) =>
   Object.fromEntries(Object.entries(headers).filter(([name]) => !ofOneProtocol.test(name)));
 
@@ -23,10 +26,16 @@ export async function relay(
 ): Promise<void> {
   // Node closes the response to a cancelled HEAD request only when it is ended.
   request.once('close', () => response.end());
-  if (!limitPipelining({ socket }, response)) return;
+  const count = (change: number): number => {
+    relayed.bySocket.set(socket, (relayed.bySocket.get(socket) ?? 0) + change);
+    return (relayed.total += change);
+  };
+  response.once('close', () => count(-1));
+  if (count(1) > relayedMax && relayed.bySocket.get(socket)! > 2) return void response.writeHead(503).end();
   const [near, far] = duplexPair();
-  const { remoteAddress, remotePort, encrypted, authorized } = socket as Partial<TLSSocket>;
+  const { localAddress, localPort, remoteAddress, remotePort, encrypted, authorized } = socket as Partial<TLSSocket>;
   const getPeerCertificate = (socket as Partial<TLSSocket>).getPeerCertificate?.bind(socket);
+  Object.assign(far, { localAddress, localPort, address: () => socket.address() });
   // Handlers of event streams call these. They must not change a connection that other requests share.
   Object.assign(far, { setTimeout: () => far, setNoDelay: () => far, setKeepAlive: () => far });
   to.emit('connection', Object.assign(far, { remoteAddress, remotePort, encrypted, authorized, getPeerCertificate }));
@@ -37,11 +46,14 @@ export async function relay(
   const hasBody = !(request as unknown as Http2ServerRequest).stream.endAfterHeaders;
   const headers = { host: request.headers[':authority']?.toString(), ...headersOf(request), ...(hasBody && framing) };
   const sent = send({ method: request.method, path: request.url, headers, createConnection: () => near });
+  // The handler may respond first. Node would then close the connection, and stop passing on its `drain`.
+  sent.setHeader('connection', 'keep-alive');
+  near.on('drain', () => sent.emit('drain'));
+  const uploaded = new Promise((resolve) => sent.once('finish', resolve).once('close', resolve));
   request.pipe(sent).on('error', () => undefined);
   const [answer] = (await once(sent, 'response')) as [IncomingMessage];
-  // An unread body would hold memory outside the gateway's budget.
-  request.unpipe(sent).resume();
   answer
     .on('error', (error) => response.destroy(error))
-    .pipe(response.writeHead(answer.statusCode!, headersOf(answer)));
+    .once('end', () => void uploaded.then(() => response.end()))
+    .pipe(response.writeHead(answer.statusCode!, headersOf(answer)), { end: false });
 }
