@@ -42,8 +42,8 @@ export type { AttachLeaseOptions, Lease, LeaseInfo, LeaseOptions, NewLeaseOption
 export { leaseAgeMs } from './api/lease/lease.js';
 export { KvLifecycle, type ClosePhase } from './api/runtime/lifecycle.js';
 export { defaultKvLimits, resolveKvLimits, type KvLimits } from './api/limits.js';
-export { guardedLogger, type Logger, type OrSilent } from './api/logger.js';
-export { emitsWarnings, loggerFor } from './api/system-warnings.js';
+export { emitsWarnings, guardedLogger, type Logger, type OrSilent } from './api/logger.js';
+export { loggerFor } from './api/system-warnings.js';
 export { claimOp, enqueueOp } from './api/txn/operations.js';
 export { cmp, op } from './api/txn/operations.js';
 export { checkName, checkOptionNames, nearestName, shown } from './api/options/option-checks.js';

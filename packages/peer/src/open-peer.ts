@@ -1,4 +1,4 @@
-import type { OrSilent } from '@coterie/kv';
+import { placeOf, recipeMeterOf, type OrSilent } from '@coterie/kv';
 import type { DataDirPorts } from '@coterie/mvcc';
 import { inRootContext } from '@coterie/system';
 import type { Engine, PeerStatus } from './api/engine.js';
@@ -9,8 +9,10 @@ import { PeerGatewayEngine } from './calls/peer-gateway-engine.js';
 import { PeerHandle } from './calls/peer-handle.js';
 import { accountPartOf } from './clients/client-reads.js';
 import { withGatewayHost } from './clients/gateway-host.js';
+import type { RecipeReader } from './clients/host-calls.js';
 import { serveLocally } from './clients/serve-locally.js';
 import { diskStorage, memoryStorage, PortStorage, sharedPorts } from './data-dir/port-storage.js';
+import { recipeReadings } from './metrics/recipe-readings.js';
 import type { PeerOptions, ReplicaOptions } from './options/peer-options.js';
 import { ThreadedPeer } from './thread/threaded-peer.js';
 
@@ -43,8 +45,10 @@ export async function openPeerHandle(
   const prepared = await preparePeer(options);
   const { logger, limits } = prepared;
   const { thread = false, closeTimeoutMs = 5000 } = options;
+  let store: object | undefined = undefined;
+  const recipes: RecipeReader = async () => store && recipeReadings(recipeMeterOf(store));
   const open: RunningEngine =
-    thread === false ? await openHere(prepared, held) : await ThreadedPeer.open(prepared, held);
+    thread === false ? await openHere(prepared, held, recipes) : await ThreadedPeer.open(prepared, held, recipes);
   const peer = new PeerHandle({
     name: open.status.name,
     engine: open.engine,
@@ -55,6 +59,7 @@ export async function openPeerHandle(
     onHandlerError: (error) => logger.error({ warning: 'HANDLER', error: String(error) }, 'an onClose handler failed'),
     keepAlive: (on) => open.keepAlive(on),
   });
+  store = placeOf(peer).store;
   return withGatewayHost(peer, {
     engine: open.gateway,
     accounts: { ...options.clients },
@@ -66,11 +71,15 @@ export async function openPeerHandle(
   });
 }
 
-async function openHere(prepared: PreparedPeer, held: DataDirPorts['lock']): Promise<RunningEngine> {
+async function openHere(
+  prepared: PreparedPeer,
+  held: DataDirPorts['lock'],
+  recipes: RecipeReader,
+): Promise<RunningEngine> {
   const { options, limits, logger } = prepared;
   const ports = held && { ...sharedPorts(options.dataDir!, limits.checkpointBytes), lock: held };
   const open = await (ports === undefined ? startHere(prepared) : startEngine(prepared, new PortStorage(ports)));
-  if (held !== undefined) await serveLocally(open.engine, options, logger);
+  if (held !== undefined) await serveLocally(open.engine, options, logger, recipes);
   return { ...open, gateway: new PeerGatewayEngine(open.engine), status: open.engine.status };
 }
 

@@ -33,6 +33,8 @@ export class Hosting {
   /** The options of the next takeover. */
   #options: HostingOptions;
   peer: Peer | undefined;
+  /** The member's name. If the options have none, the first host has generated it. */
+  name: string | undefined;
   /** Why this process last failed to host the peer, until a process hosts it again. */
   fault: string | undefined;
   readonly #openedMs = wallNow();
@@ -118,7 +120,8 @@ export class Hosting {
   async #join(): Promise<{ readonly ended: Promise<void> } | undefined> {
     const { signal } = this.#closing;
     try {
-      const { rank } = await this.#dialler.standBy(this.#openedMs, signal);
+      const { rank, member } = await this.#dialler.standBy(this.#openedMs, signal);
+      this.name = member;
       this.fault = this.#whyOnlyAttach = undefined;
       this.#locked = lockCheck(this.#options.dataDir);
       return { ended: rank.then((newer) => this.#defer(Math.min(headStartMsMax, newer * headStartMs))) };
@@ -138,6 +141,7 @@ export class Hosting {
     if (!this.#closing.signal.aborted) {
       // The application's handles decide whether the process stays alive.
       this.peer = peer.unref();
+      this.name = peer.name;
       this.fault = undefined;
       // The peer reports the recipes that run on this process's handles.
       recipeMeterOf(placeOf(peer).store, this);

@@ -17,7 +17,7 @@ const newHostMs = 5_000;
 
 /** What all handles of one data directory in this process share. */
 interface Attachment {
-  readonly hosting: Pick<Hosting, 'reopen' | 'peer' | 'fault' | 'close'>;
+  readonly hosting: Pick<Hosting, 'reopen' | 'peer' | 'name' | 'fault' | 'close'>;
   member?: HostedMember;
   readonly client: Promise<ClusterClient>;
   readonly name: string;
@@ -98,7 +98,7 @@ async function open(given: SharedPeerOptions): Promise<SharedPeer> {
   };
   const close = (): Promise<void> => (attachment.closing ??= end());
   const release = async (): Promise<void> => (--attachment.handles > 0 ? undefined : close());
-  const handle = handleOf({ name, client, member, hosting, release });
+  const handle = handleOf({ name: hosting.name ?? name, client, member, hosting, release });
   // For closeOnSignals: the process is ending, and abandoned handles are never closed.
   return Object.defineProperty(handle, Symbol.for('coterie.close-at-exit'), {
     value: (attachment.whole ??= { close }),
@@ -127,7 +127,7 @@ function attach(options: HostingOptions, prepared: Prepared, openTimeoutMs: numb
       requestTimeoutMs,
       closeTimeoutMs,
       expected,
-      member: name,
+      member: hosting.name ?? name,
       limits: prepared.limits.kv,
       others: otherMembers(prepared.options, prepared.discovery?.dialling.serviceName),
       whyUnhosted: () => hosting.fault,

@@ -33,12 +33,13 @@ export function handleOf(parts: HandleParts): SharedPeer {
     ready: (opts) => member.ready(opts),
     backup: (to, opts) => member.backup(to, opts),
     diagnostics: (opts) => member.diagnostics(opts),
-    // Only the host adds the metrics of its recipes. Behind one port, those of all workers would alternate.
-    metrics: (opts) => (hosting.peer ?? member).metrics(opts),
+    metrics: (opts) => member.metrics(opts),
     statusChanges: (opts) => member.statusChanges(opts),
     status: async (opts) => {
       const status = await client.status(opts);
-      return (status.name === name ? status : ownStatus().catch(() => status)) as ReturnType<SharedPeer['status']>;
+      // The client returns to this host's member only a moment after that is ready.
+      const local = status.name === name ? undefined : await ownStatus().catch(() => undefined);
+      return (local?.state === 'ready' ? local : status) as Awaited<ReturnType<SharedPeer['status']>>;
     },
     transferLeadership: (opts) => client.transferLeadership(opts),
     leave: (opts) => client.members.remove(name, opts).then(close),

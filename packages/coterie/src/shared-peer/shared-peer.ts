@@ -18,7 +18,7 @@ export interface SharedPeer
   extends
     ClusterClient,
     Pick<Peer, 'name' | 'ready' | 'statusChanges' | 'quotas' | 'backup' | 'metrics' | 'diagnostics'> {
-  /** Returns the status of this host's member. While that does not answer, another member's may be returned. */
+  /** Returns the status of this host's member. While that is not ready, another member's may be returned. */
   status(opts?: CallOptions): Promise<MemberStatus & PeerStatus>;
   /** Removes this host's member from the cluster, as `members.remove` does, and then closes this handle. */
   leave(opts?: CallOptions): Promise<void>;

@@ -47,14 +47,14 @@ test('a backup that a takeover interrupts fails', async () => {
   expect(sink.writableFinished).toBe(false);
 });
 
-test("a worker's probes and status are its own member's while another member serves its calls", async () => {
+test("a worker's probes are its own member's while another member serves its calls", async () => {
   await using site = await Site.of(3);
   const [kv, other] = await Promise.all([site.open('shared worker', { logger: false }), site.other(1), site.other(2)]);
   const probes = await probesOf(site, kv);
   await kv.put('k', 'v');
   await other.members.remove(kv.name);
   await expect.poll(probes, patient).toEqual([503, 503]);
-  await expect.poll(() => kv.status(), patient).toMatchObject({ name: kv.name, state: 'removed' });
+  expect(await kv.get('k')).toMatchObject({ value: 'v' });
 });
 
 test.skipIf(process.platform === 'win32').each([false, true])(
@@ -149,4 +149,30 @@ test('a voter that stays down is named, although the cluster has a quorum', asyn
   await expect
     .poll(() => warnings, patient)
     .toEqual([expect.stringMatching(`^COTERIE_MEMBER .*start '${other.name}'`)]);
+});
+
+test('a handle has the name that its host has generated', async () => {
+  await using site = await Site.of(1);
+  await site.other(0);
+  const cluster = { peers: undefined, join: Object.values(site.peers) };
+  const kv = await site.open('shared worker', {
+    name: undefined,
+    dataDir: `${site.dir}/new`,
+    listen: { port: 0 },
+    cluster,
+  });
+  const host = await site.open('shared host', {
+    name: undefined,
+    dataDir: `${site.dir}/own`,
+    listen: { port: 0 },
+    cluster,
+  });
+  expect([kv.name, host.name]).toEqual([site.server!.name, host.peer!.name]);
+});
+
+test.each([false, true])("a worker's metrics include the recipes of the host (thread: %s)", async (thread) => {
+  await using site = await Site.of(1);
+  const kv = await site.open('shared worker', { thread });
+  await createQueue(site.server!, { name: 'q' }).counts();
+  await expect.poll(async () => (await kv.metrics()).metrics['coterie_queue_jobs']!.samples, patient).toHaveLength(4);
 });

@@ -71,7 +71,7 @@ test(
     );
     expect(mistyped).toMatch(/COTERIE_REFUSED.*CoterieWarning.*cluster\.secret/);
     expect(mistyped).not.toContain(secret);
-    expect(caller).toMatch(/COTERIE_NO_QUORUM.*start 'b', or correct its address/);
+    expect(caller).toMatch(/COTERIE_NO_QUORUM.*'b' is up.*correct its address/);
     expect(thrown).toMatch(/COTERIE_HANDLER.*the template is missing/);
   },
 );

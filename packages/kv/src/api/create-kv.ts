@@ -5,7 +5,7 @@ import type { CoterieKv } from './coterie-kv.js';
 import type { ExtendedKv } from './extended-kv.js';
 import { LeaseKeeper } from './lease/lease-keeper.js';
 import type { Lease } from './lease/lease.js';
-import { verboseOf, type Logger } from './logger.js';
+import { emitsWarnings, verboseOf, type Logger } from './logger.js';
 import { KvLifecycle } from './runtime/lifecycle.js';
 import { resolveKvLimits, type KvLimits } from './limits.js';
 import { Pacer } from './runtime/pacing.js';
@@ -13,7 +13,6 @@ import { systemClock, systemRandom, systemScheduler, type KvClock, type KvSchedu
 import { KvView, type SharedContext } from './kv-view.js';
 import { ViewCodec } from './encoding/view-codec.js';
 import { tracedEngine } from '../tracing/traced-engine.js';
-import { emitsWarnings } from './system-warnings.js';
 
 /** Options of `createKv`. */
 export interface CreateKvOptions {

@@ -17,9 +17,11 @@ export const silentLogger: Logger = { debug: ignore, info: ignore, warn: ignore,
 /** A logger that throws is the application's fault, and must not become one of ours: what it throws is dropped. */
 export function guardedLogger(logger: Logger | undefined): Logger {
   if (logger === undefined || logger === silentLogger) return silentLogger;
+  if (emitsWarnings(logger)) return logger;
   const guarded =
     (level: keyof Logger) =>
-    (fields: object, message?: string): void => {
+    // Only the default logger needs the code of the warning.
+    ({ warning: _, ...fields }: { warning?: unknown }, message?: string): void => {
       try {
         logger[level](fields, message);
       } catch {
@@ -36,3 +38,6 @@ export const verboseSymbol: unique symbol = Symbol.for('coterie.verbose-logger')
 export function verboseOf(logger: Logger | undefined): Logger | undefined {
   return (logger as { [verboseSymbol]?: Logger } | undefined)?.[verboseSymbol] ?? logger;
 }
+
+/** Whether this is the default logger. It drops repeats, so a lasting condition may be logged to it at every check. */
+export const emitsWarnings = (logger: Logger | undefined): boolean => verboseSymbol in Object(logger);

@@ -1,5 +1,5 @@
 import { monotonicNow } from '@coterie/system';
-import { guardedLogger, silentLogger, verboseOf, verboseSymbol, type Logger } from './logger.js';
+import { guardedLogger, silentLogger, verboseSymbol, type Logger } from './logger.js';
 import { checkMethods } from './options/arguments.js';
 
 /** The remedy for each code. A log record names its code in the field `warning`. */
@@ -42,12 +42,20 @@ function warningLogger(): Logger {
     process.emitWarning(text, { type: 'CoterieWarning', code: `COTERIE_${code}`, ...(detail && { detail }) });
   };
   // An engine also warns of what passes by itself, such as a member that restarts.
-  const warn: Logger['warn'] = (fields, message) => ('warning' in fields ? emit(fields, message) : undefined);
-  const verbose = guardedLogger({ ...silentLogger, warn: emit, error: emit });
-  return Object.assign(guardedLogger({ ...verbose, warn }), { [verboseSymbol]: verbose });
+  const warn: Logger['warn'] = (fields, message) => {
+    if ('warning' in fields) emit(fields, message);
+  };
+  const verbose = { ...silentLogger, warn: emit, error: emit, [verboseSymbol]: undefined };
+  return { ...verbose, ...{ warn, [verboseSymbol]: verbose } };
 }
 
-const textOf = (value: unknown): string => String(value).slice(0, textMax);
+function textOf(value: unknown): string {
+  try {
+    return String(value).slice(0, textMax);
+  } catch {
+    return 'a value that has no text';
+  }
+}
 
 /**
  * The logger that the option `logger` of a handle stands for. It never throws.
@@ -57,8 +65,5 @@ const textOf = (value: unknown): string => String(value).slice(0, textMax);
 export function loggerFor(option: Logger | false | undefined): Logger {
   if (option === false) return silentLogger;
   checkMethods('logger', option, ['debug', 'info', 'warn', 'error']);
-  return option === undefined ? warningLogger() : emitsWarnings(option) ? option : guardedLogger(option);
+  return option === undefined ? warningLogger() : guardedLogger(option);
 }
-
-/** Whether this is the default logger. It drops repeats, so a lasting condition may be logged to it at every check. */
-export const emitsWarnings = (logger: Logger | undefined): boolean => verboseOf(logger) !== logger;

@@ -73,7 +73,7 @@ export class HostedMember {
   }
 
   async metrics(opts?: CallOptions): Promise<PeerMetrics> {
-    return this.#held('metrics', callControl(opts), (host, left) => host.metrics(null, left) as Promise<PeerMetrics>);
+    return this.#held('metrics', callControl(opts), (host, left) => host.metrics(null, left));
   }
 
   async diagnostics(opts?: CallOptions): Promise<PeerDiagnostics> {

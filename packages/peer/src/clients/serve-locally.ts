@@ -5,7 +5,7 @@ import { LocalServer } from '@coterie/transport-ws/local';
 import type { PeerEngine } from '../calls/peer-engine.js';
 import type { PeerOptions } from '../options/peer-options.js';
 import { ClientServer } from './client-server.js';
-import { hostCalls } from './host-calls.js';
+import { hostCalls, type RecipeReader } from './host-calls.js';
 
 /** How long the only member's open waits for overdue leases to end, and how often it checks. */
 const overdueMs = { wait: 2_000, every: 5 };
@@ -16,11 +16,16 @@ const overdueMs = { wait: 2_000, every: 5 };
  *
  * @throws CoterieError ERR_LISTEN, after closing the engine
  */
-export async function serveLocally(engine: PeerEngine, options: PeerOptions, logger: Logger): Promise<void> {
+export async function serveLocally(
+  engine: PeerEngine,
+  options: PeerOptions,
+  logger: Logger,
+  recipes: RecipeReader,
+): Promise<void> {
   const clients = new ClientServer({}, logger);
   clients.open(engine, {});
   const server = new LocalServer(options.name, (port) =>
-    clients.accept(port, { name: '', address: 'local' }, hostCalls(engine)),
+    clients.accept(port, { name: '', address: 'local' }, hostCalls(engine, recipes)),
   );
   try {
     await endOverdueLeases(engine, logger);

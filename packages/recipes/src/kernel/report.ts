@@ -1,4 +1,4 @@
-import type { Logger } from '@coterie/kv';
+import { guardedLogger, type Logger } from '@coterie/kv';
 
 /** The fields of a record about an exception in the application's own function. */
 export const ofHandler = { warning: 'HANDLER' } as const;
@@ -6,7 +6,10 @@ export const ofHandler = { warning: 'HANDLER' } as const;
 /** Logs a background error. An error of the application's logger is ignored. */
 export function report(logger: Logger | undefined, what: string, error: unknown, fields?: object): void {
   try {
-    logger?.error({ ...fields, error: error instanceof Error ? (error.stack ?? String(error)) : String(error) }, what);
+    guardedLogger(logger).error(
+      { ...fields, error: error instanceof Error ? (error.stack ?? String(error)) : String(error) },
+      what,
+    );
   } catch {
     // There is nowhere else to log it.
   }
@@ -20,9 +23,5 @@ export function reportVisibly(logger: Logger | undefined, what: string, error: u
 
 /** Logs a warning. As with `report`, an error of the logger is ignored. */
 export function warn(logger: Logger | undefined, fields: Record<string, unknown>, message: string): void {
-  try {
-    logger?.warn(fields, message);
-  } catch {
-    // There is nowhere else to log it.
-  }
+  guardedLogger(logger).warn(fields, message);
 }

@@ -70,12 +70,15 @@ export class LocalDialler {
    * @param openedMs when this process opened the peer, by the system clock
    * @returns `rank`, which resolves when the connection is lost, with the number of newer processes
    */
-  async standBy(openedMs: number, signal: AbortSignal): Promise<{ readonly rank: Promise<number> }> {
-    const { port } = await this.dial(signal, standbyName);
+  async standBy(
+    openedMs: number,
+    signal: AbortSignal,
+  ): Promise<{ readonly rank: Promise<number>; readonly member?: string }> {
+    const { port, member } = await this.dial(signal, standbyName);
     let rank = 0;
     port.on('message', (message) => (rank = (message as { rank?: number }).rank ?? rank));
     port.postMessage({ openedMs });
-    return { rank: new Promise((resolve) => port.on('close', () => resolve(rank))) };
+    return { member, rank: new Promise((resolve) => port.on('close', () => resolve(rank))) };
   }
 
   /** Drops all connections. */
