@@ -118,3 +118,13 @@ test('a worker is live but not ready while its host does not answer', async () =
   host.kill('SIGKILL');
   await expect.poll(probes, patient).toEqual([200, 200]);
 });
+
+test.each(['store', 'peer', 'client', 'shared host', 'shared worker'] as const)(
+  'the error of a write on a %s names a full disk',
+  async (kind) => {
+    await using site = await Site.of(1);
+    const kv = await site.open(kind, { logger: false });
+    await fillDisk(kv);
+    await expect(kv.put('k', 'v', { timeoutMs: 3_000 })).rejects.toThrow('the disk has no space');
+  },
+);
