@@ -23,7 +23,7 @@ function troubleOf({ outage, report }: MemberPool): string | undefined {
 /** Adds the cause to the error of a call that timed out. Any other error is returned as it is. */
 export function withCause(error: unknown, pool: MemberPool): unknown {
   if (!hasCode(error, 'ERR_TIMEOUT') && !hasCode(error, 'ERR_NO_LEADER')) return error;
-  const [trouble, problems] = [troubleOf(pool), pool.current && pool.report?.problems];
+  const [trouble, problems] = [troubleOf(pool) ?? pool.report?.noSpace, pool.current && pool.report?.problems];
   const { code, message, outcome } = error as CoterieError;
   // The member's own error has the problems already.
   if (trouble === undefined || message.includes(trouble) || 'problems' in error) return error;

@@ -51,6 +51,8 @@ export interface MemberReport {
   readonly outsiders?: readonly string[];
   /** The names in the member's {@link memberCapabilities}. Releases up to 0.3.0 leave it out. */
   readonly capabilities?: readonly string[];
+  /** What its disk has no space for. Releases up to 0.4.0 leave it out. */
+  readonly noSpace?: string;
   /** Why the member may have no leader. Releases up to 0.4.0 leave it out. */
   readonly problems?: readonly PeerTrouble[];
 }

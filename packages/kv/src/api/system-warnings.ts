@@ -7,10 +7,11 @@ const remedies = {
   NO_QUORUM: 'Calls fail until a majority of the members is connected, and at a first start all of them',
   MEMBER: 'The cluster still has a leader, but tolerates fewer failures',
   REFUSED: 'Compare the secrets and certificates of both ends',
-  NO_SPACE: 'Delete keys, raise the quota or free disk space, and writes resume',
+  NO_SPACE: 'Free disk space, or for a quota raise it or delete keys. Writes then resume',
   STOPPED: 'Fix the cause, and restart this process',
   HANDLER: 'Fix the handler, or catch the error in it',
-  CONFIG: "The client's `problem` has the details. Publish a valid release, or restore the connection",
+  CONFIG:
+    "A logger and the namespace's instances() get the details. Publish a valid release, or restore the connection",
   FAULT: 'Pass a logger to see every occurrence',
 } as const;
 

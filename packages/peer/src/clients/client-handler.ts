@@ -425,7 +425,7 @@ const reportOfStatus = new WeakMap<PeerStatus, { readonly report: MemberReport; 
 function reportOf(status: PeerStatus): { readonly report: MemberReport; readonly text: string } {
   const known = reportOfStatus.get(status);
   if (known !== undefined) return known;
-  const { name, state, leader, members, featureLevel, doubt, problems } = status;
+  const { name, state, leader, members, featureLevel, doubt, problems, noSpace } = status;
   const outsiders = otherClusterPeers(status);
   const report: MemberReport = {
     name,
@@ -434,6 +434,7 @@ function reportOf(status: PeerStatus): { readonly report: MemberReport; readonly
     capabilities: Object.keys(memberCapabilities),
     ...(leader === undefined ? problems && { problems } : { leader }),
     ...(doubt === undefined ? {} : { refusal: doubt }),
+    ...(noSpace && { noSpace: noSpace.message }),
     ...(outsiders.length === 0 ? {} : { outsiders }),
     members: members.map((member) => ({ name: member.name, url: member.url, voter: member.voter })),
   };

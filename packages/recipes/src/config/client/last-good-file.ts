@@ -43,7 +43,7 @@ export class LastGoodFile {
       return decodeRelease(path, release);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT')
-        logger.warn({ warning: 'CONFIG', namespace: name, error: String(error) }, 'ignoring the last-good file');
+        logger.warn({ namespace: name, error: String(error) }, 'ignoring the last-good file');
       return undefined;
     }
   }
