@@ -9,7 +9,7 @@ import { PeerGatewayEngine } from './calls/peer-gateway-engine.js';
 import { PeerHandle } from './calls/peer-handle.js';
 import { accountPartOf } from './clients/client-reads.js';
 import { withGatewayHost } from './clients/gateway-host.js';
-import type { RecipeReader } from './clients/host-calls.js';
+import type { RecipeReader } from './calls/host-calls.js';
 import { serveLocally } from './clients/serve-locally.js';
 import { diskStorage, memoryStorage, PortStorage, sharedPorts } from './data-dir/port-storage.js';
 import { recipeReadings } from './metrics/recipe-readings.js';

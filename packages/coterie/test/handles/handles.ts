@@ -95,8 +95,9 @@ export class Site {
 /** Collects Coterie's process warnings, each as its code and its text. */
 export function collectWarnings(): string[] & Disposable {
   const lines: string[] = [];
-  const listener = ({ name, code, message, detail = '' }: Error & { code?: string; detail?: string }) =>
-    void (name === 'CoterieWarning' && lines.push(`${code} ${message} ${detail}`));
+  const listener = ({ name, code, message, detail = '' }: Error & { code?: string; detail?: string }) => {
+    if (name === 'CoterieWarning') lines.push(`${code} ${message} ${detail}`);
+  };
   process.on('warning', listener);
   return Object.defineProperty(lines, Symbol.dispose, { value: () => process.off('warning', listener) }) as never;
 }

@@ -8,7 +8,7 @@ import { LocalDialler, type ExpectedPeer } from '@coterie/transport-ws/local';
 import type { PeerDiagnostics, PeerStatus } from '../api/engine.js';
 import type { PeerMetrics } from '../api/metrics.js';
 import type { Quotas } from '../api/peer.js';
-import { hostSurface, type HostEngine } from '../clients/host-calls.js';
+import { hostSurface, type HostEngine } from './host-calls.js';
 import { closedError } from '../replica/peer-errors.js';
 import { deferredStream } from './deferred-stream.js';
 import { quotaCalls } from './quota-calls.js';

@@ -6,7 +6,7 @@ import type { PeerEngine } from '../calls/peer-engine.js';
 import type { ClientAccount } from '../options/client-accounts.js';
 import { ClientHandler } from './client-handler.js';
 import { AccountLoad, ClientReads, type SharedLimits } from './client-reads.js';
-import { hostSurface, type HostEngine } from './host-calls.js';
+import { hostSurface, type HostEngine } from '../calls/host-calls.js';
 import { Rights } from './rights.js';
 import { endOfRound, TxnRounds } from './txn-rounds.js';
 

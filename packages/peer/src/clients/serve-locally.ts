@@ -5,7 +5,7 @@ import { LocalServer } from '@coterie/transport-ws/local';
 import type { PeerEngine } from '../calls/peer-engine.js';
 import type { PeerOptions } from '../options/peer-options.js';
 import { ClientServer } from './client-server.js';
-import { hostCalls, type RecipeReader } from './host-calls.js';
+import { hostCalls, type RecipeReader } from '../calls/host-calls.js';
 
 /** How long the only member's open waits for overdue leases to end, and how often it checks. */
 const overdueMs = { wait: 2_000, every: 5 };

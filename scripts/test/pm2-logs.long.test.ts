@@ -2,11 +2,11 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { freePorts } from '@coterie/examples/free-ports';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { Folder } from '../../../../scripts/install/folder.mjs';
-import { releaseTarball } from '../../../../scripts/release/tarball.mjs';
-import { temporaryFolder } from '../thread/threaded.js';
-import { hostOptions, secret } from './hosts.js';
-import { ownPm2 } from './own-pm2.js';
+import { Folder } from '../install/folder.mjs';
+import { releaseTarball } from '../release/tarball.mjs';
+import { temporaryFolder } from '../../packages/coterie/test/thread/threaded.js';
+import { hostOptions, secret } from '../../packages/coterie/test/shared-peer/hosts.js';
+import { ownPm2 } from '../../packages/coterie/test/shared-peer/own-pm2.js';
 
 const application = `import { setTimeout as sleep } from 'node:timers/promises';
 import { closeOnSignals, createCron, createLocks, createQueue, openSharedPeer } from 'coterie';
