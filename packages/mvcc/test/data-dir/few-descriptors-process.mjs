@@ -3,7 +3,7 @@ import { closeSync, openSync } from 'node:fs';
 import { openStore } from '@coterie/mvcc';
 
 const [dir = ''] = process.argv.slice(2);
-const options = { dir, limits: { checkpointBytes: 1024 * 1024 } };
+const options = { logger: /** @type {const} */ (false), dir, limits: { checkpointBytes: 1024 * 1024 } };
 
 /** Takes all descriptors but some. @param {number} spare @returns {() => void} gives them back */
 function takeAll(spare) {

@@ -273,7 +273,7 @@ describe('the arguments of closeOnSignals', () => {
   ])('goes on with %o and warns of it', (opts, text) => {
     const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
     for (let i = 0; i < 2; i++) closeOnSignals([], opts as CloseOnSignalsOptions)[Symbol.dispose]();
-    expect(emitWarning.mock.calls).toEqual([[text, 'CoterieWarning']]);
+    expect(emitWarning.mock.calls).toEqual([[text, 'CoterieWarning', 'COTERIE_IGNORED_OPTION']]);
     emitWarning.mockRestore();
   });
 });
