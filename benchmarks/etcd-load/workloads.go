@@ -32,7 +32,7 @@ type operation func(key, value string) error
 
 func reads(workload string) bool {
 	switch workload {
-	case "get", "get-serializable", "range", "mixed", "cas", "cas-hot", "get-old", "get-old-hot", "range-old":
+	case "get", "get-serializable", "range", "range-random", "mixed", "cas", "cas-hot", "get-old", "get-old-hot", "range-old":
 		return true
 	}
 	return false
@@ -65,6 +65,11 @@ func prepare(ctx context.Context, client *clientv3.Client, o options) (operation
 		return func(key, _ string) error { return read(key, 1, clientv3.WithSerializable()) }, nil
 	case "range":
 		return func(_, _ string) error { return readRange(0) }, nil
+	case "range-random":
+		return func(_, _ string) error {
+			n := o.Keys/10 + rand.Intn(o.Keys-o.Keys/10-rangeKeys)
+			return read(keyName(n), rangeKeys, clientv3.WithRange(keyName(n+rangeKeys)), clientv3.WithLimit(rangeKeys))
+		}, nil
 	case "get-old":
 		revision, err := writeHistory(ctx, client, o, o.Keys)
 		return func(key, _ string) error { return read(key, 1, clientv3.WithRev(revision)) }, err

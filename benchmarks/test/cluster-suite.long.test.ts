@@ -130,13 +130,24 @@ const hasGoClient = canRun('go', 'version') && fs.existsSync('/usr/share/gocode/
 
 describe('the Go load program', { timeout }, () => {
   it.skipIf(lacks({ "Go and etcd's Go client": hasGoClient }))('runs every workload against the gateway', async () => {
-    const cases = 'put,get,get-serializable,range,mixed,cas,cas-hot,keep-alive,watch,get-old,get-old-hot,range-old';
+    const cases =
+      'put,get,get-serializable,range,range-random,mixed,cas,cas-hot,keep-alive,watch,get-old,get-old-hot,range-old';
     const { code, output, rows, errors } = await bench(['cluster', '--systems', 'coterie-go', '--cases', cases]);
     expect(code, output).toBe(0);
     expect(new Set(rows.map((row) => row.case))).toEqual(new Set(cases.split(',')));
     expect(errors).toEqual([]);
   });
 });
+
+it.skipIf(lacks({ Redis: canRun('redis-server') }))(
+  'runs the one-host cases on all four systems',
+  { timeout },
+  async () => {
+    const { code, output, rows, errors } = await bench(['cluster', '--cases', 'host-put,host-get,host-lock']);
+    expect([code, errors, rows.length], output).toEqual([0, [], 12]);
+    expect(output).toContain('Against Redis');
+  },
+);
 
 it('compares two builds in a case of the cluster suite', { timeout }, async () => {
   const against = fileURLToPath(new URL('../..', import.meta.url));

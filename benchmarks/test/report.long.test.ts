@@ -10,7 +10,14 @@ import type { Run } from '../src/report/run.js';
 import { labelOf, sections } from '../src/report/tables.js';
 import type { Row } from '../src/row.js';
 
-const rates = { coterie: 30_000, 'coterie-remote': 15_000, 'etcd-go': 10_000 };
+const rates = {
+  coterie: 30_000,
+  'coterie-remote': 15_000,
+  'etcd-go': 10_000,
+  'coterie-host': 20_000,
+  'coterie-worker': 10_000,
+  redis: 40_000,
+};
 const rows = Object.entries(rates).flatMap(([system, opsPerSec]) =>
   cells
     .filter((cell) => supports(system, cell))
@@ -67,6 +74,7 @@ describe('the benchmark report', () => {
     const first = pages.map(read);
     expect(read('README.md')).toMatch(/Put, 64 clients +\| +30,000 \(3\.0×\) \| +15,000 \(1\.5×\) \| +10,000 \|/);
     for (const cell of cells) expect(read('docs/performance.md').split(`| ${labelOf(cell)} `)).toHaveLength(2);
+    expect(read('docs/performance.md')).toContain('in-process 0.75×<br>shared: host 0.50×<br>shared: worker 0.25×');
     expect(read('docs/charts/put-throughput.svg')).toContain('>30,000<');
     expect(read('docs/charts/put-latency.svg')).toContain('p99');
     await publish(root);

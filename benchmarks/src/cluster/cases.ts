@@ -15,6 +15,9 @@ export interface ClusterCell extends Cell {
 const base = { members: 3, clients: 64, keys: 100_000, valueBytes: 256 };
 /** Fresh clusters with few keys, which start quickly. */
 const small = { ...base, keys: 1_000 };
+/** Six times what the record cache holds. */
+const large = { ...base, keys: 1_000_000, seconds: 4 };
+const oneHost = { ...base, members: 1, seconds: 4 };
 /** An open loop drops and counts the arrivals beyond this many puts in flight. */
 const inFlightMax = 4_000;
 /** Long enough for the 200,000 puts between two checkpoints. A round without one would flatter Coterie. */
@@ -42,6 +45,7 @@ export const cells: readonly ClusterCell[] = [
   { ...base, case: 'get-lease', workload: 'get-lease' },
   { ...base, case: 'get-serializable', workload: 'get-serializable' },
   { ...base, case: 'range', workload: 'range' },
+  { ...base, case: 'range-random', workload: 'range-random', seconds: slowSeconds },
   { ...base, case: 'put', clients: 1, main: true },
   { ...base, case: 'cas', workload: 'cas' },
   { ...base, case: 'cas-hot', workload: 'cas-hot', seconds: slowSeconds },
@@ -60,13 +64,23 @@ export const cells: readonly ClusterCell[] = [
   { ...small, case: 'members' },
   ...[16, 4 << 10, 256 << 10].map((valueBytes) => ({ ...small, case: 'values', valueBytes })),
   ...[1, 5].map((members) => ({ ...small, case: 'members', members })),
+  // Puts come first, so that the reads meet tables that random writes have left, and not those of a bulk load.
+  ...[64, 1_000].map((clients) => ({ ...large, case: 'put-large', clients, seconds: 2 * checkpointSeconds })),
+  { ...large, case: 'get-large', workload: 'get' },
+  { ...large, case: 'range-large', workload: 'range-random' },
+  { ...oneHost, case: 'host-put', seconds: checkpointSeconds },
+  { ...oneHost, case: 'host-get', workload: 'get' },
+  { ...oneHost, case: 'host-lock', workload: 'lock' },
 ];
 
 /** Whether a system can run a cell at all. */
 export function supports(system: string, cell: Cell): boolean {
+  const ofOneHost = ['coterie-host', 'coterie-worker', 'redis'].includes(system);
+  if (cell.case.startsWith('host-')) return ofOneHost || system === 'coterie';
+  if (ofOneHost) return false;
   if (system === 'floor') return cell.case === 'put';
   // A user's cluster may compact the revision that an old read needs.
-  if (system === 'urls') return cell.case !== 'members' && cell.later === undefined;
+  if (system === 'urls') return cell.case !== 'members' && cell.later === undefined && cell.keys < large.keys;
   if (cell.later?.unrelated === older.later.unrelated) return system === 'coterie';
   // etcd's API has no such consistency level.
   return cell.case !== 'get-lease' || system === 'coterie' || system === 'coterie-remote';

@@ -7,6 +7,7 @@ import { inFolder, type Suite, type SuiteOptions } from '../suite.js';
 import { coterie, coterieGo, coterieRemote } from '../systems/coterie.js';
 import { etcdGo, etcdVersion } from '../systems/etcd.js';
 import { floor } from '../systems/floor.js';
+import { oneRedis, sharedPeerSystem } from '../systems/one-host.js';
 import { withRunningCluster } from '../systems/running-cluster.js';
 import type { RunningSystem, System } from '../systems/system.js';
 import { cells, groupsOf, supports, withClients, type ClusterCell } from './cases.js';
@@ -20,8 +21,8 @@ const targetKeysMax = 10_000;
 
 /** Every case, beside etcd with its Go client. */
 export const clusterSuite = suiteOf(
-  'every operation beside etcd with its Go client; about 30 minutes',
-  [coterie, etcdGo, coterieRemote, coterieGo, floor],
+  'every operation beside etcd with its Go client, and one host beside Redis; about 50 minutes',
+  [coterie, etcdGo, coterieRemote, coterieGo, floor, sharedPeerSystem('host'), sharedPeerSystem('worker'), oneRedis],
   cells,
 );
 

@@ -4,9 +4,11 @@ import { median, type Row } from '../row.js';
 import { inFolder, type Suite, type SuiteOptions } from '../suite.js';
 import { table } from '../table.js';
 import { coterie, coterieOf, coterieRemote, coterieRemoteOf } from '../systems/coterie.js';
+import { sharedPeerSystem } from '../systems/one-host.js';
 import type { RunningSystem, System } from '../systems/system.js';
 import { measureRow, settled, type Pace } from './measure-row.js';
 
+const sharedCallers = ['host', 'worker'] as const;
 const clientCounts = [1, 64, 1_000];
 const put = { case: 'put', members: 3, keys: 100_000, valueBytes: 256 };
 /** Rows end by time alone: a cluster that went on after the other would have the cores to itself. */
@@ -28,12 +30,13 @@ const figures: Readonly<Record<string, (row: Row) => number | undefined>> = {
 export const compareSuite: Suite = {
   summary: "this build's figures divided by those of the checkout in --against, or of itself; both run at once",
   cases: [...new Set(cells.map((cell) => cell.case))],
-  systems: [coterie.name, coterieRemote.name],
+  systems: [coterie.name, coterieRemote.name, ...sharedCallers.map((callers) => sharedPeerSystem(callers).name)],
   async run(options) {
     const { against, systems = new Set([coterie.name]) } = options;
     const pairs: Pair<System>[] = [
       [coterie, against === undefined ? coterie : coterieOf(against)],
       [coterieRemote, against === undefined ? coterieRemote : coterieRemoteOf(against)],
+      ...sharedCallers.map((callers) => [sharedPeerSystem(callers), sharedPeerSystem(callers, against)] as const),
     ];
     const chosen = pairs.filter(([{ name }]) => systems.has(name));
     const rows: Row[] = [];
@@ -64,7 +67,7 @@ async function* measureCells(
   const named = cells.filter((cell) => cases?.has(cell.case) && supports(own.name, cell));
   const chosen = clients === undefined ? named : withClients(named, clients);
   const groups = cases ? groupsOf(chosen) : (clients ?? clientCounts).map((clients) => [{ ...put, clients }]);
-  const pair = [own, { ...other, name: own === coterie ? 'other' : 'other-remote' }] as const;
+  const pair = [own, { ...other, name: own.name.replace('coterie', 'other') }] as const;
   for (const group of groups) {
     const rounds: Pair<Row>[][] = [];
     try {

@@ -10,6 +10,8 @@ export type Workload =
   | 'get-lease'
   | 'get-serializable'
   | 'range'
+  | 'range-random'
+  | 'lock'
   | 'mixed'
   | 'cas'
   | 'cas-hot'

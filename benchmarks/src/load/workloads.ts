@@ -24,6 +24,8 @@ const workloads: Readonly<Record<Workload, (kv: Kv, options: LoadOptions) => Pre
   'get-lease': (kv) => ({ operate: reader(kv, 'lease'), local: true }),
   'get-serializable': (kv) => ({ operate: reader(kv, 'serializable'), local: true }),
   range: (kv, { keys }) => ({ operate: rangeReader(kv, keys) }),
+  'range-random': (kv, { keys }) => ({ operate: () => randomRange(kv, keys) }),
+  lock: freeLocks,
   'get-old': async (kv, options) => ({ operate: oldReader(kv, await writeHistory(kv, options)) }),
   async 'get-old-hot'(kv, options) {
     const read = oldReader(kv, await writeHistory(kv, { ...options, keys: 1 }));
@@ -40,7 +42,7 @@ const workloads: Readonly<Record<Workload, (kv: Kv, options: LoadOptions) => Pre
   watch: fanOut,
 };
 
-/** Sets up a workload and starts its clients. All workloads but `put`, `keep-alive` and `watch` need existing keys. */
+/** Sets up a workload and starts its clients. Workloads that read need existing keys. */
 export async function startLoad(kv: Kv, options: LoadOptions): Promise<Load> {
   const { operate, ...hooks } = await workloads[options.workload ?? 'put'](kv, options);
   return new PutLoad(operate, options, hooks);
@@ -60,6 +62,21 @@ function rangeReader(kv: Kv, keys: number, revision?: number): () => Promise<voi
     const { entries } = await kv.range({ prefix }, { limit: rangeKeys, revision });
     if (entries.length !== rangeKeys) throw failure('wrong result');
   };
+}
+
+/** The range has an end, because etcd counts all its keys, whatever the limit. Numbers of one length sort in order. */
+async function randomRange(kv: Kv, keys: number): Promise<void> {
+  const n = keys / 10 + Math.floor(Math.random() * (keys - keys / 10 - rangeKeys));
+  const { entries } = await kv.range({ gte: keyName(n), lt: keyName(n + rangeKeys) }, { limit: rangeKeys });
+  if (entries.length !== rangeKeys) throw failure('wrong result');
+}
+
+/** Acquires and releases a lock. Every name is new, so the lock is free and nothing about it is cached. */
+async function freeLocks(kv: Kv): Promise<Prepared> {
+  // Loaded here, so that it adds nothing to the memory of other rows.
+  const locks = (await import('@coterie/recipes')).createLocks(kv);
+  let count = 0;
+  return { operate: async (key) => (await locks.mutex(`${key}-${count++}`).acquire()).release() };
 }
 
 function oldReader(kv: Kv, revision: number): (key: string) => Promise<void> {

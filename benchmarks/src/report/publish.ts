@@ -68,7 +68,7 @@ function readRun(file: string): Run {
   if (!fs.existsSync(file)) throw new Error(`${stored} does not exist. Create it with: ${command}`);
   const run = JSON.parse(fs.readFileSync(file, 'utf8')) as Run;
   if (run.quick) throw new Error(`${stored} is a quick run. Replace it with: ${command}`);
-  for (const system of compared) {
+  for (const system of [...compared, 'coterie-host', 'coterie-worker', 'redis']) {
     const missing = cells.find((cell) => supports(system, cell) && !rowAt(run.rows as Row[], labelOf(cell), system));
     if (missing !== undefined) {
       throw new Error(`${stored} lacks "${labelOf(missing)}" of ${system}. Replace it with: ${command}`);
@@ -78,12 +78,13 @@ function readRun(file: string): Run {
 }
 
 function readmeBlock({ machine, etcd }: Run, all: readonly Row[]): string {
-  const rows = rowsOf(all, { cases: ['put', 'get'] }).filter(({ system }) => compared.includes(system));
+  const cases = ['put', 'put-large', 'get', 'get-large'];
+  const rows = rowsOf(all, { cases }).filter(({ system }) => compared.includes(system));
   const shown = systemsOf(rows);
   const cellOf = (label: string, system: string): string =>
     whole(rowAt(rows, label, system)!.opsPerSec) + (system === 'etcd-go' ? '' : ` (${ratioAt(rows, label, system)})`);
   return [
-    `Operations per second, and as a multiple of etcd ${etcd}. Three members and the clients share ${machine.cores} cores. Values have 256 bytes.`,
+    `Operations per second, and as a multiple of etcd ${etcd}. Three members and the clients share ${machine.cores} cores. Values have 256 bytes, and the store has 100,000 keys unless the row says otherwise.`,
     markdownTable([
       ['Case', ...shown.map(({ title }) => title)],
       ...[...new Set(rows.map(labelOf))].map((label) => [label, ...shown.map(({ name }) => cellOf(label, name))]),

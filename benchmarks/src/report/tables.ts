@@ -9,6 +9,9 @@ export const systems = [
   { name: 'coterie-remote', title: 'Coterie, connect()', color: '#56b4e9' },
   { name: 'coterie-go', title: 'Coterie, etcd gateway', color: '#009e73' },
   { name: 'etcd-go', title: 'etcd, Go client', color: '#e69f00' },
+  { name: 'coterie-host', title: 'Coterie, shared: host', color: '#56b4e9' },
+  { name: 'coterie-worker', title: 'Coterie, shared: worker', color: '#009e73' },
+  { name: 'redis', title: 'Redis', color: '#d55e00' },
   { name: 'urls', title: 'Your cluster', color: '#0072b2' },
   { name: 'floor', title: 'Floor', color: '#999999' },
 ] as const;
@@ -24,12 +27,14 @@ export interface Section {
 export const sections: readonly Section[] = [
   { id: 'puts', title: 'Puts', cases: ['put'] },
   { id: 'open', title: 'Latency under an open loop', cases: ['open'] },
-  { id: 'reads', title: 'Reads', cases: ['get', 'get-lease', 'get-serializable', 'range', 'mixed'] },
+  { id: 'reads', title: 'Reads', cases: ['get', 'get-lease', 'get-serializable', 'range-random', 'range', 'mixed'] },
+  { id: 'large', title: 'A store of 1,000,000 keys', cases: ['put-large', 'get-large', 'range-large'] },
   { id: 'old', title: 'Old revisions', cases: ['get-old', 'get-older', 'get-old-hot', 'range-old', 'range-older'] },
   { id: 'updates', title: 'Compare-and-swap and leases', cases: ['cas', 'cas-hot', 'keep-alive'] },
   { id: 'watches', title: 'Watches', cases: ['watch'] },
   { id: 'members', title: 'Cluster size', cases: ['members'] },
   { id: 'values', title: 'Value size', cases: ['values'] },
+  { id: 'host', title: 'One host', cases: ['host-put', 'host-get', 'host-lock'] },
 ];
 
 const names: Readonly<Record<string, string>> = {
@@ -37,7 +42,14 @@ const names: Readonly<Record<string, string>> = {
   get: 'Linearizable get',
   'get-lease': 'Lease get',
   'get-serializable': 'Serializable get',
-  range: 'Range of 100',
+  range: 'Cached range of 100',
+  'range-random': 'Random range of 100',
+  'put-large': 'Put, 1,000,000 keys',
+  'get-large': 'Linearizable get, 1,000,000 keys',
+  'range-large': 'Random range of 100, 1,000,000 keys',
+  'host-put': 'Put, one host',
+  'host-get': 'Get, one host',
+  'host-lock': 'Free lock and release',
   'get-old': 'Get, 50,000 revisions ago',
   'get-older': 'Get, 500,000 revisions ago',
   'get-old-hot': 'Get, 100,000 versions ago',
@@ -83,18 +95,23 @@ export const systemsOf = (rows: readonly Row[]) =>
 export const rowAt = (rows: readonly Row[], label: string, system: string): Row | undefined =>
   rows.find((row) => row.system === system && labelOf(row) === label);
 
-/** A system's throughput divided by etcd's. */
+/** The systems that Coterie is compared with. A case has at most one of them. */
+const baselines: Readonly<Record<string, string>> = { 'etcd-go': 'etcd', redis: 'Redis' };
+const baselineAt = (rows: readonly Row[], label: string): Row | undefined =>
+  rows.find((row) => row.system in baselines && labelOf(row) === label);
+
+/** A system's throughput divided by that of etcd or Redis. */
 export function ratioAt(rows: readonly Row[], label: string, system: string): string {
-  const [own, etcd] = [rowAt(rows, label, system), rowAt(rows, label, 'etcd-go')];
-  if (own === undefined || etcd === undefined || etcd.opsPerSec === 0) return '–';
-  const ratio = own.opsPerSec / etcd.opsPerSec;
+  const [own, baseline] = [rowAt(rows, label, system), baselineAt(rows, label)];
+  if (own === undefined || baseline === undefined || baseline.opsPerSec === 0) return '–';
+  const ratio = own.opsPerSec / baseline.opsPerSec;
   return `${ratio.toFixed(ratio < 1 ? 2 : 1)}×`;
 }
 
 /** How to read a cell of `sectionTable`. */
 export const legend =
   'Each cell has operations per second (± half the range of the runs), then p50 / p99 latency. ' +
-  "The last column divides Coterie's throughput by etcd's.";
+  "The last column divides Coterie's throughput by that of etcd or Redis.";
 
 function cellOf(row: Row | undefined): string {
   if (row === undefined) return '–';
@@ -109,16 +126,16 @@ export function sectionTable(all: readonly Row[], section: Section): string[][] 
   if (rows.length === 0) return [];
   const shown = systemsOf(rows);
   // An open loop sets the throughput itself.
-  const hasRatio = section.id !== 'open' && shown.some(({ name }) => name === 'etcd-go');
-  const compared = hasRatio ? shown.filter(({ name }) => name === 'coterie' || name === 'coterie-remote') : [];
+  const baseline = section.id === 'open' ? undefined : shown.map(({ name }) => baselines[name]).find(Boolean);
+  const compared = baseline ? shown.filter(({ name }) => name.startsWith('coterie') && name !== 'coterie-go') : [];
   const ratios = (label: string): string =>
     compared.map(({ name, title }) => `${title.replace('Coterie, ', '')} ${ratioAt(rows, label, name)}`).join('\n');
   return [
-    ['Case', ...shown.map(({ title }) => title), ...(compared.length > 0 ? ['Against etcd'] : [])],
+    ['Case', ...shown.map(({ title }) => title), ...(compared.length > 0 ? [`Against ${baseline}`] : [])],
     ...[...new Set(rows.map(labelOf))].map((label) => [
       label,
       ...shown.map(({ name }) => cellOf(rowAt(rows, label, name))),
-      ...(compared.length === 0 ? [] : [rowAt(rows, label, 'etcd-go') === undefined ? '–' : ratios(label)]),
+      ...(compared.length === 0 ? [] : [baselineAt(rows, label) === undefined ? '–' : ratios(label)]),
     ]),
   ];
 }

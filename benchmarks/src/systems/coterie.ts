@@ -26,7 +26,8 @@ export const coterie: System = {
   start: (options) => CoterieCluster.start(options),
 };
 
-const moduleOf = (checkout: string, name: string): URL =>
+/** A program of this folder, as another checkout has built it. */
+export const moduleOf = (checkout: string, name: string): URL =>
   pathToFileURL(path.resolve(checkout, `benchmarks/dist/systems/${name}.js`));
 
 /** The same as another checkout has built it. */
