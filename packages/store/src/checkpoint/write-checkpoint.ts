@@ -1,4 +1,5 @@
 import { IncrementalChecksum, type CheckpointRecord } from './checkpoint-record.js';
+import type { BinaryKey } from '@coterie/kv/commands';
 import { noSpaceError } from '@coterie/wal';
 import { completion, nextTurn, type Defer } from '../completion.js';
 import type { DiskCapacity } from './disk-capacity.js';
@@ -8,6 +9,7 @@ import { withoutCompacted } from '../history/manifest.js';
 import type { Memtable } from '../memory/memtable.js';
 import type { DiskImages, SpillShortage } from '../images/disk-images.js';
 import type { OrderedBatch, OrderedKey, OrderedStore } from '../ordered/ordered-store.js';
+import { OrderedIndex } from '../memory/ordered-index.js';
 import { encodeRecord } from '../memory/record-codec.js';
 import type { StoreLimits } from '../store-limits.js';
 import type { StoreCounters } from '../store-statistics.js';
@@ -16,6 +18,9 @@ import type { FrozenPart, FrozenState } from '../types.js';
 
 /** About a millisecond of checksums. */
 const sealSliceBytes = 1024 * 1024;
+
+/** What sorting a key costs, as a share of writing its record. */
+const sortShare = 1 / 4;
 
 /** The maximum number of slices per event-loop iteration: a few milliseconds. */
 const slicesPerStepMax = 4;
@@ -85,6 +90,8 @@ export async function writeCheckpoint(job: CheckpointJob): Promise<CheckpointRec
   // Compacted changes need no history, except with several batches: recovery then replays them from it.
   const keepFrom = inSteps ? Math.min(state.compactRevision, job.previous + 1) : state.compactRevision;
   const recordBytes = job.frozen.recordBytes + state.leases.length + state.sessions.length;
+  const changed = inSteps ? await sortedKeys(job) : job.frozen.changedKeys();
+  if (cancelled()) return undefined;
   const written = await history.append(job.changes, keepFrom, job.slices);
   if (!cancelled()) await job.logDurable(state.appliedIndex);
   if (cancelled()) return undefined;
@@ -100,7 +107,7 @@ export async function writeCheckpoint(job: CheckpointJob): Promise<CheckpointRec
   const sealed = same && unfinished !== undefined ? unfinished : await inSlices(record, job);
   if (cancelled()) return undefined;
   const write = batchWriter(job, recordBytes);
-  const last = await fill(job, unfinished, write);
+  const last = await fill(job, changed, unfinished, write);
   if (last === undefined) return undefined;
   last.batch.delete(unfinishedKey);
   // A record may have many megabytes. It goes last, because a batch that grows further copies it again.
@@ -160,6 +167,24 @@ async function inSlices(record: CheckpointRecord, { defer }: CheckpointJob): Pro
 }
 
 /**
+ * In key order, each of a checkpoint's tables covers its own part of the key space. In any other order, each overlaps
+ * the whole store, which LevelDB then rewrites several times per checkpoint.
+ */
+async function sortedKeys({ frozen, limits, slices, defer, cancelled }: CheckpointJob): Promise<Iterable<BinaryKey>> {
+  const sorted = new OrderedIndex();
+  let work = 0;
+  for (const key of frozen.changedKeys()) {
+    sorted.add(key);
+    work += sortShare / limits.sliceRecords + key.length / limits.sliceBytes;
+    if (work < 1 || work < slices()) continue;
+    work = 0;
+    await nextTurn(defer);
+    if (cancelled()) break;
+  }
+  return sorted.ascending('', undefined);
+}
+
+/**
  * Writes the frozen memtable to batches. Slices are counted, not timed, to stay deterministic in the simulator.
  *
  * @param unfinished the checkpoint record for the first of several batches
@@ -167,6 +192,7 @@ async function inSlices(record: CheckpointRecord, { defer }: CheckpointJob): Pro
  */
 async function fill(
   job: CheckpointJob,
+  changed: Iterable<BinaryKey>,
   unfinished: Uint8Array | undefined,
   write: WriteBatch,
 ): Promise<KeyBatch | undefined> {
@@ -180,7 +206,8 @@ async function fill(
   let slice = job.slices();
   // Reused, because V8 answers many large allocations with full garbage collections.
   let space: Uint8Array | undefined;
-  for (const { key, record } of job.frozen.versions()) {
+  for (const key of changed) {
+    const record = job.frozen.borrow(key);
     job.counters.diskWrites++;
     const before = bytes;
     bytes += key.length;

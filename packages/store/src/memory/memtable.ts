@@ -102,14 +102,15 @@ export class Memtable {
     if (!watched && this.#tombstones.length > 0) this.#purgeTombstones();
   }
 
-  /**
-   * The newest versions of all changed keys, including deleted ones. Only for a frozen memtable: values are not copied.
-   */
-  *versions(): Generator<Version, void> {
+  /** All changed keys, including deleted ones. Only for a frozen memtable. */
+  *changedKeys(): Generator<BinaryKey, void> {
     const log = this.#log;
-    for (const address of log.addresses()) {
-      if (!log.hasFlag(address, superseded)) yield { key: log.key(address), record: log.borrow(address) };
-    }
+    for (const address of log.addresses()) if (!log.hasFlag(address, superseded)) yield log.key(address);
+  }
+
+  /** The newest record of a changed key. Only for a frozen memtable: the value is not copied. */
+  borrow(key: BinaryKey): KeyRecord | undefined {
+    return this.#log.borrow(this.#newest.get(key));
   }
 
   /** The created keys in [start, end), possibly with some deleted ones. Do not write during the iteration. */

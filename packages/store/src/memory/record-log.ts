@@ -25,7 +25,7 @@ const absent = -1;
 const discarded = 1;
 
 class Segment {
-  readonly bytes: Uint8Array;
+  readonly bytes: Buffer;
   readonly view: DataView;
   used = 0;
   /** Entries that are not discarded. */
@@ -35,7 +35,7 @@ class Segment {
     readonly number: number,
     readonly buffer: ArrayBuffer,
   ) {
-    this.bytes = new Uint8Array(buffer);
+    this.bytes = Buffer.from(buffer);
     this.view = new DataView(buffer);
   }
 }
@@ -150,9 +150,9 @@ export class RecordLog {
   }
 
   key(address: Address): BinaryKey {
-    const { view, buffer } = this.#segmentOf(address);
+    const { view, bytes } = this.#segmentOf(address);
     const at = offsetOf(address);
-    return Buffer.from(buffer, at + keyOffset, view.getUint32(at + field.keyLength, true)).toString('latin1');
+    return bytes.toString('latin1', at + keyOffset, at + keyOffset + view.getUint32(at + field.keyLength, true));
   }
 
   /** Negative if the key does not exist. */
