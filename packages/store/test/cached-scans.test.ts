@@ -1,3 +1,5 @@
+import assert from 'node:assert/strict';
+import { inRange, prefixRange, type KeyRange } from '@coterie/kv/commands';
 import { expect, test, vi } from 'vitest';
 import { RecordCache } from '../src/memory/record-cache.js';
 import { ScannedKeys } from '../src/memory/scanned-keys.js';
@@ -104,18 +106,92 @@ test.each([1, 2, 3, 4, 5, 6])('cached scans of old and new views are exact under
   expect(writer.checkpoints.length).toBeGreaterThan(3);
 });
 
-test('the remembered keys are bounded, and ranges are told apart', () => {
+/** Every key of up to three of these characters, so that bounds often touch. */
+const characters = ['', '\0', 'a', 'b', '\xff'];
+const universe = [
+  ...new Set(characters.flatMap((a) => characters.flatMap((b) => characters.map((c) => a + b + c)))),
+].sort();
+
+function randomRange(n: (bound: number) => number): KeyRange {
+  const at = n(universe.length);
+  const end = universe[at + 1 + n([2, 6, 100][n(3)]!)];
+  return { start: universe[at]!, ...(end === undefined ? {} : { end }) };
+}
+
+test('remembered spans answer as the image does, and know every range that was recorded', () => {
+  for (let seed = 1; seed <= 300; seed++) {
+    const { random } = new World(seed);
+    const n = (bound: number): number => random.nextInt(bound);
+    const image = universe.filter(() => n(1 + (seed % 12)) === 0);
+    const scanned = new ScannedKeys(seed % 2 === 0 ? 2_000 : 1 << 20);
+    for (let step = 0; step < 60; step++) {
+      const [range, reverse, count] = [randomRange(n), n(2) === 0, 1 + n(6)];
+      const within = image.filter((key) => inRange(key, range));
+      const first = (reverse ? within.reverse() : within).slice(0, count);
+      const known = scanned.get(range, reverse, count);
+      if (known !== undefined) assert.deepEqual(known, first.slice(0, Math.max(1, known.length)), `seed ${seed}`);
+      if (n(2) === 0) continue;
+      scanned.set(range, reverse, first);
+      assert.deepEqual(scanned.get(range, reverse, count), first, `seed ${seed}`);
+    }
+  }
+});
+
+test.each([1, 2, 3, 4, 5, 6])(
+  'views and apply share spans and stay exact across checkpoints, seed %i',
+  async (seed) => {
+    const world = new World(seed);
+    const writer = new Writer(await world.open(seed % 2 === 0 ? roomy : { ...roomy, cacheBytes: 8_000 }));
+    const { store } = writer;
+    const n = (bound: number): number => world.random.nextInt(bound);
+    const model = new Map<string, string>();
+    const expected = (range: KeyRange): string[] =>
+      universe.filter((key) => model.has(key) && inRange(key, range)).map((key) => `${key}=${model.get(key)}`);
+    const reads: Promise<void>[] = [];
+    for (let step = 0; step < 600; step++) {
+      const [key, value] = [universe[1 + n(universe.length - 1)]!, n(3) === 0 ? `${step}` : undefined];
+      if (value === undefined) model.delete(key);
+      else model.set(key, value);
+      writer.apply([[key, value === undefined ? undefined : bytes(value)]]);
+      store.logDurable(writer.index);
+      if (n(10) === 0) store.checkpointSoon();
+      const [viewed, range, reverse, view] = [randomRange(n), randomRange(n), n(2) === 0, store.view()];
+      const then = reverse ? expected(viewed).reverse() : expected(viewed);
+      const reading = read(view, { range: viewed, reverse, pageRecords: 1 + n(4) });
+      reads.push(reading.then((found) => assert.deepEqual(found, then)).finally(() => view.close()));
+      const wanted = { keys: [], ranges: [{ range, limit: 3 }] };
+      const scanned = new Promise<string[]>((resolve) => {
+        const attempt = (): void => {
+          if (store.prefetch(wanted, attempt))
+            resolve(store.scan(range, 3)!.map(({ key, record }) => `${key}=${text(record.value)}`));
+        };
+        attempt();
+      });
+      assert.deepEqual(await world.schedule.until(scanned), expected(range).slice(0, 3));
+      for (let steps = n(20); steps > 0 && world.schedule.step(); steps--) await settled();
+    }
+    await world.schedule.until(Promise.all(reads));
+    expect(writer.checkpoints.length).toBeGreaterThan(10);
+  },
+);
+
+test('apply reads the disk once for all empty prefixes between two keys', async () => {
+  const world = new World(1);
+  const store = await coldStore(world, 200_000);
+  const wanted = (prefix: string) => ({ keys: [], ranges: [{ range: prefixRange(prefix), limit: 1 }] });
+  await world.schedule.until(new Promise<void>((ready) => store.prefetch(wanted('k100/a/'), ready)));
+  expect(store.prefetch(wanted('k100/b/'), () => undefined)).toBe(true);
+  expect(store.scan(prefixRange('k100/b/'), 1)).toEqual([]);
+});
+
+test('the remembered keys are bounded', () => {
   const scanned = new ScannedKeys(1_000);
-  scanned.set({ start: 'a b' }, false, ['a b']);
-  expect(scanned.get({ start: 'a b' }, false)).toEqual(['a b']);
-  expect([scanned.get({ start: 'a', end: 'b' }, false), scanned.get({ start: 'a b' }, true)]).toEqual([
-    undefined,
-    undefined,
-  ]);
-  scanned.set({ start: 'b' }, false, ['b'.repeat(500)]);
-  expect(scanned.get({ start: 'a b' }, false)).toBeUndefined();
+  for (let scans = 0; scans < 100; scans++) scanned.set({ start: 'a' }, false, ['a']);
+  expect(scanned.get({ start: 'a' }, false, 1)).toEqual(['a']);
+  scanned.set({ start: 'b' }, false, ['b'.repeat(300)]);
+  expect(scanned.get({ start: 'a' }, false, 1)).toBeUndefined();
   scanned.set({ start: 'c' }, false, ['c'.repeat(1_000)]);
-  expect(scanned.get({ start: 'c' }, false)).toBeUndefined();
+  expect(scanned.get({ start: 'c' }, false, 1)).toBeUndefined();
 });
 
 test('scans from memory yield to the event loop, and start in call order', async () => {

@@ -57,18 +57,18 @@ export class ClassicPage implements PageReader {
    * this starts one more read that is already aborted. It only dispatches the event, because with an aborted signal the
    * call would be rejected before it reaches LevelDB.
    */
-  async check(): Promise<void> {
+  async check(): Promise<boolean> {
     this.#signal.dispatchEvent(new Event('abort'));
     let more: readonly OrderedEntry[];
     try {
       more = await this.#iterator.nextv(1);
     } catch (error) {
-      if ((error as { code?: unknown }).code === 'LEVEL_ABORTED') return;
+      if ((error as { code?: unknown }).code === 'LEVEL_ABORTED') return false;
       throw levelReadError(error);
     }
     // At the end of the range the result is empty, and `read` has already checked the status.
-    if (more.length > 0)
-      throw new CoterieError('ERR_STORAGE', { message: 'LevelDB did not report whether a page is complete' });
+    if (more.length === 0) return true;
+    throw new CoterieError('ERR_STORAGE', { message: 'LevelDB did not report whether a page is complete' });
   }
 
   close(): void {

@@ -78,6 +78,8 @@ export class Layers {
 
   /** Ends a checkpoint. @param image contains the frozen memtable's changes */
   dropFrozen(image: DiskImage): void {
+    // Until now, the frozen memtable has hidden every key in which the images differ.
+    this.scanned.clear();
     this.#replace(image, new MemtableStack(this.memtables.active, undefined));
   }
 
@@ -85,7 +87,6 @@ export class Layers {
     const old = this.image;
     this.image = image;
     this.memtables = memtables;
-    this.scanned.clear();
     old.release();
   }
 }

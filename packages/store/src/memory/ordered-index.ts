@@ -34,6 +34,11 @@ export class OrderedIndex {
     if (block.length === 0 && this.#blocks.length > 1) this.#blocks.splice(at, 1);
   }
 
+  /** The last key that sorts before this one. */
+  before(key: string): string | undefined {
+    return this.descending('', key).next().value ?? undefined;
+  }
+
   /** Keys in [start, end) in order, from `start` up. The index must not change while they are drawn. */
   *ascending(start: string, end: string | undefined): Generator<string, void> {
     let position: number | undefined;

@@ -42,7 +42,7 @@ export function checkRecord(key: BinaryKey, record: KeyRecord): void {
   if (recordChecksum(key, record) !== record.crc32c) throw corruptRecord(key, 'its checksum does not match');
 }
 
-/** A view of each record would cost more than copying its head from here. */
+/** A view of each record would cost more than copying its head through here. */
 const head = new Uint8Array(recordHeadBytes);
 const headView = new DataView(head.buffer);
 
@@ -61,7 +61,8 @@ export function decodeRecord(key: BinaryKey, bytes: Uint8Array): KeyRecord {
   if (bytes.length < recordHeadBytes) throw corruptRecord(key, `it has only ${bytes.length} bytes`);
   const { buffer, byteOffset, length } = bytes;
   const value = new Uint8Array(buffer, byteOffset + recordHeadBytes, length - recordHeadBytes);
-  return readRecord(new DataView(buffer, byteOffset, recordHeadBytes), 0, key, value);
+  for (let at = 0; at < recordHeadBytes; at++) head[at] = bytes[at]!;
+  return readRecord(headView, 0, key, value);
 }
 
 function corruptRecord(key: BinaryKey, why: string): Error {

@@ -7,8 +7,8 @@ import type { OrderedCursor, OrderedEntry, OrderedRange } from './ordered-store.
 export interface PageReader {
   /** Called once. An empty page is the end of the range. */
   read(): Promise<readonly OrderedEntry[]>;
-  /** Called after `read`. Rejects if that skipped any records. */
-  check(): Promise<void>;
+  /** Called after `read`. Rejects if that skipped any records. Resolves with true if it reached the range's end. */
+  check(): Promise<boolean>;
   close(): void;
 }
 
@@ -27,6 +27,7 @@ export class CheckedCursor implements OrderedCursor {
   readonly #open: (rest: OrderedRange) => PageReader;
   readonly #attempt: Attempt;
   #rest: OrderedRange;
+  #ended = false;
 
   /**
    * @param open starts reading the rest of a range; may throw
@@ -50,10 +51,11 @@ export class CheckedCursor implements OrderedCursor {
   }
 
   async #next(): Promise<readonly OrderedEntry[]> {
+    if (this.#ended) return [];
     const reader = this.#open(this.#rest);
     try {
       const page = await reader.read();
-      await reader.check();
+      this.#ended = await reader.check();
       const last = page.at(-1)?.[0];
       const rest = { ...this.#rest, pageRecords: nextPageRecords(this.#rest.pageRecords) };
       if (last !== undefined) this.#rest = rest.reverse ? { ...rest, end: last } : { ...rest, start: `${last}\0` };

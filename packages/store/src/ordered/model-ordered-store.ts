@@ -199,7 +199,7 @@ class ModelOrderedStore implements OrderedStore {
 
   #pageReader(rest: OrderedRange): PageReader {
     const tree = this.#state === 'open' ? this.#tree(rest.snapshot).clone() : undefined;
-    let whole = true;
+    let [whole, ended] = [true, false];
     return {
       read: () =>
         completion((done) => {
@@ -210,7 +210,7 @@ class ModelOrderedStore implements OrderedStore {
             }
             this.#read(() => {
               const found = pageOf(tree, rest);
-              whole = found.whole;
+              ({ whole, ended } = found);
               if (found.ended && !whole) throw damagedBlock();
               return this.#shownPage(found.page);
             }, done);
@@ -218,6 +218,7 @@ class ModelOrderedStore implements OrderedStore {
         }),
       check: async () => {
         if (!whole) throw damagedBlock();
+        return ended;
       },
       close: this.#beginRead(),
     };

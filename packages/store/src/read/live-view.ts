@@ -34,6 +34,8 @@ const viewClosed = (): Error => new CoterieError('ERR_CLOSED', { message: 'the v
 
 /** The overhead counted per record, which bounds pages of empty values. */
 export const pageRecordBytes = 64;
+/** The most records of a page that is read from the cache. */
+const memoryPageRecords = 512;
 
 /**
  * The state at one revision: a disk image, and the memtables that were in front of it.
@@ -131,8 +133,9 @@ export class LiveView implements StoreView {
     };
     try {
       for (let rest = image.deletedRuns.rest(gap, reverse, revision); ; pageRecords = nextPageRecords(pageRecords)) {
-        const known = what.cached === true && image === layers.image ? layers.scanned.get(rest, reverse) : undefined;
-        const inMemory = known && (await this.#pageInMemory(known.slice(0, pageRecords)));
+        const count = Math.min(pageRecords ?? Infinity, memoryPageRecords);
+        const known = what.cached && image === layers.image ? layers.scanned.get(rest, reverse, count) : undefined;
+        const inMemory = known && (await this.#pageInMemory(known));
         this.#check();
         if (inMemory !== undefined) closeCursor();
         else this.#cursors.add((cursor ??= image.iterate(rest, reverse, pageBytes, pageRecords)));
@@ -185,7 +188,9 @@ export class LiveView implements StoreView {
       if (bytes < largeValueBytes && layers.cache.hasRoom(bytes)) layers.admit(image, key, record);
     }
     const keys = page.map(({ key }) => key);
-    if (cached === true && image === layers.image) layers.scanned.set(range, reverse, keys);
+    // Keys are of no use without their records, and in a large store they would only burden the garbage collector.
+    if (cached && image === layers.image && (layers.cache.hasRoom(0) || !keys.some((key) => layers.needsDisk(key))))
+      layers.scanned.set(range, reverse, keys);
     return { keys, live: [...memtables.visible(page, revision)] };
   }
 

@@ -42,6 +42,8 @@ const recordBytes = 200;
 const noRanges: Needed = new Map();
 const emptyValue = new Uint8Array(0);
 
+/** An empty range takes memory too. */
+const emptyBytes = ({ start, end = '' }: KeyRange): number => recordBytes + start.length + end.length;
 const isDeleted = (version: Version | undefined): boolean => version !== undefined && version.record === undefined;
 
 /**
@@ -95,7 +97,8 @@ export class Prefetch {
       for (const id of needed.keys()) if ((this.#ranges.get(id)?.droppedBytes ?? 0) > 0) this.#drop(id);
     }
     const ranges = [...needed.values()].filter(
-      ({ range, limit, stopBytes }) => !this.#isWhole(range) && this.scan(range, limit, stopBytes) === undefined,
+      ({ range, limit, stopBytes }) =>
+        !this.#isWhole(range) && !this.#keepIfEmpty(range, needed) && this.scan(range, limit, stopBytes) === undefined,
     );
     if (keys.length === 0 && ranges.length === 0) return true;
     const joins = this.loading && ranges.length === 0 && keys.length < gatheredKeys;
@@ -117,6 +120,26 @@ export class Prefetch {
   #isWhole(range: KeyRange): boolean {
     const loaded = this.#ranges.get(rangeId(range));
     return loaded?.image === this.#layers.image && loaded.coveredTo === undefined;
+  }
+
+  /** Loads a range without the disk, if the current image is known to have no key in it. */
+  #keepIfEmpty(range: KeyRange, needed: Needed): boolean {
+    const { image, scanned } = this.#layers;
+    if (scanned.get(range, false, 1)?.length !== 0) return false;
+    const bytes = emptyBytes(range);
+    this.#keep(rangeId(range), { image, records: [], bytes, droppedBytes: 0, coveredTo: undefined }, needed);
+    return true;
+  }
+
+  /**
+   * Finds the first key from the start of a range, even beyond its end. LevelDB seeks that far anyway, and then every
+   * other range before that key is known to be empty, such as the queues of free locks.
+   */
+  async #findNextKey(image: DiskImage, { start }: KeyRange): Promise<void> {
+    const cursor = image.iterate({ start }, false, 1, 1);
+    const keys = (await cursor.next().finally(() => cursor.close())).map(({ key }) => key);
+    this.#steps++;
+    if (image === this.#layers.image) this.#layers.scanned.set({ start }, false, keys);
   }
 
   /** @see Store.scan */
@@ -213,6 +236,8 @@ export class Prefetch {
   async #loadRange(image: DiskImage, wanted: Required<WantedRange>, needed: Needed): Promise<number> {
     const { range, limit, bytes } = wanted;
     const id = rangeId(range);
+    if (this.#layers.scanned.get(range, false, 1) === undefined) await this.#findNextKey(image, range);
+    if (this.#keepIfEmpty(range, needed)) return emptyBytes(range);
     this.#evict(needed);
     // What remains above the limit belongs to this entry, whose ranges share their bytes.
     const bytesLeft = bytes - Math.max(0, this.#bytes - this.#limits.prefetchBytes);
@@ -235,8 +260,7 @@ export class Prefetch {
     const records: KeyedRecord[] = [];
     let droppedBytes = 0;
     let size = 0;
-    // An empty range takes memory too.
-    let bytes = recordBytes + range.start.length + (range.end?.length ?? 0);
+    let bytes = emptyBytes(range);
     for (;;) {
       const page = await cursor.next();
       this.#steps++;

@@ -202,8 +202,20 @@ export class ReadSet {
 
   #read(range: KeyRange, limit: number, use: RangeUse = {}): void {
     const key = onlyKey(range);
-    const common = { range, bytes: replicatedLimits.resultBytes, command: this.#command, first: this.#first };
-    if (key === undefined) this.#ranges.push({ ...common, limit: limit + this.#surplus(range), ...use });
+    // Spelled out, because V8 is slow to add properties to a spread object.
+    const { values, whole = false, bytes = replicatedLimits.resultBytes } = use;
+    const [command, first] = [this.#command, this.#first];
+    if (key === undefined)
+      this.#ranges.push({
+        range,
+        limit: limit + this.#surplus(range),
+        bytes,
+        command,
+        first,
+        values,
+        whole,
+        stopBytes: Infinity,
+      });
     else this.#keys.push(key);
   }
 }
