@@ -43,7 +43,7 @@ export const node10 = ['--module', 'commonjs', '--moduleResolution', 'node10', '
 
 /** @param {Folder} folder has only `coterie` and `@types/node` */
 export function entryPoints(folder) {
-  const others = ['express-rate-limit', '@fastify/rate-limit', '@nestjs/throttler', 'socket.io'];
+  const others = ['keyv', 'express-rate-limit', '@fastify/rate-limit', '@nestjs/throttler', 'socket.io'];
   for (const name of [...Object.keys(manifest.peerDependencies), ...others])
     assert.ok(!fs.existsSync(path.join(folder.path, 'node_modules', name)), `${name} was installed`);
 
