@@ -17,9 +17,11 @@ const commandMsMax = 600_000;
  * The environment without what npm tells its scripts: a stranger's shell has none of it, and some of it (the prefix,
  * the chosen workspaces) would send an install elsewhere.
  */
-const strangersEnvironment = Object.fromEntries(
-  Object.entries(process.env).filter(([name]) => !/^(npm_|INIT_CWD|NODE_OPTIONS)/i.test(name)),
-);
+const strangersEnvironment = Object.fromEntries([
+  ...Object.entries(process.env).filter(([name]) => !/^(npm_|INIT_CWD|NODE_OPTIONS)/i.test(name)),
+  // Our packages come only from tarballs. npm cannot fetch from this URL, so a missing tarball fails without a request.
+  ['npm_config_@coterie:registry', 'no-registry://coterie/'],
+]);
 
 /**
  * A Node and the npm beside it.

@@ -2,10 +2,12 @@
 // from the git URL and once from the release tarball, and runs the README's quick start and three processes there, with
 // this Node and its npm and with the newest ones. Needs the registry. A git install builds for minutes, so `--quick`
 // does it only with the newest ones, and tries the integrations only with the tarball.
+// It also installs each stand-alone package alone (`--quick`: with the newest ones). `--packages` does only that.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { releasePackages } from '../release/packages.mjs';
 import { releaseTarball } from '../release/tarball.mjs';
 import { bundled } from './bundled.mjs';
 import { customTransport } from './custom-transport.mjs';
@@ -14,8 +16,10 @@ import { Folder, root, thisRuntime, tsc } from './folder.mjs';
 import { inJest, inNode, libraries } from './integrations.mjs';
 import { inNext, underYarn } from './other-tools.mjs';
 import { gitFlags, readmeProgram, readmePrograms } from './readme.mjs';
+import { standAlone } from './stand-alone.mjs';
 import { testRunners } from './test-runners.mjs';
 import { threeProcesses } from './three-processes.mjs';
+import { standAlonePackages } from './workspace.mjs';
 
 /** Declarations stand on their own: strict, every declaration file checked, with nothing else installed. */
 async function compile(/** @type {Folder} */ folder) {
@@ -114,12 +118,24 @@ const folderFor = (/** @type {import('./folder.mjs').Runtime} */ runtime) => {
   folders.push(folder);
   return folder;
 };
-try {
-  const newest = newestRuntime(folderFor(thisRuntime));
+const quick = process.argv.includes('--quick');
+
+/** @param {import('./folder.mjs').Runtime[]} runtimes */
+async function tryPackages(runtimes) {
+  const started = Date.now();
+  const release = folderFor(thisRuntime).path;
+  releasePackages(release);
+  for (const runtime of quick ? runtimes.slice(-1) : runtimes)
+    for (const each of standAlonePackages())
+      console.log(`stand-alone: ${await standAlone(folderFor(runtime), each, release)}`);
+  console.log(`stand-alone: checked in ${((Date.now() - started) / 1000).toFixed(0)} s`);
+}
+
+/** @param {import('./folder.mjs').Runtime[]} runtimes */
+async function tryCoterie(runtimes) {
   const tarball = releaseTarball(folderFor(thisRuntime).path);
-  const quick = process.argv.includes('--quick');
-  for (const runtime of newest === undefined ? [thisRuntime] : [thisRuntime, newest]) {
-    const isLast = runtime === (newest ?? thisRuntime);
+  for (const runtime of runtimes) {
+    const isLast = runtime === runtimes.at(-1);
     if (isLast || !quick) {
       const fromGit = folderFor(runtime);
       await tryOut('git URL', fromGit, [...gitFlags(), `git+${pathToFileURL(root).href.replace(/\/$/, '')}`]);
@@ -137,6 +153,13 @@ try {
   }
   for (const check of quick ? [] : [underYarn, inNext])
     console.log(`tarball: ${check(folderFor(thisRuntime), tarball)}`);
+}
+
+try {
+  const newest = newestRuntime(folderFor(thisRuntime));
+  const runtimes = newest === undefined ? [thisRuntime] : [thisRuntime, newest];
+  await tryPackages(runtimes);
+  if (!process.argv.includes('--packages')) await tryCoterie(runtimes);
 } finally {
   for (const folder of folders) folder.remove();
 }

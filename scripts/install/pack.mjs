@@ -1,16 +1,15 @@
 import path from 'node:path';
-import { packageFolders } from '../run/build.mjs';
-import { root } from './folder.mjs';
+import { publicPackages } from './workspace.mjs';
 
 /**
- * Packs the last build of every package into a folder, and checks what the tarballs contain.
+ * Packs built packages, and checks what the tarballs contain.
  *
  * @param {import('./folder.mjs').Folder} folder
+ * @param {string[]} packages their folders; by default, all that are not private
  * @returns {string[]} the paths of the tarballs
  */
-export function packTo(folder) {
-  const packages = packageFolders(root).map((name) => path.join(root, name));
-  const packed = JSON.parse(folder.npm('pack', '--json', '--silent', ...packages));
+export function packTo(folder, packages = publicPackages().map(({ dir }) => dir), destination = folder.path) {
+  const packed = JSON.parse(folder.npm('pack', '--json', '--silent', '--pack-destination', destination, ...packages));
   const all = /** @type {{ filename: string, files: { path: string }[] }[]} */ (Object.values(packed));
   for (const { filename, files } of all) {
     const names = files.map((file) => file.path);
@@ -23,5 +22,5 @@ export function packTo(folder) {
     if (missing.length + stray.length > 0)
       throw new Error(`${filename} lacks ${missing.join(', ') || 'nothing'}, and has ${stray.join(', ') || 'no more'}`);
   }
-  return all.map(({ filename }) => path.join(folder.path, filename));
+  return all.map(({ filename }) => path.join(destination, filename));
 }

@@ -4,16 +4,32 @@ import path from 'node:path';
 import { Folder, root } from '../install/folder.mjs';
 
 /** What only a checkout can use. `private` keeps a checkout from being published. */
-const checkoutOnly = ['private', 'files', 'workspaces', 'scripts', 'devDependencies', '@coterie/source'];
+const checkoutOnly = [
+  'private',
+  'files',
+  'workspaces',
+  'scripts',
+  'devDependencies',
+  '@coterie/source',
+  '@coterie/modules',
+];
+
+/** The package.json of a folder, without what only a checkout can use. @param {string} dir */
+export const publishedManifest = (dir) =>
+  JSON.parse(fs.readFileSync(path.join(dir, 'package.json'), 'utf8'), (key, value) =>
+    checkoutOnly.includes(key) ? undefined : value,
+  );
 
 /**
  * A page as the package has it: it installs from npm, and does not link to files that the package lacks.
  *
- * @param {string} file in the staged package
+ * @param {string} dir the staged package
+ * @param {string} file relative to it
  */
-function publishedPage(file) {
+export function publishedPage(dir, file) {
+  const has = (/** @type {string} */ target) => !target.startsWith('..') && fs.existsSync(path.join(dir, target));
   const page = fs
-    .readFileSync(file, 'utf8')
+    .readFileSync(path.join(dir, file), 'utf8')
     .replace(' (Coterie is not on npm yet)', '')
     .replace(/^npm install --allow-git=root git\+\S+( pm2)? #.*/gm, 'npm install coterie$1')
     .replace(/^(node \S+) +#/m, '$1 #')
@@ -21,7 +37,7 @@ function publishedPage(file) {
     .replace(/^A git install compiles.*\n\n/m, '')
     .replace(' --allow-git=root', '')
     .replace(/\[([^\]]+)\]\(([^):#\s]+)[^):]*\)/g, (link, text, target) =>
-      fs.existsSync(path.join(path.dirname(file), target)) ? link : text,
+      has(path.join(path.dirname(file), target)) ? link : text,
     );
   if (/HOST\/PATH|allow-git|not on npm/.test(page)) throw new Error(`${file} still describes an install from git`);
   return page;
@@ -47,11 +63,8 @@ export function releaseTarball(destination) {
       (file) => file.startsWith('dist/') || (tracked.has(file) && !file.startsWith('scripts/')),
     );
     for (const file of files) fs.cpSync(path.join(root, file), path.join(stage.path, file));
-    for (const file of files) if (file.endsWith('.md')) stage.write(file, publishedPage(path.join(stage.path, file)));
-    const manifest = JSON.parse(fs.readFileSync(path.join(root, 'package.json'), 'utf8'), (key, value) =>
-      checkoutOnly.includes(key) ? undefined : value,
-    );
-    stage.write('package.json', `${JSON.stringify(manifest, null, 2)}\n`);
+    for (const file of files) if (file.endsWith('.md')) stage.write(file, publishedPage(stage.path, file));
+    stage.write('package.json', `${JSON.stringify(publishedManifest(root), null, 2)}\n`);
     return path.join(destination, pack('--pack-destination', destination).filename);
   } finally {
     stage.remove();
