@@ -19,7 +19,7 @@ const commandMsMax = 600_000;
  */
 const strangersEnvironment = Object.fromEntries([
   ...Object.entries(process.env).filter(([name]) => !/^(npm_|INIT_CWD|NODE_OPTIONS)/i.test(name)),
-  // Our packages come only from tarballs. npm cannot fetch from this URL, so a missing tarball fails without a request.
+  // Our packages come only from tarballs. npm cannot fetch from this URL, so it never asks a registry for one.
   ['npm_config_@coterie:registry', 'no-registry://coterie/'],
 ]);
 

@@ -1,14 +1,14 @@
 import path from 'node:path';
-import { publicPackages } from './workspace.mjs';
 
 /**
  * Packs built packages, and checks what the tarballs contain.
  *
  * @param {import('./folder.mjs').Folder} folder
- * @param {string[]} packages their folders; by default, all that are not private
+ * @param {string[]} packages their folders
+ * @param {string} destination
  * @returns {string[]} the paths of the tarballs
  */
-export function packTo(folder, packages = publicPackages().map(({ dir }) => dir), destination = folder.path) {
+export function packTo(folder, packages, destination) {
   const packed = JSON.parse(folder.npm('pack', '--json', '--silent', '--pack-destination', destination, ...packages));
   const all = /** @type {{ filename: string, files: { path: string }[] }[]} */ (Object.values(packed));
   for (const { filename, files } of all) {

@@ -15,16 +15,16 @@ function stagePages(from, to) {
 }
 
 /**
- * Packs the last build of the stand-alone packages, and of the packages that they need.
+ * Packs the last build of the wanted packages, and of the packages that they need.
  *
- * Each tarball names the others as files beside it. Given a version, npm would ask a registry for a missing one, and
- * install whatever is published under that name.
+ * Each tarball names the others as files beside it. Given a version, npm would ask a registry even for a tarball
+ * that it has, and replace a missing one with whatever is published under that name.
  *
  * @param {string} destination an existing folder
  * @returns {string[]} the paths of the tarballs
  */
-export function releasePackages(destination) {
-  const packages = withDependencies(standAlonePackages());
+export function releasePackages(destination, wanted = standAlonePackages()) {
+  const packages = withDependencies(wanted);
   const stage = new Folder();
   try {
     const staged = packages.map(({ dir, dependencies }) => {

@@ -5,7 +5,8 @@ import { entryPoints, loadedCode } from '../install/entry-points.mjs';
 import { Folder } from '../install/folder.mjs';
 import { inJest, inNode, libraries, pinned } from '../install/integrations.mjs';
 import { nest11, nest12, nestApplication, nestTests } from '../install/nest.mjs';
-import { packTo } from '../install/pack.mjs';
+import { publicPackages } from '../install/workspace.mjs';
+import { releasePackages } from '../release/packages.mjs';
 
 const timeout = 400_000;
 const install = ['install', '--no-audit', '--no-fund', '--ignore-scripts', '--prefer-offline'];
@@ -17,7 +18,7 @@ describe.skipIf(lacks(registry))('installed from tarballs', { timeout }, () => {
 
   beforeAll(() => {
     folder = new Folder();
-    tarballs = packTo(folder);
+    tarballs = releasePackages(folder.path, publicPackages());
     folder.npm(...install, ...tarballs, ...pinned('@types/node'));
   }, timeout);
   afterAll(() => folder.remove());
