@@ -134,6 +134,11 @@ export class MemorySnapshotStore implements SnapshotStore {
     this.#restore?.(open(committed));
   }
 
+  /** The snapshot that a sink has committed and that is not installed yet, for a subclass that makes it durable. */
+  protected committedSnapshot(): KeptSnapshot | undefined {
+    return this.#committed && open(this.#committed);
+  }
+
   #checkSize(size: number): void {
     if (Number.isSafeInteger(size) && size >= checksumBytes && size <= this.#bytesMax) return;
     const message = `a snapshot of ${size} bytes; up to ${this.#bytesMax} are taken`;

@@ -25,6 +25,8 @@ export interface MemoryStateMachineOptions<S> {
   readonly logStart?: Index;
   /** Entries between two checkpoints. Default 1,000. */
   readonly checkpointEntries?: number;
+  /** Bytes of commands after which a checkpoint is due, even before `checkpointEntries`. Default: no limit. */
+  readonly checkpointBytes?: number;
 }
 
 /**
@@ -59,6 +61,7 @@ export class MemoryStateMachine<S> implements StateMachine {
   #cluster: ClusterState | undefined;
   #logTimeMs = 0;
   #checkpointedIndex: Index = 0;
+  #bytesSinceCheckpoint = 0;
   #durable: Index = 0;
   #frozen: KeptSnapshot | undefined;
   #checkpointScheduled = false;
@@ -110,6 +113,7 @@ export class MemoryStateMachine<S> implements StateMachine {
   apply(entry: CommittedEntry): void {
     this.#advance(entry);
     for (const command of entry.commands) this.#state = this.#options.fold(this.#state, command, entry);
+    for (const command of entry.commands) this.#bytesSinceCheckpoint += command.length;
     this.#logTimeMs = Math.max(this.#logTimeMs, entry.stampMs);
     this.#freeze();
   }
@@ -140,7 +144,9 @@ export class MemoryStateMachine<S> implements StateMachine {
   /** Captures the current state, which becomes a checkpoint once the log is durable up to here. */
   #freeze(): void {
     if (this.#frozen !== undefined || this.#cluster === undefined) return;
-    if (this.#at.index - this.#checkpointedIndex < this.#checkpointEntries) return;
+    const large = this.#bytesSinceCheckpoint >= (this.#options.checkpointBytes ?? Infinity);
+    if (!large && this.#at.index - this.#checkpointedIndex < this.#checkpointEntries) return;
+    this.#bytesSinceCheckpoint = 0;
     const { members, conf } = this.#cluster;
     const state = encodeImage(members, this.#logTimeMs, this.#options.encode(this.#state));
     this.#frozen = { ...this.#at, conf, state };
