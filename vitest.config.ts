@@ -19,7 +19,7 @@ const shared = [
   'packages/coterie/test/monitoring/!(exporters).test.ts',
   'benchmarks/test/*.test.ts',
   'examples/test/{,chaos/}!(certificates).test.ts',
-  'packages/{client,session}/test/**/*.test.ts',
+  'packages/{client,session,state-machine}/test/**/*.test.ts',
   'packages/simulator/test/**/!(sim-cli|sim-jobs).test.ts',
 ];
 // It lowers the replicated limits for its process.
@@ -33,6 +33,7 @@ const exhaustive = [
   'packages/client/test/{connect,read,write}-errors.test.ts',
   'packages/recipes/test/{,config/}error-paths.test.ts',
   'packages/etcd-gateway/test/http2.test.ts',
+  'packages/state-machine/test/{generated,member,open}.test.ts',
   'scripts/test/tidy.test.ts',
 ];
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];

@@ -52,6 +52,11 @@ const borders = {
       'yaml',
     ],
   },
+  'state-machine': {
+    values: ours('errors', 'system', 'kv', 'raft', 'wal', 'mvcc', 'transport-ws'),
+    types: [],
+    external: [],
+  },
   peer: { values: belowPeer, types: [], external: [] },
   'etcd-gateway': {
     values: ours('errors', 'system', 'kv', 'mvcc', 'transport-ws', 'peer'),
@@ -61,7 +66,7 @@ const borders = {
   console: { values: ours('errors', 'system', 'kv', 'transport-ws', 'peer', 'recipes'), types: [], external: [] },
   simulator: { values: belowSimulator, types: [], external: [] },
   coterie: {
-    values: [...belowSimulator, ...ours('etcd-gateway', 'console', 'simulator')],
+    values: [...belowSimulator, ...ours('etcd-gateway', 'console', 'simulator', 'state-machine')],
     types: [],
     external: ['@nestjs/common', '@nestjs/core', 'express-session', 'fastify', 'socket.io-adapter', 'unstorage'],
   },

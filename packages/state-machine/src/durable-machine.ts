@@ -1,0 +1,36 @@
+import { invalidWrite } from '@coterie/errors';
+import type { DataDirPorts } from '@coterie/mvcc';
+import { MemoryStateMachine, type NodeParts } from '@coterie/raft';
+import { types } from 'node:util';
+import type { StateMachineOptions } from './api.js';
+import { FileSnapshots } from './file-snapshots.js';
+
+type Functions = Pick<StateMachineOptions<unknown>, 'apply' | 'snapshot' | 'restore' | 'limits'>;
+
+/** A node's two ports over three functions. They get copies, so they cannot damage the log or a snapshot. */
+export function durableMachine(
+  own: Functions,
+  disk: Pick<DataDirPorts, 'files' | 'dir' | 'defer'>,
+  logStart: number,
+): Pick<NodeParts, 'machine' | 'snapshots'> {
+  const snapshots = new FileSnapshots(disk, logStart, own.limits?.snapshotBytes);
+  const machine = new MemoryStateMachine<unknown>({
+    initial: () => undefined,
+    fold: (_state, command) => own.apply(Buffer.from(command)),
+    encode: () => bytesOf('the result of snapshot', own.snapshot()),
+    decode: (bytes) => own.restore(Buffer.from(bytes)),
+    snapshots,
+    logStart,
+    defer: disk.defer,
+    checkpointEntries: own.limits?.snapshotEntries ?? 10_000,
+    checkpointBytes: 64 << 20,
+  });
+  return { machine, snapshots };
+}
+
+/** `Buffer.from` alone would silently turn an array of objects into zeros. */
+export function bytesOf(argument: string, value: unknown): Uint8Array {
+  if (typeof value === 'string') return Buffer.from(value);
+  if (types.isUint8Array(value)) return value;
+  throw invalidWrite(argument, 'must be a string or a Uint8Array');
+}

@@ -1,0 +1,47 @@
+import { MemorySnapshotStore, type KeptSnapshot, type SnapshotMeta, type SnapshotSink } from '@coterie/raft';
+import type { FileSystem } from '@coterie/wal';
+import { readChecked, writeChecked } from './checked-file.js';
+
+/** Serves snapshots from memory, and keeps the newest one and a received one in a file each. */
+export class FileSnapshots extends MemorySnapshotStore {
+  constructor(
+    private readonly disk: { files: FileSystem; dir: string },
+    logStart: number,
+    bytesMax = 256 << 20,
+  ) {
+    super({ bytesMax });
+    const read = (name: string) => readChecked<KeptSnapshot>(disk.files, `${disk.dir}/${name}`);
+    let newest = read('snapshot');
+    // The log has the mark of a received snapshot, and the process ended before it installed that.
+    const received = (newest?.head.index ?? 0) < logStart ? read('received') : undefined;
+    if (received?.head.index === logStart) {
+      this.#promote();
+      newest = received;
+    }
+    if (newest !== undefined) super.keep({ ...newest.head, state: newest.state });
+  }
+
+  override keep(snapshot: KeptSnapshot): void {
+    super.keep(snapshot);
+    this.#write('snapshot', snapshot);
+  }
+
+  override async receiveSnapshot(meta: SnapshotMeta): Promise<SnapshotSink> {
+    const sink = await super.receiveSnapshot(meta);
+    return { ...sink, commit: () => sink.commit().then(() => this.#write('received', this.committedSnapshot()!)) };
+  }
+
+  override installSnapshot(meta: SnapshotMeta): void {
+    this.#promote();
+    super.installSnapshot(meta);
+  }
+
+  #write(name: string, { state, ...head }: KeptSnapshot): void {
+    writeChecked(this.disk.files, `${this.disk.dir}/${name}`, head, state);
+  }
+
+  #promote(): void {
+    this.disk.files.rename(`${this.disk.dir}/received`, `${this.disk.dir}/snapshot`);
+    this.disk.files.syncDirectory(this.disk.dir);
+  }
+}

@@ -1,0 +1,83 @@
+import { expect, test } from 'vitest';
+import { World } from './world.js';
+
+/** Bootstrap, commands, a snapshot install, a restart and a replacement. The victim dies at one of its disk calls. */
+async function scenario(victim: string, call: number, how: 'crash' | 'kill'): Promise<Set<string> | undefined> {
+  const world = new World(1);
+  const seen = new Set<string>();
+  let [calls, replace] = [0, false];
+  const disk = () => world.disks.get(victim)!;
+  const arm = (): void => {
+    disk().saboteur = (operation, path) => {
+      seen.add(`${operation} ${path}`);
+      if (++calls === call - 1) disk().stopAtCall(1);
+      return undefined;
+    };
+  };
+  const revive = async (): Promise<void> => {
+    if (!disk().stopped) return;
+    world.crash(victim, how);
+    await world.start(victim, { replace });
+  };
+  const start = (name: string): Promise<void> =>
+    world.start(name, { replace }).catch((error: unknown) => expect(disk().stopped, String(error)).toBe(true));
+  const work = async (rounds: number): Promise<void> => {
+    for (
+      let round = 0;
+      round < rounds || [...world.running.keys()].some((name) => world.state(name) !== 'ready');
+      round++
+    ) {
+      if (round > 1000) await world.ready();
+      if (round < rounds) world.load(world.random.pick([...world.running.keys()]));
+      await world.run(10);
+      await revive();
+    }
+  };
+  const stop = (): void => {
+    world.crash(victim, 'crash');
+    // A crash forgets a planned stop.
+    if (calls === call - 1) disk().stopAtCall(1);
+  };
+  arm();
+  if (call === 1) disk().stopAtCall(1);
+  for (const name of world.names) await start(name);
+  await work(1);
+  await work(7);
+  stop();
+  await work(20);
+  await work(20);
+  await start(victim);
+  await work(3);
+  stop();
+  await start(victim);
+  await work(1);
+  world.wipe(victim);
+  replace = true;
+  arm();
+  stop();
+  await start(victim);
+  await work(3);
+  disk().saboteur = undefined;
+  for (const name of world.names) world.crash(name, 'crash');
+  await world.startAll();
+  await world.check();
+  expect(world.acknowledged.size).toBeGreaterThan(20);
+  return calls < call - 1 ? seen : undefined;
+}
+
+// The first name proposes the founders, and the others copy them.
+test.each([
+  ['a', 'crash'],
+  ['a', 'kill'],
+  ['c', 'crash'],
+] as const)('member %s loses nothing in a %s at any disk call', { timeout: 300_000 }, async (victim, how) => {
+  let [call, seen] = [0, undefined as Set<string> | undefined];
+  while (seen === undefined) {
+    seen = await scenario(victim, ++call, how).catch((cause: unknown) => {
+      throw new Error(`at call ${call}`, { cause });
+    });
+  }
+  expect(call).toBeGreaterThan(150);
+  for (const file of ['IDENTITY.tmp', 'snapshot.tmp', 'received.tmp', 'received'])
+    expect(seen).toContain(`rename data/${file}`);
+});

@@ -1,0 +1,78 @@
+import { openStore } from '@coterie/mvcc';
+import { once } from 'node:events';
+import fs from 'node:fs';
+import http from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { expect, onTestFinished, test } from 'vitest';
+import { openStateMachine, type StateMachineOptions } from '../src/index.js';
+import { securedCluster } from './secured-cluster.js';
+
+async function open(options: object) {
+  let text = '';
+  const machine = await openStateMachine({
+    apply: (command) => (text += command.toString()),
+    snapshot: () => text,
+    restore: (snapshot) => void (text = snapshot.toString()),
+    ...options,
+  } as StateMachineOptions<string>);
+  onTestFinished(() => machine.close());
+  return machine;
+}
+
+const cluster = { id: 'test', peers: { a: 'ws://127.0.0.1:22001' } };
+const secured = { id: 'test', peers: { a: 'wss://127.0.0.1:22001' }, secret: 'Zr4t8YcV2nXq6MwS9dKe3JpG7uHf5BaL' };
+
+test.each([
+  ['secret', { secret: 'misplaced' }],
+  ['cluster.secrets', { cluster: { ...cluster, secrets: [] } }],
+  ['secrets', { cluster: { ...cluster, secret: '' } }],
+  ['cluster.peers', { name: 'b' }],
+  ['cluster.peers', { cluster: { id: 'test' } }],
+  ['url', { cluster: { id: 'test', peers: { a: 'ws://a.invalid' } } }],
+  ['listen', { listen: undefined }],
+  ['listen.host', { listen: { port: 0, host: '0.0.0.0' } }],
+  ['listen.tls', { listen: { port: 0, tls: true } }],
+  ['listen.tls', { listen: { server: http.createServer(), path: '/', tls: 'secret' }, cluster: secured }],
+  ['listen.tls', { listen: { port: 0, tls: 'secret' }, cluster: { ...cluster, secret: secured.secret } }],
+  ['dataDir', { dataDir: '' }],
+  ['apply', { apply: async () => 1 }],
+  ['restore', { restore: undefined }],
+  ['replace', { replace: 'false' }],
+  ['snapshotEntries', { limits: { snapshotEntries: 0 } }],
+  ['electionTimeoutMs', { electionTimeoutMs: -1 }],
+])('refuses a bad %s before it writes', async (argument, bad) => {
+  const { dataDir } = (await securedCluster(['a']))('a');
+  const options = { name: 'a', dataDir, cluster, listen: { port: 0 }, ...bad };
+  await expect(open(options)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument });
+  expect(fs.existsSync(dataDir)).toBe(false);
+});
+
+test('refuses a peer with a wrong secret, and accepts it with the right one', async () => {
+  const optionsOf = await securedCluster(['a', 'b']);
+  const a = await open({ ...optionsOf('a'), logger: false });
+  const secret = 'Zr4t8YcV2nXq6MwS9dKe3JpG7uHf5BaL';
+  const wrong = await open({ ...optionsOf('b'), cluster: { ...optionsOf('b').cluster, secret }, logger: false });
+  await expect.poll(() => a.status().problems.join(), { timeout: 20_000 }).toContain('secret');
+  expect(a.status().state).toBe('starting');
+  await wrong.close();
+  const b = await open(optionsOf('b'));
+  expect([await a.propose('1'), await b.propose('2')]).toEqual(['1', '12']);
+});
+
+test('keeps its directory to itself, and reopens it at another address', async () => {
+  const options = (await securedCluster(['a']))('a');
+  const first = await open(options);
+  await first.propose('1');
+  await expect(open(options)).rejects.toMatchObject({ code: 'ERR_DATA_DIR_IN_USE' });
+  await first.close();
+  expect(first.status().state).toBe('closed');
+  await expect(openStore({ dir: options.dataDir })).rejects.toThrow('state-machine/1');
+  const server = http.createServer().listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  const { port } = server.address() as AddressInfo;
+  await expect(open({ ...options, listen: { port } })).rejects.toMatchObject({ code: 'ERR_LISTEN' });
+  const moved = { id: 'test', peers: { a: `ws://127.0.0.1:${port}/raft` } };
+  const second = await open({ ...options, cluster: moved, listen: { server, path: '/raft' } });
+  expect(await second.propose('2')).toBe('12');
+});
