@@ -37,7 +37,7 @@ export async function* remoteBackup(
       return;
     } catch (cause) {
       throwIfAborted(signal);
-      const error = explained(cause, link?.member ?? url);
+      const error = explained(cause, link?.member ?? url, link !== undefined);
       if (started || error.code === 'ERR_PERMISSION') throw error;
       firstError ??= error;
     } finally {
@@ -48,12 +48,14 @@ export async function* remoteBackup(
   throw firstError ?? new CoterieError('ERR_NO_LEADER', { message: 'no member is known' });
 }
 
-function explained(cause: unknown, member: string): CoterieError {
+function explained(cause: unknown, member: string, connected: boolean): CoterieError {
   if (hasCode(cause, 'ERR_PROTOCOL')) {
     const message = `member '${member}' cannot send a backup, which needs version 0.3.0: upgrade it, or call peer.backup() in its process`;
     return new CoterieError('ERR_PROTOCOL', { message, cause });
   }
   if (cause instanceof CoterieError && cause.code !== 'ERR_CLOSED') return cause;
-  const message = `the connection to member '${member}' was lost during the backup`;
+  const message = connected
+    ? `the connection to member '${member}' was lost during the backup`
+    : `cannot connect to ${member} for the backup: ${cause instanceof Error ? cause.message : String(cause)}`;
   return new CoterieError('ERR_CLOSED', { message, cause, retryable: true });
 }

@@ -38,3 +38,15 @@ it.each<[string, Parameters<typeof backUp>[0], unknown[]]>([
 it('an aborted backup does not look complete', async () => {
   expect(await backUp([new Pages(piece)], AbortSignal.timeout(1))).toEqual([1, 'ERR_ABORTED']);
 });
+
+it('a failed backup tells a failed dial from a lost connection', async () => {
+  const options = { consistency: 'linearizable', signal: new AbortController().signal } as const;
+  const start = (dial: () => Promise<MemberLink>) => remoteBackup({ dial }, ['ws://a'], options).next();
+  await expect(start(() => Promise.reject(new Error('port closed')))).rejects.toMatchObject({
+    code: 'ERR_CLOSED',
+    retryable: true,
+    message: expect.stringMatching(/cannot connect to .*ws:\/\/a.*port closed/),
+  });
+  const link = { member: 'a', engine: { backup: () => new Pages(fault('ERR_CLOSED')) }, close: () => undefined };
+  await expect(start(async () => link as unknown as MemberLink)).rejects.toThrow("'a' was lost during the backup");
+});
