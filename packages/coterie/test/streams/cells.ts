@@ -32,7 +32,6 @@ const notApplicable: readonly (readonly [readonly Handle[], readonly (Interrupti
   [['store'], ['snapshot install', 'lost connection'], 'a store has no network'],
   [['store', 'peer', 'thread'], ['takeover'], 'the handle ends with its engine, which is a close'],
   [['store', 'peer', 'thread'], ['initial state after a reconnect'], 'the handle reads without a connection'],
-  [['shared peer'], ['backup'], "only the host's peer has backup()"],
   [['gateway'], ['initial state', 'initial state after a reconnect'], "etcd's watch has no initial state"],
   [['gateway'], ['history of an uncached key'], "etcd's history is a watch, which does not read the key"],
 ];
@@ -52,7 +51,8 @@ export function mustComplete({ handle, interruption, read }: Cell): boolean {
   if (interruption === 'snapshot install') return true;
   if (interruption === 'close' || handle === 'gateway') return false;
   if (interruption === 'compaction') return read !== 'iterate the past in reverse' && !read.endsWith('reconnect');
-  return !(handle === 'client' && read === 'backup');
+  // A backup does not fail over (docs/backup.md).
+  return !((handle === 'client' || handle === 'shared peer') && read === 'backup');
 }
 
 /** Whether a read that pauses early cannot survive. If it does, it was buffered, and the cell has tested nothing. */
@@ -61,5 +61,6 @@ export function mustBreak({ handle, interruption, read }: Cell): boolean {
   const losesConnection = interruption === 'takeover' || interruption === 'lost connection';
   // A client's backup has its own connection, which outlives the client.
   if (handle === 'client' && read === 'backup') return losesConnection;
-  return interruption === 'close' || (handle === 'gateway' && losesConnection);
+  const cannotResume = handle === 'gateway' || (handle === 'shared peer' && read === 'backup');
+  return interruption === 'close' || (cannotResume && losesConnection);
 }

@@ -29,7 +29,8 @@ beforeAll(async () => {
 afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
 
 describe.each(['host', 'reader'])('a takeover with a %s of release 0.4.0', (side) => {
-  for (const cell of cellsOf('shared peer', 'takeover')) {
+  // A shared peer's backup() needs 0.5.0 on both sides.
+  for (const cell of cellsOf('shared peer', 'takeover').filter(({ read }) => read !== 'backup')) {
     test.each(timings)(`completes ${cell.read} (%s)`, (timing) =>
       interruptReads([cell], everyStep(timing), builds.get(side)),
     );

@@ -193,7 +193,7 @@ const remoteHandles: Record<'client' | 'shared peer' | 'gateway', OpenHandle> = 
     // A read that resumes must stay at its revision.
     takeover.prepare = lose.prepare = () => model.change(peer);
     const interrupts = { close: closing(shared), takeover, 'lost connection': lose };
-    return { reader: () => kvReads(shared, model), interrupts };
+    return { reader: () => localReads(shared, model), interrupts };
   },
 
   gateway: ({ peer }, model) => {
