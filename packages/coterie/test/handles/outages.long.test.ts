@@ -151,6 +151,41 @@ test('a voter that stays down is named, although the cluster has a quorum', asyn
     .toEqual([expect.stringMatching(`^COTERIE_MEMBER .*start '${other.name}'`)]);
 });
 
+test('members that share a join list wait without a refusal, and have no problem once they have joined', async () => {
+  using warnings = collectWarnings();
+  await using site = await Site.of(3);
+  const cluster = { peers: undefined, join: Object.values(site.peers) };
+  const [kv] = await Promise.all([site.open('peer', { cluster }), site.other(1, { cluster })]);
+  await expect.poll(() => warnings, patient).not.toEqual([]);
+  expect(warnings).toEqual([expect.stringMatching(/^COTERIE_NO_QUORUM .*not a member of a cluster yet/)]);
+  const ofSeeds = async () => (await kv.status()).problems?.filter(({ name }) => cluster.join.includes(name)) ?? [];
+  await expect.poll(ofSeeds, patient).toContainEqual(expect.objectContaining({ reason: 'not-admitted' }));
+  await site.other(2, { cluster: { peers: { [site.names[2]!]: cluster.join[2] } } });
+  await kv.ready();
+  expect(await ofSeeds()).toEqual([]);
+});
+
+test('a member with a wrong secret warns of a refusal', async () => {
+  using warnings = collectWarnings();
+  await using site = await Site.of(2);
+  await Promise.all([site.open('peer'), site.other(1, { cluster: { secret: `${secret}-mistyped` } })]);
+  await expect.poll(() => warnings, patient).toContainEqual(expect.stringMatching(/^COTERIE_REFUSED .*secret/));
+});
+
+test.each([false, true])('no warning after leave() asks for a fix, even in a takeover (thread: %s)', async (thread) => {
+  using warnings = collectWarnings();
+  await using site = await Site.of(2);
+  const [kv] = await Promise.all([site.open('shared worker', { thread }), site.other(1)]);
+  await site.open('shared host', { thread });
+  await kv.ready();
+  await kv.leave();
+  await site.server!.closed;
+  await site.server!.close();
+  await expect.poll(() => warnings, patient).toHaveLength(2);
+  expect(warnings).toEqual(Array(2).fill(expect.stringMatching(/^COTERIE_STOPPED .*removed.*If that was intended/)));
+  expect(warnings.join()).not.toContain('Fix the cause');
+});
+
 test('a handle has the name that its host has generated', async () => {
   await using site = await Site.of(1);
   await site.other(0);

@@ -2,7 +2,7 @@ import { monotonicNow } from '@coterie/system';
 import { guardedLogger, silentLogger, verboseSymbol, type Logger } from './logger.js';
 import { checkMethods } from './options/arguments.js';
 
-/** The remedy for each code. A log record names its code in the field `warning`. */
+/** The remedy for each code. A log record names its code in the field `warning`, and may have its own `remedy`. */
 const remedies = {
   NO_QUORUM: 'Calls fail until a majority of the members is connected, and at a first start all of them',
   MEMBER: 'The cluster still has a leader, but tolerates fewer failures',
@@ -15,7 +15,7 @@ const remedies = {
   FAULT: 'Pass a logger to see every occurrence',
 } as const;
 
-/** The fields that tell one cause from another. No other field is shown, except for the error. */
+/** The fields that tell one cause from another. No other field is shown, except for the error and the remedy. */
 const subjects = ['member', 'queue', 'job', 'topic', 'group', 'cache', 'limiter', 'lock', 'namespace', 'code'];
 const repeatMs = 300_000;
 /** The most warnings of one code in that time. */
@@ -39,7 +39,7 @@ function warningLogger(): Logger {
     const error: unknown = code === 'CONFIG' ? undefined : fields['error'];
     const cause = error === undefined ? '' : `: ${textOf(error).split('\n    at ', 1)[0]}`;
     const detail = /^ {4}at .*/ms.exec(textOf(fields['stack'] ?? error))?.[0];
-    const text = `${what}${cause}. ${remedies[code]} (docs/troubleshooting.md)`;
+    const text = `${what}${cause}. ${fields['remedy'] ?? remedies[code]} (docs/troubleshooting.md)`;
     process.emitWarning(text, { type: 'CoterieWarning', code: `COTERIE_${code}`, ...(detail && { detail }) });
   };
   // An engine also warns of what passes by itself, such as a member that restarts.

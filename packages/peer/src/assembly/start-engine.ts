@@ -107,8 +107,8 @@ export async function startEngine(prepared: PreparedPeer, storage: PeerStorage):
   await engine.start();
   const stopped = engine.stopped(null, {});
   meter.runUntil(stopped);
-  const describe = (): string => engine.network.view.problems.describe();
-  if (prepared.warns === true) warnOfLastingTrouble({ status: () => engine.status, describe, stopped }, logger);
+  const { problems } = engine.network.view;
+  if (prepared.warns === true) warnOfLastingTrouble({ status: () => engine.status, problems, stopped }, logger);
   const keepAlive = (on: boolean): void => {
     for (const each of holdsProcess(transport) ? [ownClock, transport] : [ownClock]) {
       if (on) each.ref();

@@ -1,12 +1,12 @@
 import type { Logger } from '@coterie/kv';
 import { clearInterval, setInterval } from '@coterie/system';
 import type { PeerStatus, ProblemReason, StopReason } from '../api/engine.js';
+import type { PeerProblems } from '../network/peer-problems.js';
 
 /** What is watched. */
 export interface Watched {
   status(): PeerStatus;
-  /** The state of the link to each member. */
-  describe(): string;
+  readonly problems: Pick<PeerProblems, 'describe' | 'isReported'>;
   readonly stopped: Promise<StopReason>;
 }
 
@@ -40,8 +40,10 @@ export function warnOfLastingTrouble(peer: Watched, logger: Logger): void {
   void peer.stopped.then(({ reason }) => {
     clearInterval(timer);
     const error = 'it was removed from the cluster, and can rejoin only with an empty data directory';
+    // A shared peer's `leave()` is a `members.remove` from any process, so the member cannot know the intent.
+    const remedy = 'If that was intended, as with leave(), stop the processes that still use this member';
     if (reason === 'removed')
-      logger.warn({ warning: 'STOPPED', member: peer.status().name, error }, 'the peer has stopped serving');
+      logger.warn({ warning: 'STOPPED', member: peer.status().name, error, remedy }, 'the peer has stopped serving');
   });
 }
 
@@ -54,12 +56,12 @@ function* troublesOf(peer: Watched): Generator<Trouble> {
       fields: { warning: 'NO_SPACE', member: name, error: noSpace.message },
     };
   if (state === 'starting' || state === 'no-quorum') {
-    const fields = { warning: 'NO_QUORUM', member: name, error: peer.describe() };
+    const fields = { warning: 'NO_QUORUM', member: name, error: peer.problems.describe() };
     yield { afterMs: lastingMs, message: 'there is no quorum', fields };
   }
   for (const { name: member, reason, message: error } of problems) {
-    // A join that has to wait is reported as `not-admitted` under this peer's name.
-    if (refusals.includes(reason) && (member !== name || reason === 'certificate'))
+    // Only the transport checks credentials. The membership protocol's `not-admitted` is a join that has to wait.
+    if (refusals.includes(reason) && !peer.problems.isReported(member, reason))
       yield {
         afterMs: refusedMs,
         message: 'a secret or certificate is at fault',

@@ -109,6 +109,11 @@ export class PeerProblems {
     return [...this.list(), ...this.discovered];
   }
 
+  /** Whether a peer's problem was found by the membership protocol, and not by the transport. */
+  isReported(name: string, reason: ProblemReason): boolean {
+    return [...this.#records.values()].some(({ peer, report }) => peer.name === name && report?.reason === reason);
+  }
+
   /** Whether a peer was reached, and its link has not failed since. */
   reached(link: NodeId): boolean {
     return this.#records.get(link)?.reached === true;
@@ -193,11 +198,15 @@ export class PeerProblems {
     this.#change(key, (record) => (record.report = { reason, detail: message, message: () => message, untilMs }));
   }
 
-  /** Withdraws this peer's advice to force a recovery, which would now create a second cluster. */
+  /**
+   * Withdraws this peer's advice to force a recovery, which would now create a second cluster, and the reports on the
+   * addresses that it has asked in vain.
+   */
   joined(): void {
     this.#change(this.#context.directory.self.id, (record) => {
       if (record.report?.reason === 'wiped') record.report = undefined;
     });
+    for (const key of this.#records.keys()) if (typeof key === 'string' && this.#records.delete(key)) this.#version++;
   }
 
   /** Expires reports and grace periods. */
