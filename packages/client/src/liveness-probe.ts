@@ -10,6 +10,8 @@ const quietTicks = 2;
 const roundTrips = 2;
 /** The host of a shared peer pings every second. After this many ticks without a byte, it counts as silent. */
 const homeTicks = 50;
+/** An idle link to that host is checked once per this many ticks: waking up is most of an idle process's CPU time. */
+const restTicks = 5;
 
 /**
  * Detects within about 250 ms that a member hangs while calls are pending. Its connection stays open in that case.
@@ -31,6 +33,8 @@ export class LivenessProbe {
   #quiet = 0;
   readonly #home: boolean;
   #ticksWithoutBytes = 0;
+  /** How many ticks the next one stands for. */
+  #stride = 1;
 
   /** @param home the link has no keepalive of its own, so silence also counts while no call is pending */
   constructor(clock: KvClock, link: MemberLink, responseTimeout: ResponseTimeout, home = false) {
@@ -54,12 +58,28 @@ export class LivenessProbe {
     const { bytesRead = 0 } = this.#link;
     // Any byte counts, because a large answer takes time on a slow link.
     this.#quiet = awaited && bytesRead === this.#bytesRead ? this.#quiet + 1 : 0;
-    this.#ticksWithoutBytes = bytesRead === this.#bytesRead ? this.#ticksWithoutBytes + 1 : 0;
+    // Bytes count as of the start of a rest, so that it never delays the detection.
+    this.#ticksWithoutBytes = (bytesRead === this.#bytesRead ? this.#ticksWithoutBytes : -1) + this.#stride;
     this.#bytesRead = bytesRead;
     if (this.#quiet < quietTicks || this.#askedMs !== undefined) return;
     this.#askedMs = this.#clock.now();
     const answered = (): void => this.answered();
     this.#link.engine.status(null, {}).then(answered, answered);
+  }
+
+  /** Call after a tick without pending calls. @returns the ms until the next tick, unless `wake` comes first */
+  rest(): number {
+    this.#stride = this.#home && this.#ticksWithoutBytes + restTicks <= homeTicks ? restTicks : 1;
+    return this.#stride * tickMs;
+  }
+
+  /** Ends a rest. @returns whether there was one */
+  wake(): boolean {
+    if (this.#stride === 1) return false;
+    this.#stride = 1;
+    // Bytes that came during the rest must not count as a response to the new call.
+    this.tick(false);
+    return true;
   }
 
   /** Records the response to a probe. */

@@ -10,6 +10,7 @@ import { IdleRefresh } from './idle-refresh.js';
 import { MemberFinder } from './member-finder.js';
 import { ResponseTimeout } from './response-timeout.js';
 import type { ClientPorts, FoundMember, MemberLink } from './ports.js';
+import { poolTimer } from './pool-timer.js';
 import { tickMs, LivenessProbe } from './liveness-probe.js';
 
 /** The pool's addresses and timeouts, in ms. */
@@ -66,13 +67,14 @@ export class MemberPool {
   #probe: LivenessProbe | undefined;
   #cooldownUntilMs = 0;
   #refreshAtMs = 0;
-  #timer: unknown;
+  readonly #tickEvery: (ms: number) => void;
 
   constructor(ports: ClientPorts, options: PoolOptions, deadlines: Deadlines) {
     this.#ports = ports;
     this.#options = options;
     this.#deadlines = deadlines;
     this.#usedMs = ports.clock.now();
+    this.#tickEvery = poolTimer(ports.clock, () => this.#tick());
     this.#responseTimeout = new ResponseTimeout(ports.clock, options.keepAliveMs ?? 1_000);
     this.history = new ClusterHistory(ports.clock);
     this.#finder = new MemberFinder(ports, options.urls, this.history, {
@@ -135,6 +137,7 @@ export class MemberPool {
   enter(use: Use): void {
     if (use === 'call') this.#calls++;
     else this.#watches++;
+    if (this.#link !== undefined && this.#probe!.wake()) this.#tickEvery(tickMs);
   }
 
   leave(use: Use): void {
@@ -188,7 +191,7 @@ export class MemberPool {
   close(): void {
     if (this.closed) return;
     this.#ending.abort();
-    this.#stopTimer();
+    this.#tickEvery(0);
     this.#idleRefresh.stop();
     this.#link?.close();
     this.#lost(this.#link);
@@ -238,7 +241,7 @@ export class MemberPool {
     this.#refreshAtMs = this.#ports.clock.now() + revisionRefreshMs;
     this.#probe = new LivenessProbe(this.#ports.clock, link, this.#responseTimeout, link.url === this.#ports.home);
     this.#ports.logger.debug({ member: link.member, url: link.url }, 'connected');
-    this.#timer ??= this.#ports.clock.setInterval(() => this.#tick(), tickMs);
+    this.#tickEvery(tickMs);
     void link.closed.then(() => {
       this.#open.delete(link);
       this.#lost(link);
@@ -285,7 +288,7 @@ export class MemberPool {
     if (this.#used || this.#waiting.length > 0) this.#seek();
     else if (!this.closed) {
       this.history.searching(false);
-      this.#stopTimer();
+      this.#tickEvery(0);
       this.#idleRefresh.start();
     }
   }
@@ -319,6 +322,7 @@ export class MemberPool {
           for (const listener of this.#leaderListeners) listener();
         this.#leaderlessSinceMs =
           report.leader === undefined ? (this.#leaderlessSinceMs ?? this.#ports.clock.now()) : undefined;
+        if (report.leader === undefined && probe.wake()) this.#tickEvery(tickMs);
         if (hasStopped(report)) this.distrust(link);
         else if (report.state === 'rebuilding') void this.#switchFromLeaderless(link);
         else if (report.leader !== undefined && !this.#finder.isBest(link, report.leader))
@@ -371,6 +375,7 @@ export class MemberPool {
       void this.#switchFromLeaderless(link);
     } else {
       this.#probe?.tick(this.#calls > 0);
+      if (this.#calls === 0 && this.#leaderlessSinceMs === undefined) this.#tickEvery(this.#probe!.rest());
       if (this.#probe?.silent === true && now >= this.#cooldownUntilMs) void this.#switchFromSilent(link, this.#probe);
     }
   }
@@ -385,11 +390,6 @@ export class MemberPool {
   /** Treats a cluster that has lost acknowledged writes as replaced. */
   rolledBack(link: MemberLink, report = this.#report): void {
     if (this.#link === link && report !== undefined) this.#changeHistory(report, true);
-  }
-
-  #stopTimer(): void {
-    if (this.#timer !== undefined) this.#ports.clock.clearInterval(this.#timer);
-    this.#timer = undefined;
   }
 
   /**

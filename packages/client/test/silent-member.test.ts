@@ -17,16 +17,18 @@ class Members {
   readonly closed: string[] = [];
   readonly dials: string[] = [];
   answerMs = 1;
+  /** The bytes that have arrived otherwise, and how often the pool has looked at them. */
+  readonly traffic = { bytes: 0, checks: 0 };
   /** Left out: each says that it leads. */
   leader: string | undefined;
   readonly pool: MemberPool;
   readonly #known: MemberReport['members'];
 
-  constructor(names: readonly string[]) {
+  constructor(names: readonly string[], home?: string) {
     this.#known = names.map((name) => ({ name, url: name }));
     const nobody = () => undefined;
     const ports = {
-      ...{ clock: this.client.clock, scheduler: this.client.turns, random: () => 0, lasting: nobody },
+      ...{ clock: this.client.clock, scheduler: this.client.turns, random: () => 0, lasting: nobody, home },
       logger: { debug: nobody, info: nobody, warn: nobody, error: nobody },
       dial: (url: string) => (this.refusing.has(url) ? Promise.reject(new Error('refused')) : this.#dial(url)),
     };
@@ -74,11 +76,12 @@ class Members {
       news: () => ({ next, close: () => undefined }),
       status: () => this.#answer(url, {}),
     } as unknown as MemberLink['engine'];
-    const { time, sending, closed } = this;
+    const { time, sending, closed, traffic } = this;
     return this.#answer(url, {
       ...{ url, member: url, engine, closed: new Promise<void>(() => undefined) },
       get bytesRead() {
-        return sending.has(url) ? time.now : 0;
+        traffic.checks++;
+        return sending.has(url) ? time.now : traffic.bytes;
       },
       close: () => void closed.push(url),
     });
@@ -119,6 +122,40 @@ describe('a member that hangs while its connection stays open', () => {
     expect([members.pool.current?.member, members.closed]).toEqual(['a', []]);
     expect(members.dials.length).toBeLessThan(25);
     members.pool.close();
+  });
+});
+
+describe('the idle connection to the host of a shared peer', () => {
+  it('is checked four times a second', async () => {
+    const members = new Members(['a', 'b'], 'a');
+    members.sending.add('a');
+    await members.connected();
+    members.traffic.checks = 0;
+    await members.pass(10_000);
+    expect(members.traffic.checks).toBeLessThanOrEqual(40);
+    expect(members.dials).toEqual(['a']);
+    members.pool.close();
+  });
+
+  const limits = [
+    { call: true, keptMs: 150, leftMs: 310 },
+    { call: false, keptMs: 2_200, leftMs: 2_560 },
+  ];
+  it.each(limits)('is left within $leftMs ms of silence (call: $call)', async ({ call, keptMs, leftMs }) => {
+    for (let hangsMs = 1_000; hangsMs < 1_250; hangsMs += 20) {
+      const members = new Members(['a', 'b'], 'a');
+      await members.connected();
+      const used: unknown[] = [];
+      members.time.schedule(hangsMs, () => {
+        members.traffic.bytes++;
+        members.hanging.add('a');
+        if (call) members.pool.enter('call');
+        for (const ms of [keptMs, leftMs]) members.time.schedule(ms, () => used.push(members.pool.current?.member));
+      });
+      await members.pass(4_000);
+      expect(used).toEqual(['a', 'b']);
+      members.pool.close();
+    }
   });
 });
 
