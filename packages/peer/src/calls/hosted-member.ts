@@ -173,7 +173,8 @@ export class HostedMember {
 
   #dial(): Promise<EngineConnection<Host>> {
     const surface = { ...memberSurface, ...hostSurface } as Surface<Host>;
-    const dialed = this.#dialler.dial(this.#closing.signal).then(({ port }) => connectEngine<Host>(port, { surface }));
+    // Through the socket even in the host: these calls are rare, and a backup's buffers go to the application.
+    const dialed = this.#dialler.dial(this.#closing.signal, '').then((to) => connectEngine<Host>(to.port, { surface }));
     void dialed.then(({ closed }) => closed, String).then(() => (this.#connection = undefined));
     return dialed;
   }

@@ -1,4 +1,4 @@
-import { monotonicNow, setImmediate } from '@coterie/system';
+import { inRootContext, monotonicNow, setImmediate } from '@coterie/system';
 import { msgpackr } from '#libraries';
 import { Connection, type OpenSocket } from '../connection/connection.js';
 import { closeCodes } from '../wire/hello.js';
@@ -6,6 +6,7 @@ import type { Keepalive } from '../connection/keepalive.js';
 import { checkFrame } from './check-frame.js';
 import type { ClientPort } from './client-port.js';
 import { messageSteps, type ClientShare } from './client-share.js';
+import { CopiedMessage } from './copied-message.js';
 
 type Listener = (message: unknown) => void;
 
@@ -36,6 +37,8 @@ export interface PortOptions {
   readonly keepalive: Keepalive;
   /** At a member, the limits of the client's account. */
   readonly share?: ClientShare;
+  /** This many messages are sent without waiting for the end of the iteration. Not for a port that uses `pace`. */
+  readonly frameMessagesMax?: number;
 }
 
 /**
@@ -55,8 +58,12 @@ export class SocketPort implements ClientPort {
     messageerror: new Set(),
     close: new Set(),
   };
-  /** The packed messages of this event-loop iteration. */
-  #outbox: Buffer[] = [];
+  /** The messages of this event-loop iteration: copied if the port has a twin, otherwise packed. */
+  #outbox: (Buffer | CopiedMessage)[] = [];
+  /** The other end, if it is in this thread. */
+  #twin: SocketPort | undefined;
+  /** The bytes from the twin, the bytes that it has not handled yet, and when it will have. */
+  readonly #direct = { read: 0, backlog: 0, handled: Promise.resolve() };
   readonly #paced = new Set<() => void>();
   /** The bytes of paced messages in the outbox, and in the socket's backlog. */
   readonly #pacedBytes = { outbox: 0, backlog: 0 };
@@ -76,7 +83,7 @@ export class SocketPort implements ClientPort {
     this.#ws = socket.ws;
     this.#options = options;
     this.#connection = new Connection(socket, options.keepalive, {
-      message: (data) => this.#receive(data),
+      message: (data) => this.#receive(data, data.length),
       closed: (why) => this.#closed(why),
     });
     // On a slow uplink, a client's probe waits behind its upload. An unsolicited pong shows that the member is reading.
@@ -96,6 +103,14 @@ export class SocketPort implements ClientPort {
     this.#socket.on('data', this.#adjustReading);
   }
 
+  /**
+   * Makes both ends of one connection pass their messages in memory, under the same limits. The socket still carries
+   * the pings and the close. Call it before either end has posted a message.
+   */
+  pair(twin: SocketPort): void {
+    [this.#twin, twin.#twin] = [twin, this];
+  }
+
   /** Undefined while it is open. */
   get whyClosed(): string | undefined {
     return this.#why;
@@ -103,12 +118,12 @@ export class SocketPort implements ClientPort {
 
   /** The bytes received, in frames of all kinds. */
   get bytesRead(): number {
-    return this.#socket.bytesRead;
+    return this.#socket.bytesRead + this.#direct.read;
   }
 
   /** The bytes of earlier event-loop iterations that the socket has not sent yet. */
   get backlogBytes(): number {
-    return this.#connection.backlogBytes;
+    return this.#connection.backlogBytes + this.#direct.backlog;
   }
 
   on(event: 'message' | 'messageerror' | 'close', listener: Listener): this {
@@ -120,10 +135,13 @@ export class SocketPort implements ClientPort {
   postMessage(message: unknown): void {
     if (this.#why !== undefined) return;
     // The packer reuses its buffer, so this copy is the only allocation. As an array of one, it is a complete frame.
-    const packed = Buffer.from(this.#packr.pack([message], msgpackr().RESET_BUFFER_MODE));
+    const packed = this.#twin
+      ? new CopiedMessage(message)
+      : Buffer.from(this.#packr.pack([message], msgpackr().RESET_BUFFER_MODE));
     if (this.#outbox.push(packed) === 1) setImmediate(() => this.#flush());
     this.#unsent += packed.length;
     if (packed.length >= smallFrameBytes) this.#options.share?.posted(packed.length);
+    if (this.#outbox.length === this.#options.frameMessagesMax && !this.#twin) inRootContext(() => this.#flush());
   }
 
   room(): Promise<void> | undefined {
@@ -217,32 +235,47 @@ export class SocketPort implements ClientPort {
       // One iteration's messages may exceed the remote frame limit.
       let bytes = packed[to++]!.length;
       while (to < packed.length && (bytes += packed[to]!.length) <= frameBytes) to++;
-      this.#connection.send(joinFrames(packed.slice(from, to)), to === packed.length ? sent : undefined);
+      const [frame, done] = [packed.slice(from, to), to === packed.length ? sent : undefined];
+      if (this.#twin === undefined) this.#connection.send(joinFrames(frame as Buffer[]), done);
+      else if (this.#connection.open) inRootContext(() => this.#handOver(this.#twin!, frame as CopiedMessage[], done));
     }
-    if (this.#connection.backlogBytes > (this.#options.backlogBytesMax ?? backlogBytesMax))
+    if (this.backlogBytes > (this.#options.backlogBytesMax ?? backlogBytesMax))
       this.#connection.terminate('the far end does not take what it has asked for');
     this.#reportUnsent();
     if (this.#options.share?.overdrawn === true && this.#unsent - total - this.#pacedBytes.backlog > roomBytes)
       this.#connection.terminate('the account does not read its responses (limit unsentBytes)');
   }
 
-  #receive(data: Buffer): void {
+  /** One frame at a time, as a socket is read, so that a burst does not queue ahead of all other connections. */
+  #handOver(twin: SocketPort, frame: readonly CopiedMessage[], sent?: () => void): void {
+    const bytes = frame.reduce((sum, { length }) => sum + length, 0);
+    this.#direct.backlog += bytes;
+    this.#direct.handled = this.#direct.handled.then(async () => {
+      twin.#direct.read += bytes;
+      await new Promise<void>((handled) => twin.#receive(frame, bytes, handled));
+      this.#direct.backlog -= bytes;
+      sent?.();
+    });
+  }
+
+  #receive(data: Buffer | readonly CopiedMessage[], bytes: number, handled?: () => void): void {
     const { share } = this.#options;
     this.#received.partial = 0;
-    this.#received.queued += data.length;
-    const steps = this.#handle(data);
+    this.#received.queued += bytes;
+    const steps = this.#handle(data, bytes, handled);
     if (share !== undefined) share.handle(steps);
     else while (steps.next().done !== true);
   }
 
-  *#handle(data: Buffer): Generator<number, void> {
+  *#handle(data: Buffer | readonly CopiedMessage[], bytes: number, handled?: () => void): Generator<number, void> {
     const fromClient = this.#options.share !== undefined;
     const dropped = (): boolean => this.#refused || this.#why !== undefined;
     try {
       if (dropped()) return;
-      if (fromClient) checkFrame(data);
-      const messages = this.#packr.unpack(data) as readonly unknown[];
-      yield 1 + (data.length >> 10);
+      const packed = Buffer.isBuffer(data);
+      if (packed && fromClient) checkFrame(data);
+      const messages = packed ? (this.#packr.unpack(data) as readonly unknown[]) : data.map(({ message }) => message);
+      yield 1 + (bytes >> 10);
       for (const message of messages) {
         if (dropped()) return;
         for (const listener of this.#listeners.message) listener(message);
@@ -256,7 +289,8 @@ export class SocketPort implements ClientPort {
       if (fromClient) this.#connection.close(closeCodes.malformed, reason.replace(/[^ -~]/g, '?').slice(0, 123));
       else this.#connection.terminate(reason);
     } finally {
-      this.#received.queued -= data.length;
+      this.#received.queued -= bytes;
+      handled?.();
       if (this.#ws.isPaused) this.#adjustReading();
     }
   }

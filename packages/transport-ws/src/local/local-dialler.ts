@@ -1,13 +1,14 @@
+import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { connect } from 'node:net';
 import { CoterieError } from '@coterie/errors';
 import { ClusterSecret } from '../auth/cluster-secret.js';
-import type { MemberDialler } from '../clients/member-dialler.js';
 import { SocketPort } from '../clients/socket-port.js';
 import { dial } from '../connection/dial.js';
 import { Keepalive } from '../connection/keepalive.js';
 import { Sockets } from '../connection/sockets.js';
 import { readEndpoint, socketPath, standbyName } from './endpoint.js';
+import { ownDials } from './local-server.js';
 
 /** The member that a data directory must belong to. */
 export interface ExpectedPeer {
@@ -37,14 +38,18 @@ export class LocalDialler {
     this.#sockets.unref();
   }
 
-  /** @throws CoterieError ERR_DATA_DIR_MISMATCH; another Error if no host has accepted the connection */
-  async dial(signal: AbortSignal, name = ''): Promise<Omit<Awaited<ReturnType<MemberDialler['dial']>>, 'local'>> {
+  /**
+   * @param name without one, messages to a host in this thread pass in memory. With '', they always use the socket
+   * @throws CoterieError ERR_DATA_DIR_MISMATCH; another Error if no host has accepted the connection
+   */
+  async dial(signal: AbortSignal, name: string = randomUUID()): Promise<{ port: SocketPort; member: string }> {
     const { dataDir, expected } = this.#options;
     const { clusterId, address, token } = readEndpoint(dataDir);
     const socket = connect(socketPath(dataDir, address)).on('error', () => undefined);
     this.#sockets.track(socket);
     // Windows waits for a busy pipe. The upgrade clears this timeout.
     socket.setTimeout(limits.connectTimeoutMs, () => socket.destroy(new Error('the host does not answer')));
+    if (name !== '' && name !== standbyName) ownDials.set(name, undefined);
     try {
       // First, because it is the cheapest way to find out that the host is gone.
       await once(socket, 'connect', { signal });
@@ -57,10 +62,15 @@ export class LocalDialler {
         const message = `the data directory ${dataDir} belongs to the member '${member}' of the cluster '${clusterId}': correct name and cluster.id, or choose another directory`;
         throw new CoterieError('ERR_DATA_DIR_MISMATCH', { message });
       }
-      return { port: new SocketPort(open, { keepalive: this.#keepalive }), member };
+      // With one frame per iteration, a worker and its host would take turns instead of working at the same time.
+      const port = new SocketPort(open, { keepalive: this.#keepalive, frameMessagesMax: 32 });
+      ownDials.get(name)?.pair(port);
+      return { port, member };
     } catch (error) {
       socket.destroy();
       throw error;
+    } finally {
+      ownDials.delete(name);
     }
   }
 

@@ -25,6 +25,12 @@ const connectionsMax = 4_096;
 const unproven = { bytes: 16 << 10, ms: 5_000 };
 const wsOptions = { noServer: true, maxPayload: 16 << 20, maxPendingAutoPongs: pendingPongsMax };
 
+/**
+ * The dials under way, by their random client name. A server that finds a name here is in the same thread and the same
+ * copy of the library as the dialler, and leaves its end of the connection.
+ */
+export const ownDials = new Map<string, SocketPort | undefined>();
+
 /** Serves the processes that attach to a shared peer. It never keeps the process alive. */
 export class LocalServer {
   readonly #name: string;
@@ -140,6 +146,7 @@ export class LocalServer {
         socket.off('data', count);
         clearTimeout(this.#proofTimers.get(socket));
         const port = new SocketPort({ ws, socket }, { keepalive: this.#keepalive, share: this.#share });
+        if (ownDials.has(name)) ownDials.set(name, port);
         if (name === standbyName) this.#addStandby(port);
         else this.#accept(port);
       });
