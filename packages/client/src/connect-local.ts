@@ -27,6 +27,7 @@ export interface LocalClientOptions {
 }
 
 interface OtherMembers extends Pick<MemberDiallerOptions<'secret'>, 'clusterId' | 'secrets' | 'tls' | 'insecure'> {
+  readonly streams?: MemberDiallerOptions['streams'];
   /** Whether `ws:` addresses may be dialled. */
   readonly plain: boolean;
   /** A name that the certificates of all members may have. */
@@ -81,7 +82,7 @@ export async function connectLocal(options: LocalClientOptions): Promise<Cluster
     patient: requestTimeoutMs === undefined,
     requestTimeoutMs: requestTimeoutMs ?? 10_000,
     idleTimeoutMs: timerMsMax,
-    policy: others && new FollowPolicy(others.plain ? ['ws://localhost'] : [], others.insecure),
+    policy: others && new FollowPolicy(others.plain ? ['ws://localhost'] : [], others.insecure, others.streams),
     lasting: (error, url) => {
       if (url !== home) return lastingFault(error, url, others!.clusterId);
       return hasCode(error, 'ERR_DATA_DIR_MISMATCH') ? error : undefined;

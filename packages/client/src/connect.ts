@@ -103,11 +103,12 @@ class ClientHandle extends KvHandle implements ClusterClient {
  */
 export async function connect(options: OrSilent<ClientOptions<'secret'>>): Promise<ClusterClient> {
   const times = checkClientOptions(options as ClientOptions<'secret'>);
-  const { urls, cluster, name, tls } = options;
+  const { urls, cluster, name, tls, streams } = options;
   const logger = loggerFor(options.logger);
   const insecure = cluster.insecure === true;
   const secrets = cluster.secret === undefined ? [] : [cluster.secret];
-  const dialler = new MemberDialler({ ...times, clusterId: cluster.id, name, urls, tls, logger, insecure, secrets });
+  const access = { clusterId: cluster.id, name, tls, insecure, secrets };
+  const dialler = new MemberDialler({ ...times, ...access, urls, streams, logger });
   urls.forEach((url, at) => dialler.check(url, `urls[${at}]`));
   return openClient({
     ...times,
@@ -117,7 +118,7 @@ export async function connect(options: OrSilent<ClientOptions<'secret'>>): Promi
     member: name,
     lazy: options.lazy,
     patient: options.requestTimeoutMs === undefined,
-    policy: new FollowPolicy(urls, insecure),
+    policy: new FollowPolicy(urls, insecure, streams),
     lasting: (error, url) => lastingFault(error, url, cluster.id),
   });
 }

@@ -7,11 +7,14 @@ import { isLoopback, parsePeerAddress } from '@coterie/transport-ws';
 export class FollowPolicy {
   readonly #allowsPlain: boolean;
   readonly #insecure: boolean;
+  /** Over the application's streams, `localhost` is a name like any other. */
+  readonly #overTcp: boolean;
   /** Seen from another machine, a member's loopback address is some other process. */
   #allowsLoopback = false;
 
   /** @param insecure the client's `cluster.insecure` */
-  constructor(given: readonly string[], insecure: boolean) {
+  constructor(given: readonly string[], insecure: boolean, streams?: object) {
+    this.#overTcp = streams === undefined;
     this.#allowsPlain = given.some((url) => new URL(url).protocol === 'ws:');
     this.#insecure = insecure;
   }
@@ -28,7 +31,7 @@ export class FollowPolicy {
     } catch {
       return false;
     }
-    const local = isLoopback(url.hostname);
+    const local = this.#overTcp && isLoopback(url.hostname);
     if (local && !this.#allowsLoopback) return false;
     return url.protocol === 'wss:' || (this.#allowsPlain && (local || this.#insecure));
   }

@@ -1,6 +1,6 @@
 import { invalid } from '@coterie/errors';
-import { checkName, checkOptionNames, type Logger } from '@coterie/kv';
-import type { CertificateFiles } from '@coterie/transport-ws';
+import { checkMethods, checkName, checkOptionNames, type Logger } from '@coterie/kv';
+import type { CertificateFiles, Streams } from '@coterie/transport-ws';
 import type { SecureContextOptions } from 'node:tls';
 
 /** Options of {@link connect}. `undefined` selects the default. `ClientOptions<'secret'>` also allows that `tls`. */
@@ -24,6 +24,8 @@ export interface ClientOptions<Tls extends 'secret' = never> {
    * With `servername`, the members' certificates must be valid for that name instead of the hosts in `urls`.
    */
   tls?: (SecureContextOptions & CertificateFiles & { servername?: string | undefined }) | Tls | undefined;
+  /** Opens the connections instead of TCP, for members with `listen.streams`. They never count as loopback. */
+  streams?: (Pick<Streams, 'dial'> & Partial<Streams>) | undefined;
   /** The connection timeout per member, in ms. Default 2,000. */
   dialTimeoutMs?: number | undefined;
   /** The default `timeoutMs` of reads and writes. Default 10,000, which restarts while earlier writes finish. */
@@ -43,7 +45,7 @@ export interface ClientOptions<Tls extends 'secret' = never> {
 
 const times = { dialTimeoutMs: 2_000, requestTimeoutMs: 10_000, keepAliveMs: 1_000, idleTimeoutMs: 300_000 } as const;
 
-const known = { urls: true, cluster: true, name: true, tls: true, lazy: true, logger: true, ...times };
+const known = { urls: true, cluster: true, name: true, tls: true, streams: true, lazy: true, logger: true, ...times };
 const knownOfCluster = { id: true, secret: true, insecure: true };
 
 const example = "{ urls: ['ws://127.0.0.1:7001'], cluster: { id: 'orders' } }";
@@ -66,6 +68,7 @@ export function checkClientOptions(options: ClientOptions<'secret'>): Readonly<R
   if (name !== undefined && (typeof name !== 'string' || name === ''))
     throw invalid('name', "must be a name in the members' clients option");
   if (typeof (options.lazy ?? false) !== 'boolean') throw invalid('lazy', 'must be true or false');
+  checkMethods('streams', options.streams, ['dial']);
   checkTls(options.tls, options.urls);
   const complete: Record<keyof typeof times, number> = { ...times };
   for (const each of Object.keys(times) as (keyof typeof times)[]) {

@@ -36,6 +36,7 @@ export type {
   DiscoveryService,
   ThreadOptions,
 } from '@coterie/peer';
+export type { ListenOnStreams, StreamListener, Streams } from '@coterie/transport-ws';
 export type { ListenOptions, PeerOptions, ReplicaOptions } from './peer-options.js';
 export type { Members, Peer, PeerClosed, Quotas } from '@coterie/peer';
 export type { MemberInfo, PeerDiagnostics, PeerRole, PeerState, PeerStatus, QuotaInfo } from '@coterie/peer';

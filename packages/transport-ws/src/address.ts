@@ -1,5 +1,5 @@
 import { isIP } from 'node:net';
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, invalid } from '@coterie/errors';
 
 /** Whether a host name or address is loopback (RFC 1122 §3.2.1.3, RFC 4291 §2.5.3, RFC 6761 §6.3). */
 export function isLoopback(host: string): boolean {
@@ -33,6 +33,12 @@ export function parsePeerAddress(address: string, insecure = false, argument = '
   if (!insecure && !isLoopback(url.hostname))
     refuse('is beyond loopback without authentication: set insecure to allow it');
   return url;
+}
+
+/** Like `parsePeerAddress`. A stream can lead anywhere, so with `streams` no address is loopback. */
+export function checkDialable(address: string, allowed: boolean, argument: string, streams: object | undefined): void {
+  parsePeerAddress(address, allowed, argument);
+  if (streams && !allowed) throw invalid(argument, `${address} is not loopback over streams: use wss: or set insecure`);
 }
 
 /** A URL's host, without the brackets of an IPv6 address. */

@@ -43,6 +43,7 @@ export type {
   WsTransportLimits,
   WsTransportOptions,
 } from './options.js';
+export { checkStreams, completeLimits, type ListenOnStreams, type StreamListener, type Streams } from './options.js';
 export type { LinkState } from './links/peer-link.js';
 export type { LinkStatus } from './links/peer-links.js';
 export { normalizeSecret } from './auth/secret-text.js';

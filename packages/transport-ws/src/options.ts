@@ -1,6 +1,7 @@
 import type { Server as HttpServer } from 'node:http';
 import type { Server as HttpsServer, ServerOptions as TlsServerOptions } from 'node:https';
 import type { LookupFunction } from 'node:net';
+import type { Duplex } from 'node:stream';
 import type { ConnectionOptions as TlsClientOptions } from 'node:tls';
 import { CoterieError, invalid } from '@coterie/errors';
 import type { Random, TransportPeer } from '@coterie/raft';
@@ -28,6 +29,32 @@ export interface ListenOnPort<Tls extends 'secret' = never> {
   readonly path?: string | undefined;
   /** Serves `wss:`. `'secret'` needs no certificate, and serves only callers whose `tls` is `'secret'`. */
   readonly tls?: TlsListenOptions | Tls | undefined;
+  readonly streams?: undefined;
+}
+
+/**
+ * A network of ordered, reliable byte streams, used instead of TCP. TLS, authentication and the limits run over it.
+ * Coterie handles the errors of each stream that it receives, and destroys it. See `docs/implementing-ports.md`.
+ */
+export interface Streams {
+  /**
+   * Opens a stream to the member at `url`. Only an error with the code `ECONNREFUSED` means that the member has died.
+   * `signal` aborts if the dial is given up before it has returned a stream.
+   */
+  dial(url: URL, options: { signal: AbortSignal }): Promise<Duplex>;
+  /** Starts to pass incoming streams to `accept`. A failure becomes `ERR_LISTEN`. */
+  listen(accept: (stream: Duplex) => void): StreamListener | Promise<StreamListener>;
+}
+
+/** What {@link Streams.listen} returns, such as a `net.Server`. */
+export interface StreamListener {
+  /** Stops listening. A promise is awaited for up to `closeGraceMs`. */
+  close(): unknown;
+}
+
+/** Listens and dials on the application's streams. They never count as loopback. */
+export interface ListenOnStreams extends Partial<Record<'port' | 'host' | 'path', undefined>> {
+  readonly streams: Streams;
 }
 
 /**
@@ -79,9 +106,12 @@ export interface WsTransportLimits {
   readonly certificateRefreshMs: number;
 }
 
-/** Options of `WsTransport`. Only `listen` is required. `WsTransportOptions<'secret'>` also allows that `tls`. */
-export interface WsTransportOptions<Tls extends 'secret' = never> {
-  readonly listen: ListenOnPort<Tls> | AttachToServer;
+/**
+ * Options of `WsTransport`. Only `listen` is required. `WsTransportOptions<'secret'>` also allows that `tls`, and
+ * `WsTransportOptions<'secret', ListenOnStreams>` also `listen.streams`.
+ */
+export interface WsTransportOptions<Tls extends 'secret' = never, On extends ListenOnStreams = never> {
+  readonly listen: ListenOnPort<Tls> | AttachToServer | (On & Pick<ListenOnPort<Tls>, 'tls'>);
   /**
    * TLS settings for dialing `wss:` peers: options of `tls.connect`, or certificate files. With `'secret'`, only
    * `secrets` authenticate the listener, and each must have at least 32 characters.
@@ -125,9 +155,11 @@ export interface WsTransportOptions<Tls extends 'secret' = never> {
   readonly limits?: { readonly [K in keyof WsTransportLimits]?: WsTransportLimits[K] | undefined } | undefined;
 }
 
+type GivenOptions = WsTransportOptions<'secret', ListenOnStreams>;
+
 /** Options with every default filled in. */
 export interface CompleteOptions {
-  readonly listen: ListenOnPort<'secret'> | AttachToServer;
+  readonly listen: GivenOptions['listen'];
   readonly tls: TlsClientOptions & CertificateFiles;
   readonly secrets: readonly string[];
   readonly lenient: boolean;
@@ -140,6 +172,7 @@ export interface CompleteOptions {
   readonly incarnation: Uint8Array;
   readonly admit: (peer: TransportPeer, incarnation: Uint8Array) => boolean;
   readonly clients: ClientService | undefined;
+  readonly streams: Streams | undefined;
   readonly lookup: LookupFunction | undefined;
   readonly serviceName: string | undefined;
   readonly random: Random;
@@ -169,7 +202,7 @@ const defaultLimits: WsTransportLimits = {
 };
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT that names the option */
-export function completeOptions(options: WsTransportOptions<'secret'>): CompleteOptions {
+export function completeOptions(options: GivenOptions): CompleteOptions {
   const insecure = options.insecure ?? false;
   const incarnation = options.incarnation ?? new Uint8Array();
   if (incarnation.length > maxIncarnationBytes)
@@ -177,6 +210,9 @@ export function completeOptions(options: WsTransportOptions<'secret'>): Complete
   const secrets = options.secrets ?? [];
   checkSecrets(secrets);
   checkListen(options.listen);
+  checkOptionNames('', options, known.split(' '), options.logger);
+  checkOptionNames('listen.', options.listen, ['port', 'host', 'path', 'tls', 'server', 'streams'], options.logger);
+  checkOptionNames('limits.', options.limits ?? {}, Object.keys(defaultLimits), options.logger);
   if (options.tls === 'secret') checkSecretTls('tls', 'secrets', secrets);
   if ('tls' in options.listen && options.listen.tls === 'secret') checkSecretTls('listen.tls', 'secrets', secrets);
   const lenient = options.lenient ?? false;
@@ -195,12 +231,29 @@ export function completeOptions(options: WsTransportOptions<'secret'>): Complete
     incarnation: new Uint8Array(incarnation),
     admit: options.admit ?? (() => true),
     clients: options.clients,
+    streams: 'streams' in options.listen ? options.listen.streams : undefined,
     lookup: options.lookup,
     serviceName: options.serviceName,
     random: options.random ?? { nextInt: (n) => Math.floor(Math.random() * n) },
     logger: options.logger ?? silentLogger,
     limits: completeLimits(options.limits ?? {}),
   };
+}
+
+const known =
+  'listen tls secrets lenient checkNames insecure origins incarnation admit ' +
+  'clients lookup serviceName random logger limits';
+
+/** Released builds ignored unknown options, so only those are refused that would leave the transport exposed. */
+function checkOptionNames(prefix: string, given: object, names: readonly string[], logger: Logger | undefined): void {
+  for (const [name, value] of Object.entries(given)) {
+    if (value === undefined || names.includes(name)) continue;
+    const [option, text] = [prefix + name, `WsTransport ignores the unknown option ${prefix}${name}`];
+    if (/^secrets?$/i.test(name)) throw invalid(option, 'is not an option: write secrets: [secret] beside listen');
+    if (name === 'streams') throw invalid(option, 'is not an option: write listen: { streams }');
+    if (logger) logger.warn({ option }, text);
+    else process.emitWarning(text, 'CoterieWarning', 'COTERIE_IGNORED_OPTION');
+  }
 }
 
 function checkSecrets(secrets: readonly string[]): void {
@@ -212,7 +265,7 @@ function checkSecrets(secrets: readonly string[]): void {
 }
 
 /** Whether callers have to show a certificate that names them. */
-function asksForCertificates({ listen, secrets = [], tls, checkNames }: WsTransportOptions<'secret'>): boolean {
+function asksForCertificates({ listen, secrets = [], tls, checkNames }: GivenOptions): boolean {
   if (checkNames !== true) return false;
   if (!('server' in listen)) return listen.tls !== 'secret' && listen.tls?.requestCert === true;
   // An application asks its own users for certificates, perhaps of another authority: on its server they count only
@@ -224,29 +277,36 @@ function showsOne(tls: WsTransportOptions<'secret'>['tls']): boolean {
   return tls !== 'secret' && (tls?.cert !== undefined || tls?.certFile !== undefined || tls?.pfx !== undefined);
 }
 
-function completeLimits(given: NonNullable<WsTransportOptions['limits']>): WsTransportLimits {
+/**
+ * Returns the transport's limits with their defaults.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT that names the limit below `option`
+ */
+export function completeLimits(given: NonNullable<WsTransportOptions['limits']>, option = 'limits'): WsTransportLimits {
   const limits = { ...defaultLimits };
   for (const name of Object.keys(defaultLimits) as (keyof WsTransportLimits)[]) {
     const value = given[name] ?? defaultLimits[name];
     if (!Number.isSafeInteger(value) || value < 1 || value > 0x7fff_ffff)
-      throw invalid(`limits.${name}`, `must be a whole number in [1, 2147483647], got ${String(value)}`);
+      throw invalid(`${option}.${name}`, `must be a whole number in [1, 2147483647], got ${String(value)}`);
     limits[name] = value;
   }
   if (limits.snapshotWindowBytes < limits.snapshotChunkBytes)
-    throw invalid('limits.snapshotWindowBytes', 'must hold at least one snapshotChunkBytes');
+    throw invalid(`${option}.snapshotWindowBytes`, 'must hold at least one snapshotChunkBytes');
   if (limits.maxFrameBytes < limits.snapshotChunkBytes + 1024)
-    throw invalid('limits.maxFrameBytes', 'must hold a snapshot chunk and 1 KiB more');
+    throw invalid(`${option}.maxFrameBytes`, 'must hold a snapshot chunk and 1 KiB more');
   return limits;
 }
 
-function checkListen(listen: ListenOnPort<'secret'> | AttachToServer | undefined): void {
+function checkListen(listen: GivenOptions['listen'] | undefined): void {
   if (typeof listen !== 'object' || listen === null) throw invalid('listen', 'must be { port } or { server, path }');
+  if ('streams' in listen && listen.streams !== undefined) checkStreams(listen);
   if ('server' in listen) {
     if (typeof listen.server?.on !== 'function')
       throw invalid('listen.server', 'must be an http.Server or https.Server');
     checkPath(listen.path);
     return;
   }
+  if (listen.streams !== undefined) return;
   const { port, host = '127.0.0.1', path = '/' } = listen;
   if (!Number.isInteger(port) || port < 0 || port > 65_535)
     throw invalid('listen.port', `must be a whole number in [0, 65535], got ${String(port)}`);
@@ -254,10 +314,24 @@ function checkListen(listen: ListenOnPort<'secret'> | AttachToServer | undefined
   checkPath(path);
 }
 
-function checkReach(listen: ListenOnPort<'secret'> | AttachToServer, insecure: boolean, proves: boolean): void {
-  if ('server' in listen || insecure || isLoopback(listen.host ?? '127.0.0.1')) return;
+/**
+ * Checks a `listen` option that has `streams`.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT that names the option
+ */
+export function checkStreams(listen: object): void {
+  const { streams } = listen as { streams?: Partial<Streams> };
+  if (typeof streams?.dial !== 'function' || typeof streams.listen !== 'function')
+    throw invalid('listen.streams', 'must have the methods dial and listen');
+  for (const name of ['port', 'host', 'server', 'path'])
+    if (Reflect.get(listen, name) !== undefined) throw invalid(`listen.${name}`, 'cannot be combined with streams');
+}
+
+function checkReach(listen: GivenOptions['listen'], insecure: boolean, proves: boolean): void {
+  if ('server' in listen || insecure || (!listen.streams && isLoopback(listen.host ?? '127.0.0.1'))) return;
   if (listen.tls !== undefined && proves) return;
   const missing = listen.tls === undefined ? 'listen.tls is not set' : 'peers are not authenticated';
+  if (listen.streams) throw invalid('listen.streams', `are not loopback and ${missing}: set insecure to allow it`);
   throw invalid('listen.host', `${listen.host} is beyond loopback and ${missing}: set insecure to allow it`);
 }
 

@@ -10,7 +10,7 @@ import type {
   TransportPeer,
 } from '@coterie/raft';
 import { clearTimeout, setTimeout, wallNow } from '@coterie/system';
-import { parsePeerAddress } from './address.js';
+import { checkDialable } from './address.js';
 import { ClientGate } from './clients/client-gate.js';
 import { ClientPorts } from './clients/client-ports.js';
 import type { OpenSocket } from './connection/connection.js';
@@ -24,7 +24,8 @@ import type { HandshakeRules } from './auth/handshake.js';
 import { Keepalive } from './connection/keepalive.js';
 import { closeCodes, maxNameBytes, type HelloContext, type Lane } from './wire/hello.js';
 import { silentLogger } from './logger.js';
-import { completeOptions, type CompleteOptions, type TlsListenOptions, type WsTransportOptions } from './options.js';
+import { completeOptions } from './options.js';
+import type { CompleteOptions, ListenOnStreams, TlsListenOptions, WsTransportOptions } from './options.js';
 import { ListenerMonitor } from './server/listener-monitor.js';
 import { LinkFaults } from './links/link-faults.js';
 import { PeerLinks, type LinkStatus } from './links/peer-links.js';
@@ -75,7 +76,7 @@ export class WsTransport implements Transport {
   readonly #serving: Credentials<TlsListenOptions> | undefined;
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT, which names the invalid option */
-  constructor(options: WsTransportOptions<'secret'>) {
+  constructor(options: WsTransportOptions<'secret', ListenOnStreams>) {
     this.#options = completeOptions(options);
     const { listen, tls, logger } = this.#options;
     this.#warnings = new WarningLimiter(logger);
@@ -212,8 +213,8 @@ export class WsTransport implements Transport {
   }
 
   #checkAddress(address: string, argument: string): void {
-    const { insecure, lenient, proves } = this.#options;
-    parsePeerAddress(address, insecure || lenient || (proves && /^wss:/i.test(address)), argument);
+    const { insecure, lenient, proves, streams } = this.#options;
+    checkDialable(address, insecure || lenient || (proves && /^wss:/i.test(address)), argument, streams);
   }
 
   async #start(handler: TransportHandler): Promise<void> {
@@ -267,6 +268,7 @@ export class WsTransport implements Transport {
       this.#running = { keepalive, links, lane, server, clients };
     } catch (error) {
       keepalive.stop();
+      await this.#sockets.destroyAll();
       throw error;
     }
     this.#usePeers();
@@ -337,13 +339,13 @@ export class WsTransport implements Transport {
   }
 
   async #dial(peer: TransportPeer, lane: Lane, signal: AbortSignal, anyName = false): Promise<OpenSocket> {
-    const { limits, incarnation, lenient, lookup } = this.#options;
+    const { limits, incarnation, lenient, lookup, streams } = this.#options;
     const tls = this.#dialling.dialOptions;
     const whyRejected = (): string | undefined => this.#dialling.whyRejected(wallNow());
     const [judge, rules] = [this.#judge(this.#handler!), this.#rules!];
     const host: DialHost = { ...limits, judge, rules, tls, lookup, whyRejected, incarnation, sockets: this.#sockets };
     const dialAt = (address: string): Promise<OpenSocket> =>
-      dial({ ...host, anyName }, { ...peer, address }, lane, signal);
+      dial({ ...host, anyName, streams }, { ...peer, address }, lane, signal);
     if (!lenient) return dialAt(peer.address);
     return dialEitherWay(peer.address, dialAt, ({ detail }) => {
       const fields = { peer: peer.name, address: peer.address, reason: detail };
@@ -390,7 +392,7 @@ export class WsTransport implements Transport {
     await this.#waitWithGrace(this.#sockets.drained());
     keepalive.stop();
     await this.#sockets.destroyAll();
-    await closed;
+    await this.#waitWithGrace(closed);
   }
 
   /** Waits for `work`, for at most `limits.closeGraceMs`. */

@@ -5,6 +5,7 @@ import { markReloadable, placeOf, recipeMeterOf, type OrSilent } from '@coterie/
 import { prepareSharedPeer, type PeerOptions } from '@coterie/peer';
 import { HostedMember } from '@coterie/peer/parts';
 import { inRootContext, monotonicNow } from '@coterie/system';
+import type { ListenOnStreams } from '@coterie/transport-ws';
 import { readEndpoint } from '@coterie/transport-ws/local';
 import { Hosting, type HostingOptions } from './hosting.js';
 import { handleOf } from './shared-handle.js';
@@ -47,7 +48,7 @@ function attachments(): Map<string, Attachment> {
  *   ERR_DATA_DIR_MISMATCH for another `name` or `cluster.id`; ERR_DATA_DIR_IN_USE after `openTimeoutMs`; the other
  *   errors of `openPeer`
  */
-export function openSharedPeer(options: OrSilent<SharedPeerOptions>): Promise<SharedPeer> {
+export function openSharedPeer(options: OrSilent<SharedPeerOptions<ListenOnStreams>>): Promise<SharedPeer> {
   return inRootContext(() => open(withAbsoluteFiles({ ...options } as SharedPeerOptions)));
 }
 
@@ -165,5 +166,5 @@ function otherMembers(
   const lenient = cluster.lenient === true;
   const secrets = [cluster.secret ?? []].flat();
   const [insecure, plain] = [cluster.insecure === true || lenient, listen?.tls === undefined || lenient];
-  return { clusterId: cluster.id, secrets, tls: listen?.tls, serviceName, insecure, plain };
+  return { clusterId: cluster.id, secrets, tls: listen?.tls, streams: listen?.streams, serviceName, insecure, plain };
 }

@@ -3,7 +3,7 @@ import type { CallOptions } from '@coterie/kv';
 import type { Peer, PeerOptions, PeerStatus, ReplicaOptions } from '@coterie/peer';
 
 /** Options of {@link openSharedPeer}: those of `openPeer`, and two more. `dataDir` is required. */
-export type SharedPeerOptions = (PeerOptions | ReplicaOptions) & {
+export type SharedPeerOptions<On = never> = (PeerOptions<'secret', On> | ReplicaOptions<'secret', On>) & {
   /**
    * Runs whenever this process starts to host the peer. Start the etcd gateway or the console here, and stop
    * them in `peer.onClose`. It is not awaited, and its errors are logged.

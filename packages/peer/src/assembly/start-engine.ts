@@ -137,10 +137,11 @@ function wsTransport(
   return new WsTransport({
     listen:
       listen.server === undefined
-        ? { port: listen.port, host: listen.host, tls: served }
+        ? { ...(listen.streams ? { streams: listen.streams } : { port: listen.port, host: listen.host }), tls: served }
         : { server: listen.server, path: listen.path },
     tls,
     origins,
+    limits: listen.limits,
     checkNames: true,
     lenient: lenient === true,
     insecure: insecure === true,

@@ -35,7 +35,8 @@ export async function completeOptions(given: PeerOptions | ReplicaOptions, host 
   const derived = endpoint !== undefined && (join === undefined || isWildcard(endpoint.host) || given.listen?.server);
   const advertise = given.advertise ?? (derived ? defaultUrl(endpoint, host) : undefined);
   if (advertise === undefined && endpoint === undefined) {
-    const when = given.listen === undefined ? 'with transport' : 'unless listen.server is already listening on a port';
+    const own = given.listen === undefined ? 'with transport' : 'with listen.streams';
+    const when = given.listen?.server ? 'unless listen.server is already listening on a port' : own;
     throw invalid('advertise', `is required ${when}: the address at which the other members reach this peer`);
   }
   const chosen = given.name ?? storedName(given.dataDir) ?? defaultName(host, nameParts(endpoint, advertise));
@@ -45,7 +46,7 @@ export async function completeOptions(given: PeerOptions | ReplicaOptions, host 
 const noCluster: Readonly<Record<string, undefined>> = {};
 
 function endpointOf({ server, path = '/', tls, host = '127.0.0.1', port }: ListenOptions): Endpoint | undefined {
-  if (server === undefined) return { secure: tls !== undefined, host, port, path: '/' };
+  if (server === undefined) return port === undefined ? port : { secure: tls !== undefined, host, port, path: '/' };
   const bound = server.address();
   if (bound === null || typeof bound === 'string') return undefined;
   return { secure: 'setSecureContext' in server, host: bound.address, port: bound.port, path };

@@ -2,7 +2,7 @@ import { invalid } from '@coterie/errors';
 import { checkMethods, checkName, checkOptionNames, loggerFor, shown } from '@coterie/kv';
 import { heldLevel } from '@coterie/kv/commands';
 import type { Transport } from '@coterie/raft';
-import { isLoopback } from '@coterie/transport-ws';
+import { checkStreams, completeLimits, isLoopback } from '@coterie/transport-ws';
 import { parseUrl } from '@coterie/system';
 import { checkClients } from './client-accounts.js';
 import { checkDiscoveryOptions } from './discovery-options.js';
@@ -52,7 +52,7 @@ const knownOfCluster: Readonly<Record<keyof ClusterOptions, true>> = {
   expect: true,
   dnsServers: true,
 };
-const knownOfListen = { port: true, host: true, tls: true, origins: true, server: true, path: true };
+const knownOfListen = { port: 1, host: 1, tls: 1, origins: 1, server: 1, path: 1, streams: 1, limits: 1 };
 
 /** Examples for error messages. */
 const aloneExample = "{ id: 'orders', solo: true }";
@@ -213,11 +213,14 @@ function checkReach({ name, advertise, cluster, listen, transport }: PeerOptions
   const proves = cluster.secret !== undefined || asksForCertificates(listen);
   const missing = proves ? 'without TLS' : 'without a cluster.secret to authenticate peers';
   const open = `beyond this machine, ${missing}: see docs/security.md, or set cluster.insecure to allow it`;
-  const isOpen = (url: string): boolean => !isLoopback(new URL(url).hostname) && !(proves && /^wss:/i.test(url));
+  const isLocal = (url: string): boolean => listen?.streams === undefined && isLoopback(new URL(url).hostname);
+  const isOpen = (url: string): boolean => !isLocal(url) && !(proves && /^wss:/i.test(url));
   for (const [peer, url] of Object.entries(cluster.peers ?? {}))
     if (peer !== name && isOpen(url)) throw invalid(`cluster.peers.${peer}`, `${url} is ${open}`);
   for (const [at, url] of (cluster.join ?? []).entries())
     if (isOpen(url)) throw invalid(`cluster.join[${at}]`, `${url} is ${open}`);
+  if (cluster.solo !== true && listen?.streams !== undefined && !(proves && listen.tls !== undefined))
+    throw invalid('listen.streams', `may lead ${open}`);
   const host = listen?.host;
   if (cluster.solo !== true && host !== undefined && !isLoopback(host) && !(proves && listen?.tls !== undefined))
     throw invalid('listen.host', `${host} is ${open}`);
@@ -258,6 +261,8 @@ function checkListen(options: PeerOptions): void {
   checkTls(listen['tls'], listen['server'] === undefined);
   if (listen['origins'] !== undefined && !Array.isArray(listen['origins']))
     throw invalid('listen.origins', `must be a list such as ['https://app.example'], not ${shown(listen['origins'])}`);
+  checkTransportLimits(listen['limits']);
+  if (listen['streams'] !== undefined) checkStreams(listen);
   if (listen['server'] !== undefined) {
     // With a path, the intent is clear and the port is ignored.
     if (listen['port'] !== undefined && listen['path'] === undefined)
@@ -267,11 +272,20 @@ function checkListen(options: PeerOptions): void {
     return;
   }
   const port = listen['port'];
-  if (!isWhole(port, 0, 65535)) {
+  if (listen['streams'] === undefined && !isWhole(port, 0, 65535)) {
     throw invalid('listen.port', `must be a whole number from 0 to 65535, not ${shown(port)}${numberHint(port)}`);
   }
   if (listen['host'] !== undefined && typeof listen['host'] !== 'string')
     throw invalid('listen.host', `must be a string, not ${shown(listen['host'])}`);
+}
+
+function checkTransportLimits(limits: unknown = {}): void {
+  if (!isObject(limits)) throw invalid('listen.limits', 'must be an object of numbers');
+  const defaults = completeLimits({});
+  checkOptionNames('listen.limits.', limits, { ...defaults });
+  // The limits of writes and batches assume the default. An entry that fits no frame could never be replicated.
+  if (completeLimits(limits, 'listen.limits').maxFrameBytes < defaults.maxFrameBytes)
+    throw invalid('listen.limits.maxFrameBytes', `must be at least ${defaults.maxFrameBytes}, for the largest writes`);
 }
 
 function isUrl(text: string, anyScheme: boolean): boolean {

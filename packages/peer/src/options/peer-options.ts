@@ -1,6 +1,6 @@
 import type { Logger } from '@coterie/kv';
 import type { Clock, Transport } from '@coterie/raft';
-import type { CertificateFiles } from '@coterie/transport-ws';
+import type { CertificateFiles, ListenOnStreams, WsTransportOptions } from '@coterie/transport-ws';
 import type { Server as HttpServer } from 'node:http';
 import type { Server as HttpsServer } from 'node:https';
 import type { SecureContextOptions } from 'node:tls';
@@ -63,13 +63,16 @@ interface ListenBase<Tls> {
   tls?: (SecureContextOptions & CertificateFiles) | Tls | undefined;
   /** Browser origins that may connect, such as `https://app.example`. Default: none. */
   origins?: readonly string[] | undefined;
+  /** The transport's limits, such as `maxClients`. See `docs/limits.md`. */
+  limits?: WsTransportOptions['limits'];
 }
 
-/** Where the peer listens: on its own port, or on a path of the application's server. */
-export type ListenOptions<Tls extends 'secret' = 'secret'> = ListenBase<Tls> &
+/** Where the peer listens: on its own port, on a path of the application's server, or on its streams. */
+export type ListenOptions<Tls extends 'secret' = 'secret', On = ListenOnStreams> = ListenBase<Tls> &
   (
-    | { port: number; host?: string | undefined; server?: undefined; path?: undefined }
-    | { server: HttpServer | HttpsServer; path: string; port?: undefined; host?: undefined }
+    | { port: number; host?: string | undefined; server?: undefined; path?: undefined; streams?: undefined }
+    | { server: HttpServer | HttpsServer; path: string; port?: undefined; host?: undefined; streams?: undefined }
+    | (On & { server?: undefined })
   );
 
 /** Options of a peer whose engine runs in a worker thread. See `docs/engine-thread.md`. */
@@ -82,12 +85,12 @@ export interface ThreadOptions {
 }
 
 /** Options of {@link openPeer}. `undefined` selects the default. */
-export interface PeerOptions<Tls extends 'secret' = 'secret'> {
+export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStreams> {
   /** The member's name. It must be unique in the cluster and stable across restarts. */
   name: string;
   /** The data directory. Without it, all data is in memory, and a restart wipes this member. */
   dataDir?: string | undefined;
-  listen?: ListenOptions<Tls> | undefined;
+  listen?: ListenOptions<Tls, On> | undefined;
   /** A custom transport, used instead of `listen`. */
   transport?: Transport | undefined;
   /** The address that other peers dial. Default: this peer's URL in `cluster.peers`, or else from `listen`. */
@@ -156,7 +159,10 @@ export interface PeerOptions<Tls extends 'secret' = 'secret'> {
 /**
  * Options of {@link openPeer} that all replicas can share, with `cluster.dns`, `cluster.discovery` or `cluster.join`.
  */
-export interface ReplicaOptions<Tls extends 'secret' = 'secret'> extends Omit<PeerOptions<Tls>, 'name'> {
+export interface ReplicaOptions<Tls extends 'secret' = 'secret', On = ListenOnStreams> extends Omit<
+  PeerOptions<Tls, On>,
+  'name'
+> {
   /** Default: the name in `dataDir`, or else the host name followed by the listening address and port. */
   name?: string | undefined;
   cluster: ClusterOptions & { peers?: undefined; solo?: undefined };

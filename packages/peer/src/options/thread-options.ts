@@ -16,6 +16,7 @@ export function checkThread(options: PeerOptions): void {
   if (thread === undefined || thread === false) return;
   if (thread !== true) checkThreadObject(thread);
   if (listen?.server !== undefined) throw invalid('listen.server', `${cannotCross}: use listen.port`);
+  if (listen?.streams !== undefined) throw invalid('listen.streams', cannotCross);
   if (options.transport !== undefined) throw invalid('transport', cannotCross);
   if (options.clock !== undefined) throw invalid('clock', cannotCross);
   if (isObject(listen?.tls) && listen.tls['secureContext'] !== undefined)

@@ -3,7 +3,7 @@ import { clearTimeout, setTimeout, wallNow } from '@coterie/system';
 import type { Socket } from 'node:net';
 import { checkServerIdentity, type ConnectionOptions, type SecureContextOptions } from 'node:tls';
 import { msgpackr, ws } from '#libraries';
-import { hostOf, isLoopback, parsePeerAddress } from '../address.js';
+import { checkDialable, hostOf, isLoopback } from '../address.js';
 import { ClusterSecret } from '../auth/cluster-secret.js';
 import { Credentials, type CertificateFiles } from '../auth/credentials.js';
 import { checkSecretTls, secretDialling } from '../auth/secret-tls.js';
@@ -11,6 +11,7 @@ import { dial, DialError, type DialHost } from '../connection/dial.js';
 import { Keepalive } from '../connection/keepalive.js';
 import type { Logger } from '../logger.js';
 import { Sockets } from '../connection/sockets.js';
+import type { Streams } from '../options.js';
 import type { ClientPort } from './client-port.js';
 import { SocketPort } from './socket-port.js';
 
@@ -26,6 +27,8 @@ export interface MemberDiallerOptions<Tls extends 'secret' = never> {
     (SecureContextOptions & CertificateFiles & { readonly servername?: string | undefined }) | Tls | undefined;
   /** The URLs that the application gave. A member at another URL may have a certificate for one of their hosts. */
   readonly urls?: readonly string[] | undefined;
+  /** Opens the connections, instead of TCP. */
+  readonly streams?: Pick<Streams, 'dial'> | undefined;
   /** Allows `ws:` beyond loopback. */
   readonly insecure: boolean;
   /** The connection timeout in ms, including DNS lookup and authentication. */
@@ -78,7 +81,7 @@ export class MemberDialler {
    * @throws CoterieError ERR_INVALID_ARGUMENT
    */
   check(url: string, argument: string): void {
-    parsePeerAddress(url, this.#options.insecure || /^wss:/i.test(url), argument);
+    checkDialable(url, this.#options.insecure || /^wss:/i.test(url), argument, this.#options.streams);
   }
 
   /** @throws DialError */
@@ -99,6 +102,7 @@ export class MemberDialler {
       whyRejected: () => this.#credentials?.whyRejected(wallNow()),
       incarnation: new Uint8Array(),
       sockets: this.#sockets,
+      streams: this.#options.streams,
       maxFrameBytes,
       connectTimeoutMs: dialTimeoutMs,
       closeGraceMs,

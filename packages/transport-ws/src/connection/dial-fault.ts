@@ -2,6 +2,7 @@ import cluster from 'node:cluster';
 import type { Socket } from 'node:net';
 import type { LinkFault, TransportPeer } from '@coterie/raft';
 import { closeCodes } from '../wire/hello.js';
+import { StreamError } from './stream-socket.js';
 
 /** `node:cluster` distributes the connections to a shared port round-robin among its workers. */
 export const sharedPortHint = cluster.isWorker
@@ -39,6 +40,7 @@ export function faultOfError(error: Error, peer: TransportPeer): LinkFault {
   const { code = '' } = error as NodeJS.ErrnoException;
   const url = new URL(peer.address);
   if (code === 'ECONNREFUSED') return { reason: 'refused', detail: 'nothing listens there (ECONNREFUSED)' };
+  if (error instanceof StreamError) return { reason: 'no-answer', detail: clipped(error.message) };
   if (lookupCodes.has(code))
     return { reason: 'unresolved', detail: `the host name ${quoted(url.hostname)} cannot be resolved (${code})` };
   if (routeCodes.has(code)) return { reason: 'no-answer', detail: `there is no route to that host (${code})` };

@@ -12,6 +12,8 @@ import { pendingPongsMax, type OpenSocket } from './connection.js';
 import { formatOffer, newestOffer, parseOffer, protocolHeader } from '../wire/protocol-header.js';
 import { lookupForDial } from './slow-lookups.js';
 import type { Sockets } from './sockets.js';
+import { socketOver, streamBeneath } from './stream-socket.js';
+import type { Streams } from '../options.js';
 import { clearTimeout, setTimeout } from '@coterie/system';
 
 export interface DialHost {
@@ -22,6 +24,8 @@ export interface DialHost {
   readonly anyName?: boolean | undefined;
   /** An open connection to use instead of the peer's address. */
   readonly socket?: Socket | undefined;
+  /** Replaces TCP and DNS. */
+  readonly streams?: Pick<Streams, 'dial'> | undefined;
   readonly lookup?: LookupFunction | undefined;
   /** Why a listener is likely to reject the certificate in `tls`, if a reason is known. */
   whyRejected?(): string | undefined;
@@ -93,7 +97,8 @@ function dialOnce(host: DialHost, peer: TransportPeer, lane: Lane, signal: Abort
       return;
     }
     const socket = host.socket ?? openSocket(host, peer);
-    let namePending = isIP(hostOf(new URL(peer.address))) === 0;
+    const raw = streamBeneath(socket);
+    let namePending = host.streams === undefined && isIP(hostOf(new URL(peer.address))) === 0;
     socket.once('lookup', () => (namePending = false));
     let secured = false;
     socket.once('secureConnect', () => (secured = true));
@@ -108,7 +113,7 @@ function dialOnce(host: DialHost, peer: TransportPeer, lane: Lane, signal: Abort
       ws.terminate();
     };
     const late = (): void =>
-      fail(`no answer within ${host.connectTimeoutMs} ms`, faultOfSilence(socket, namePending, host.connectTimeoutMs));
+      fail(`no answer within ${host.connectTimeoutMs} ms`, faultOfSilence(raw, namePending, host.connectTimeoutMs));
     const timer = setTimeout(late, host.connectTimeoutMs).unref();
     const give = (): void => fail('given up');
     const settle = (): void => {
@@ -207,14 +212,19 @@ function socketFailure(given: Error, peer: TransportPeer, host: DialHost, before
   );
 }
 
+/** Every connection to a member's URL starts here, so none can bypass `streams`. */
 function openSocket(dialHost: DialHost, peer: TransportPeer): Socket {
-  const { tls, sockets, rules, anyName, connectTimeoutMs } = dialHost;
+  const { tls, sockets, rules, anyName, connectTimeoutMs, streams } = dialHost;
   const url = new URL(peer.address);
   const host = hostOf(url);
   const secure = url.protocol === 'wss:';
   const port = url.port === '' ? (secure ? 443 : 80) : Number(url.port);
   const servername = isIP(host) === 0 ? host : '';
-  const target = { host, port, lookup: lookupForDial(dialHost.lookup, connectTimeoutMs / 2) };
+  // Dialled in a microtask, a stream that fails at once gets its listeners before it emits the error.
+  const stream = streams && socketOver((signal) => Promise.resolve().then(() => streams.dial(url, { signal })));
+  // A TLS socket does not pass `ref` and `unref` on to a stream.
+  if (stream !== undefined) sockets.track(stream);
+  const target = { host, port, socket: stream, lookup: lookupForDial(dialHost.lookup, connectTimeoutMs / 2) };
   // The certificate may name the host or the peer: under the cluster's own CA, both identify the peer.
   const checkIdentity: typeof checkServerIdentity = (expected, certificate) => {
     const fault = anyName === true ? undefined : checkServerIdentity(expected, certificate);
@@ -225,7 +235,7 @@ function openSocket(dialHost: DialHost, peer: TransportPeer): Socket {
   };
   const socket = secure
     ? connectTls({ checkServerIdentity: checkIdentity, servername, ...tls, ...target, ALPNProtocols: ['http/1.1'] })
-    : connectTcp(target);
+    : (stream ?? connectTcp(target));
   sockets.track(socket);
   return socket;
 }

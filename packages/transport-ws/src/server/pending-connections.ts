@@ -1,9 +1,11 @@
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { clearTimeout, monotonicNow, setTimeout } from '@coterie/system';
+import { streamBeneath } from '../connection/stream-socket.js';
 import { type WsTransportLimits } from '../options.js';
 
 type Limits = Pick<WsTransportLimits, 'maxPendingConnections' | 'maxPendingPerAddress' | 'helloTimeoutMs'>;
+type Key = string | Socket;
 
 interface Pending {
   readonly socket: Socket;
@@ -25,9 +27,9 @@ const helloGraceMs = 1_000;
  */
 export class PendingConnections {
   readonly #limits: Limits;
-  readonly #waiting = new Map<string, Pending>();
+  readonly #waiting = new Map<Key, Pending>();
   /** The keys of the pending sockets, by remote address. */
-  readonly #ofAddress = new Map<string, Set<string>>();
+  readonly #ofAddress = new Map<string, Set<Key>>();
   readonly #refused: (address: string, why: string) => void;
 
   /** @param refused called for each socket that is refused, is evicted or times out */
@@ -52,7 +54,7 @@ export class PendingConnections {
     // A new connection from the same port means that the client has abandoned the old one.
     if (before !== undefined) this.#forget(key, before);
     const sameAddress = this.#ofAddress.get(address) ?? new Set();
-    if (!this.#hasCapacity(sameAddress)) {
+    if (!this.#hasCapacity(address, sameAddress)) {
       this.#refused(address, 'too many connections wait here');
       return false;
     }
@@ -74,16 +76,17 @@ export class PendingConnections {
   }
 
   /** Evicts a socket if necessary and possible. `sameAddress` has the pending sockets of the new socket's address. */
-  #hasCapacity(sameAddress: ReadonlySet<string>): boolean {
+  #hasCapacity(address: string, sameAddress: ReadonlySet<Key>): boolean {
     const { maxPendingConnections: max, maxPendingPerAddress } = this.#limits;
-    if (sameAddress.size >= Math.min(max, maxPendingPerAddress)) return this.#evictOne(sameAddress);
+    // Streams have no address, and so no quota.
+    if (sameAddress.size >= (address ? Math.min(max, maxPendingPerAddress) : max)) return this.#evictOne(sameAddress);
     if (this.#waiting.size < max) return true;
     const largest = [...this.#ofAddress.values()].reduce((a, b) => (b.size > a.size ? b : a));
     return largest.size > sameAddress.size && this.#evictOne(largest);
   }
 
   /** Evicts one of these sockets, if one is silent or has used up its grace period. */
-  #evictOne(sameAddress: ReadonlySet<string>): boolean {
+  #evictOne(sameAddress: ReadonlySet<Key>): boolean {
     const keys = [...sameAddress];
     const key = keys.find((each) => this.#waiting.get(each)!.socket.bytesRead === 0) ?? keys[0]!;
     const { socket, sinceMs } = this.#waiting.get(key)!;
@@ -94,7 +97,7 @@ export class PendingConnections {
     return true;
   }
 
-  #forget(key: string, socket: Socket | undefined): void {
+  #forget(key: Key, socket: Socket | undefined): void {
     const entry = this.#waiting.get(key);
     if (entry === undefined || entry.socket !== socket) return;
     const { address, timer } = entry;
@@ -106,6 +109,8 @@ export class PendingConnections {
   }
 }
 
-function socketKey({ remoteAddress, remotePort, localAddress }: Socket): string {
-  return `${remoteAddress} ${remotePort} ${localAddress}`;
+/** A connection without an address is tracked by identity. */
+function socketKey(socket: Socket): Key {
+  const { remoteAddress, remotePort, localAddress } = socket;
+  return remoteAddress === undefined ? streamBeneath(socket) : `${remoteAddress} ${remotePort} ${localAddress}`;
 }

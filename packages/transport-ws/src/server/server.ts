@@ -24,8 +24,9 @@ import {
 } from '../wire/hello.js';
 import { limitFrames } from './frame-limit.js';
 import { PendingConnections } from './pending-connections.js';
-import type { CompleteOptions, ListenOnPort, TlsListenOptions } from '../options.js';
+import type { CompleteOptions, TlsListenOptions } from '../options.js';
 import { PortServer } from './port-server.js';
+import { serveStreams } from './stream-server.js';
 import { agree, formatOffer, parseOffer, protocolHeader, type Offer } from '../wire/protocol-header.js';
 import { attachUpgradeGate, refuseUpgrade, upgradePath } from './upgrade-gate.js';
 import { serveRequest, type RequestHost } from './request-lane.js';
@@ -70,6 +71,7 @@ export class PeerServer {
   readonly #upgrades: WebSocketServer;
   #server: TcpServer | undefined;
   #port: PortServer | undefined;
+  #streams: Awaited<ReturnType<typeof serveStreams>> | undefined;
   /** The negotiated protocol of each upgrade request. */
   readonly #offers = new WeakMap<IncomingMessage, readonly [Offer, Offer]>();
   #detach: (() => void) | undefined;
@@ -107,7 +109,11 @@ export class PeerServer {
       this.#detach = attachUpgradeGate(listen.server, listen.path, (...upgrade) => this.#upgrade(...upgrade));
       return;
     }
-    this.#port = this.#openPort(listen);
+    this.#port = this.#openPort(listen.path);
+    if (listen.streams !== undefined) {
+      this.#streams = await serveStreams(listen.streams, this.#port.tcp);
+      return;
+    }
     const server = (this.#server = this.#port.tcp);
     const { port, host = '127.0.0.1' } = listen;
     await new Promise<void>((resolve, reject) => {
@@ -141,22 +147,22 @@ export class PeerServer {
   }
 
   get listening(): boolean {
-    return this.#server?.listening === true;
+    return this.#streams !== undefined || this.#server?.listening === true;
   }
 
   ref(): void {
-    this.#port?.tcp.ref();
+    (this.#streams ?? this.#port?.tcp)?.ref?.();
   }
 
   unref(): void {
-    this.#port?.tcp.unref();
+    (this.#streams ?? this.#port?.tcp)?.unref?.();
   }
 
   /** Stops accepting connections. An application's server stays open. */
   async close(): Promise<void> {
     this.#upgrades.close();
     this.#detach?.();
-    await this.#port?.close();
+    await (this.#streams ?? this.#port)?.close();
   }
 
   /** See {@link PortServer.renew}. */
@@ -164,7 +170,7 @@ export class PeerServer {
     this.#port?.renew(credentials);
   }
 
-  #openPort({ path = '/' }: ListenOnPort<'secret'>): PortServer {
+  #openPort(path = '/'): PortServer {
     const { options, sockets, tls } = this.#host;
     const { helloTimeoutMs, maxConnections } = options.limits;
     const port = new PortServer(tls, options.lenient, helloTimeoutMs);
