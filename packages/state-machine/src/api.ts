@@ -1,4 +1,4 @@
-import type { AttachToServer, CertificateFiles, ListenOnPort, Logger } from '@coterie/transport-ws';
+import type { AttachToServer, CertificateFiles, ListenOnPort, ListenOnStreams, Logger } from '@coterie/transport-ws';
 import type { SecureContextOptions } from 'node:tls';
 
 /** The limits of one member. */
@@ -22,8 +22,8 @@ export interface StateMachineOptions<Result> {
     secret?: string | readonly string[] | undefined;
     insecure?: boolean | undefined;
   };
-  /** As for `openPeer`: a port, on loopback by default, or a path of the application's server. */
-  listen: (Omit<ListenOnPort, 'tls'> | AttachToServer) & {
+  /** As for `openPeer`: a port, on loopback by default, a path of the application's server, or its streams. */
+  listen: (Omit<ListenOnPort, 'tls'> | AttachToServer | ListenOnStreams) & {
     tls?: (SecureContextOptions & CertificateFiles) | 'secret' | undefined;
   };
   /** Changes the state, on every member. It must be deterministic, also in what it throws. It may keep `command`. */

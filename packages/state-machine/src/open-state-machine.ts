@@ -40,7 +40,7 @@ function checkOptions(options: StateMachineOptions<unknown>): void {
   checkObject('', options, `name dataDir cluster listen apply snapshot restore ${optional}`);
   const { name, dataDir, cluster, listen, limits = {}, requestTimeoutMs, replace = false } = options;
   checkObject('cluster.', cluster, 'id peers secret insecure');
-  checkObject('listen.', listen, 'port host server path tls');
+  checkObject('listen.', listen, 'port host server path streams tls');
   checkObject('limits.', limits, 'snapshotEntries snapshotBytes');
   if (listen.tls !== undefined && listen.tls !== 'secret') checkObject('listen.tls.', listen.tls);
   checkName('cluster.id', cluster.id);
