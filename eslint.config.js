@@ -8,7 +8,7 @@ import { packageBorders } from './scripts/lint/package-borders.mjs';
 import { peerLayers } from './scripts/lint/peer-layers.mjs';
 
 /** Files of code that is a test or serves one; they import what users may import. */
-const tests = ['{packages,examples,benchmarks}/**/test/**/*.ts', 'scripts/test/**/*.ts'];
+const tests = ['{packages,examples,benchmarks}/**/test/**/*.ts', 'packages/test-support/*.ts', 'scripts/test/**/*.ts'];
 
 /**
  * Production implementations of ports: the only library files that may ask the machine for time, timers or randomness.
@@ -113,7 +113,7 @@ export default tseslint.config(
     rules: { 'peer/layers': 'error' },
   },
   { files: ['{packages/*,examples,benchmarks}/src/**/*.ts'], rules: { 'coterie/no-import-cycles': 'error' } },
-  { files: ['packages/*/src/**/*.ts'], ignores: ['packages/coterie/src/cli/**'], rules: { 'no-console': 'error' } },
+  { files: ['packages/*/src/**/*.ts'], ignores: ['packages/cli/src/**'], rules: { 'no-console': 'error' } },
   { files: ['{packages/*/src,examples/src/custom-transport}/**/*.ts'], rules: { 'coterie/exclusive-listen': 'error' } },
   { files: ['packages/*/src/**/*.ts'], ignores: portImplementations, rules: throughPorts },
   // The state machine: its apply is deterministic, its snapshots and its close are promises.

@@ -14,12 +14,12 @@ const shared = [
   'packages/peer/test/{calls,discovery,thread}/!(faked-timers|system-dns).test.ts',
   'packages/peer/test/!(options).test.ts',
   'packages/transport-ws/test/**/!(credentials|slow-link).test.ts',
-  'packages/coterie/test/{cli,shared-state,streams,surface,sweep}/*.test.ts',
-  'packages/coterie/test/adapters/adapters.test.ts',
+  'packages/coterie/test/{shared-state,streams,surface,sweep}/*.test.ts',
+  'packages/integrations/test/adapters.test.ts',
   'packages/coterie/test/monitoring/!(exporters).test.ts',
   'benchmarks/test/*.test.ts',
   'examples/test/{,chaos/}!(certificates).test.ts',
-  'packages/{client,session,state-machine}/test/**/*.test.ts',
+  'packages/{cli,client,session,state-machine}/test/**/*.test.ts',
   'packages/simulator/test/**/!(sim-cli|sim-jobs).test.ts',
 ];
 // It lowers the replicated limits for its process.

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { lacks } from '../../packages/system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { adaptersSuite, type AdapterRow } from '../src/adapters/adapters-suite.js';
 import { redis } from '../src/systems/redis.js';
 

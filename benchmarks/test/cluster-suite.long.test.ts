@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { freePorts } from '@coterie/examples/free-ports';
 import { openPeer, type Peer } from 'coterie';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { lacks } from '../../packages/system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { cells, supports } from '../src/cluster/cases.js';
 import type { Run } from '../src/report/run.js';
 import type { Row } from '../src/row.js';

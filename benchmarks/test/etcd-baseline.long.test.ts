@@ -3,7 +3,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { lacks } from '../../packages/system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import type { Progress } from '../src/load/worker-messages.js';
 import { etcdGo, startServers, stop } from '../src/systems/etcd.js';
 import { goClient } from '../src/systems/go-client.js';

@@ -2,7 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
 import { parseAllDocuments, parse } from 'yaml';
-import { lacks } from '../../packages/system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { readGuides } from './getting-started/page.js';
 import { podsOf, type Environment } from './getting-started/pods.js';
 import { ReaderFolder } from './getting-started/reader.js';

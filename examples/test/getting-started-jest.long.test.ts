@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { lacks } from '../../packages/system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { installedApart } from './getting-started/apart.js';
 import { readGuides } from './getting-started/page.js';
 import { ReaderFolder } from './getting-started/reader.js';

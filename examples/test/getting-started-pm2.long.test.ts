@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { expect, it } from 'vitest';
-import { lacks } from '../../packages/system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { readGuides } from './getting-started/page.js';
 import { ReaderFolder } from './getting-started/reader.js';
 import { Terminal } from './getting-started/terminal.js';

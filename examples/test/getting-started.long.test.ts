@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { lacks } from '../../packages/system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { quickStart, readGuides, readPage } from './getting-started/page.js';
 import { ReaderFolder } from './getting-started/reader.js';
 import { Terminal } from './getting-started/terminal.js';

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { lacks } from '../../packages/system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 
 test.skipIf(lacks('signals'))(
   'no request fails while all replicas are replaced, and while each is killed',

@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { parse, parseAllDocuments } from 'yaml';
-import { lacks } from '../../packages/system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { readGuides } from './getting-started/page.js';
 import { podsOf, type Environment, type StatefulSet } from './getting-started/pods.js';
 import { ReaderFolder } from './getting-started/reader.js';

@@ -171,10 +171,15 @@ async function bundleCode(order) {
     includeDependenciesRecursively: false,
     groups: [
       // What integrations share. `import 'coterie'` must not load it.
-      { name: 'adapter-code', test: /[\\/]coterie[\\/]build[\\/]adapters[\\/]/, minShareCount: 2, priority: 3 },
-      { name: 'framework-code', test: /[\\/]coterie[\\/]build[\\/]frameworks[\\/]/, minShareCount: 2, priority: 3 },
+      { name: 'adapter-code', test: /[\\/]integrations[\\/]build[\\/]adapters[\\/]/, minShareCount: 2, priority: 3 },
+      {
+        name: 'framework-code',
+        test: /[\\/]integrations[\\/]build[\\/]frameworks[\\/]/,
+        minShareCount: 2,
+        priority: 3,
+      },
       // What the command line and a client without a replica need: they start often, and must not load a store.
-      { name: 'command-line', test: /[\\/]coterie[\\/]build[\\/]cli[\\/]/, minShareCount: 2, priority: 3 },
+      { name: 'command-line', test: /[\\/]packages[\\/]cli[\\/]build[\\/]/, minShareCount: 2, priority: 3 },
       { name: 'common', test: (id) => withoutStore.has(id), minShareCount: 2, priority: 2 },
       { name: 'recipe-code', test: (id) => ofRecipes.has(id), minShareCount: 2, priority: 1 },
       // `coterie serve` shares these with `coterie/etcd` and `coterie/console`. `import 'coterie'` must not load

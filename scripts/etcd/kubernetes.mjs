@@ -12,7 +12,7 @@ import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { freePort } from '@coterie/examples/free-ports';
 import { Cluster, post } from '../../packages/coterie/test/etcd/cluster.mjs';
-import { isInstalled, Program, run, until } from '../../packages/coterie/test/etcd/programs.mjs';
+import { isInstalled, Program, run, until } from '@coterie/test-support/programs';
 
 /** @typedef {{ name: string, resourceVersion: string, continue?: string }} Metadata */
 /** @typedef {{ metadata: Metadata, code?: number, items: Resource[], data?: Record<string, string> }} Resource */

@@ -13,7 +13,7 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '@coterie/examples/free-ports';
 import { Cluster, post } from '../../packages/coterie/test/etcd/cluster.mjs';
-import { Program, run, until } from '../../packages/coterie/test/etcd/programs.mjs';
+import { Program, run, until } from '@coterie/test-support/programs';
 
 /** @typedef {{ name: string, port: number, api: string, dataDir: string, patroni: Program }} Node */
 

@@ -65,10 +65,20 @@ const borders = {
   },
   console: { values: ours('errors', 'system', 'kv', 'transport-ws', 'peer', 'recipes'), types: [], external: [] },
   simulator: { values: belowSimulator, types: [], external: [] },
-  coterie: {
-    values: [...belowSimulator, ...ours('etcd-gateway', 'console', 'simulator', 'state-machine')],
+  'shared-peer': { values: ours('errors', 'system', 'kv', 'transport-ws', 'peer', 'client'), types: [], external: [] },
+  cli: { values: [...belowSimulator, ...ours('etcd-gateway', 'console')], types: [], external: [] },
+  integrations: {
+    values: ours('errors', 'system', 'kv', 'recipes', 'peer', 'client', 'shared-peer'),
     types: [],
     external: ['@nestjs/common', '@nestjs/core', 'express-session', 'fastify', 'socket.io-adapter', 'unstorage'],
+  },
+  coterie: {
+    values: [
+      ...belowSimulator,
+      ...ours('etcd-gateway', 'console', 'simulator', 'state-machine', 'shared-peer', 'cli', 'integrations'),
+    ],
+    types: [],
+    external: [],
   },
 };
 
@@ -122,6 +132,7 @@ function fault(specifier, typeOnly, file) {
   const public_ = entries.get(name);
   if (public_ !== undefined && !public_.includes(specifier))
     return `${specifier} is not an entry of ${name}: no deep imports`;
+  if (where.room === 'test-support' && public_ !== undefined) return 'test-support must not import product code';
   // Tests, examples and benchmarks use what users use: any entry of any package, and what the workspace root has
   // installed.
   if (where.tests) return undefined;

@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import ts from 'typescript';
-import { typesOf } from '../../packages/coterie/test/released/exported-names.mjs';
+import { typesOf } from '@coterie/test-support/exported-names';
 
 /**
  * @typedef {{ readonly name: string; readonly exports?: Record<string, string | Record<string, string>>; readonly bin?:

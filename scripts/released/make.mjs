@@ -10,8 +10,8 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { filesBelow, pack } from '../../packages/coterie/test/released/archive.mjs';
-import { packagesIn } from '../../packages/coterie/test/released/exported-names.mjs';
+import { filesBelow, pack } from '@coterie/test-support/archive';
+import { packagesIn } from '@coterie/test-support/exported-names';
 import { checkout, fixture, linkDependencies } from '../../packages/coterie/test/released/released-build.mjs';
 import { buildFiles } from './build-files.mjs';
 

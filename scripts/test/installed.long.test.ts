@@ -1,6 +1,6 @@
 // The workspace's packages, packed and installed outside the checkout. `npm run outside` checks the release and git.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { lacks } from '../../packages/system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { entryPoints, loadedCode } from '../install/entry-points.mjs';
 import { Folder } from '../install/folder.mjs';
 import { inJest, inNode, libraries, pinned } from '../install/integrations.mjs';

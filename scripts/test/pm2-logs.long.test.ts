@@ -5,8 +5,8 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Folder } from '../install/folder.mjs';
 import { releaseTarball } from '../release/tarball.mjs';
 import { temporaryFolder } from '../../packages/coterie/test/thread/threaded.js';
-import { hostOptions, secret } from '../../packages/coterie/test/shared-peer/hosts.js';
-import { ownPm2 } from '../../packages/coterie/test/shared-peer/own-pm2.js';
+import { hostOptions, secret } from '../../packages/shared-peer/test/hosts.js';
+import { ownPm2 } from '@coterie/test-support/own-pm2';
 
 const application = `import { setTimeout as sleep } from 'node:timers/promises';
 import { closeOnSignals, createCron, createLocks, createQueue, openSharedPeer } from 'coterie';

@@ -143,7 +143,7 @@ export function unknownCodes({ file, text }: SourceText, codes: readonly string[
 /** A package that can be used alone says how: a README with code in it. */
 export function packagePageFaults(): string[] {
   return packageFolders(root)
-    .filter((folder) => exists(`${folder}/src/index.ts`))
+    .filter((folder) => exists(`${folder}/src`))
     .flatMap((folder) => {
       if (!exists(`${folder}/README.md`)) return [`${folder} has no README.md`];
       return /^```[jt]s/m.test(read(`${folder}/README.md`).text) ? [] : [`${folder}/README.md has no example`];

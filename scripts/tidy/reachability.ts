@@ -66,11 +66,11 @@ function entriesOf(folder: string): string[] {
   ];
 }
 
-/** Source files that no entry leads to. A package whose index does not exist yet is left out. */
+/** Source files that no entry leads to. */
 export function unreachableSources(): string[] {
   const load = (file: string): string | undefined =>
     file.includes('/src/') && exists(file) ? read(file).text : undefined;
-  const packages = packageFolders(root).filter((folder) => exists(`${folder}/src/index.ts`));
+  const packages = packageFolders(root).filter((folder) => exists(`${folder}/src`));
   return [...packages, 'examples', 'benchmarks'].flatMap((folder) => {
     const sources = filesBelow(`${folder}/src`, ['.ts']);
     // An example is a program of its own: each file directly in src, and each main.ts below it.
@@ -83,7 +83,7 @@ export function unreachableSources(): string[] {
 /** Entries that a manifest promises and no source file keeps. */
 export function missingEntries(): string[] {
   return packageFolders(root)
-    .filter((folder) => exists(`${folder}/src/index.ts`))
+    .filter((folder) => exists(`${folder}/src`))
     .flatMap((folder) =>
       entriesOf(folder)
         .filter((file) => !exists(file))

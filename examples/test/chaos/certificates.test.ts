@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterAll, expect, test, vi } from 'vitest';
-import { lacks } from '../../../packages/system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { Certificates, type TlsFiles } from '../../src/chaos/certificates.js';
 
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-chaos-certificates-'));

@@ -5,7 +5,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { lacks } from '../../../packages/system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { Namespace } from '../../src/chaos/network/namespace.js';
 import { namespaces } from '../../src/chaos/network/namespaces.js';
 import { delayMs, type Links, type Network } from '../../src/chaos/network/network.js';

@@ -5,7 +5,7 @@ import path from 'node:path';
 import type { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, test } from 'vitest';
-import { lacks } from '../../../packages/system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { readArguments } from '../../src/chaos/arguments.js';
 import { checkKey } from '../../src/chaos/checks/linearizable.js';
 import { fencedBy } from '../../src/chaos/clients/holders.js';

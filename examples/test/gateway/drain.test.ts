@@ -7,7 +7,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
-import { lacks } from '../../../packages/system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { freePorts } from '../../src/demo/free-ports.js';
 import { ask, bodyOf, gateway, serve } from './scene.js';
 

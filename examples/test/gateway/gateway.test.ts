@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import http, { type IncomingMessage, type RequestListener } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, test } from 'vitest';
-import { lacks } from '../../../packages/system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { readRoutes, serviceFor } from '../../src/gateway/routes.js';
 import { ask, bodyOf, gateway, serve } from './scene.js';
 

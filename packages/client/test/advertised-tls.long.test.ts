@@ -2,7 +2,7 @@ import { freePorts } from '@coterie/examples/free-ports';
 import { openPeer, type Peer } from '@coterie/peer';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { has, lacks } from '../../system/test/requirements.js';
+import { has, lacks } from '@coterie/test-support/requirements';
 import { connect } from '../src/index.js';
 
 const fixture = (name: string): string =>

@@ -4,7 +4,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, it } from 'vitest';
-import { lacks } from '../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { connect, type Client } from '../src/index.js';
 
 const peers: Peer[] = [];

@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import { freePort } from '@coterie/examples/free-ports';
 import { openPeer, restoreBackup, type Peer, type PeerOptions } from '@coterie/peer';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { connect } from '../src/index.js';
 
 const fresh = temporaryPaths();

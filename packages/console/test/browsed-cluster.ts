@@ -4,8 +4,8 @@ import { freePorts } from '@coterie/examples/free-ports';
 import { connect } from 'coterie';
 import type { Browser } from 'playwright-core';
 import { expect } from 'vitest';
-import { start, type Running } from '../../coterie/test/cli/command.js';
-import { temporaryDirectory } from '../../wal/test/files/temporary-paths.js';
+import { start, type Running } from '../../cli/test/command.js';
+import { temporaryDirectory } from '@coterie/test-support/temporary-paths';
 import { launch, Tab } from './browser.js';
 import { clients, secrets } from './served-console.js';
 

@@ -1,8 +1,8 @@
 import fs from 'node:fs';
 import { createConfig, createCron, createElections, createLocks, createQueue, createRegistry } from 'coterie';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { run } from '../../coterie/test/cli/command.js';
-import { lacks } from '../../system/test/requirements.js';
+import { run } from '../../cli/test/command.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { browsedCluster } from './browsed-cluster.js';
 import { chromiumPath } from './browser.js';
 import { secrets } from './served-console.js';

@@ -1,7 +1,7 @@
 import type * as Console from '@coterie/console';
 import { createConfig } from '@coterie/recipes';
 import { expect, onTestFinished, test } from 'vitest';
-import { lacks } from '../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { chromiumPath, launch, Tab } from './browser.js';
 import { listen, openMember, secrets } from './served-console.js';
 

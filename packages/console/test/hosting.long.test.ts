@@ -5,8 +5,8 @@ import { Certificates } from '@coterie/examples/certificates';
 import { createConsole } from '@coterie/console';
 import Fastify, { type FastifyRequest } from 'fastify';
 import { expect, onTestFinished, test } from 'vitest';
-import { lacks } from '../../system/test/requirements.js';
-import { servedMembers, stop } from '../../coterie/test/cli/served-members.js';
+import { lacks } from '@coterie/test-support/requirements';
+import { servedMembers, stop } from '../../cli/test/served-members.js';
 import { chromiumPath, launch, Tab } from './browser.js';
 import { openMember, secrets, Visitor } from './served-console.js';
 

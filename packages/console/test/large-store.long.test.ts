@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { loadavg } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
-import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
-import { lacks } from '../../system/test/requirements.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
+import { lacks } from '@coterie/test-support/requirements';
 import { chromiumPath, launch, Tab } from './browser.js';
 
 // COTERIE_CONSOLE_FULL=1 selects the size for which docs/console.md has figures. They are measured without an engine

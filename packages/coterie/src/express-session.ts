@@ -4,5 +4,5 @@
  * @packageDocumentation
  * @module coterie/express-session
  */
-export { CoterieStore, CoterieStore as default } from './adapters/session-store.js';
-export type { CoterieStoreOptions, SessionCallback, StoredSession } from './adapters/session-store.js';
+export * from '@coterie/integrations/express-session';
+export { default } from '@coterie/integrations/express-session';

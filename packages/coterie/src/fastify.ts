@@ -4,5 +4,5 @@
  * @packageDocumentation
  * @module coterie/fastify
  */
-export { fastifyCoterie, fastifyCoterie as default, type FastifyCoterieOptions } from './frameworks/fastify-plugin.js';
-export type { KvSource } from './frameworks/kv-source.js';
+export * from '@coterie/integrations/fastify';
+export { default } from '@coterie/integrations/fastify';

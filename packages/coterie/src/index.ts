@@ -17,8 +17,7 @@
  * ```
  */
 export { openPeer } from '@coterie/peer';
-export { openSharedPeer } from './shared-peer/open-shared-peer.js';
-export type { SharedPeer, SharedPeerOptions } from './shared-peer/shared-peer.js';
+export { openSharedPeer, type SharedPeer, type SharedPeerOptions } from '@coterie/shared-peer';
 export { inspectDataDir, recoverCluster, type RecoveredCluster, type RecoverOptions } from '@coterie/peer';
 export type { RecoveryReport } from '@coterie/peer';
 export type { DataDirReport, SurveyedMember } from '@coterie/peer';

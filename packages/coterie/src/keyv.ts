@@ -4,4 +4,5 @@
  * @packageDocumentation
  * @module coterie/keyv
  */
-export { KeyvCoterie, KeyvCoterie as default, type KeyvCoterieOptions } from './adapters/keyv-store.js';
+export * from '@coterie/integrations/keyv';
+export { default } from '@coterie/integrations/keyv';

@@ -4,7 +4,4 @@
  * @packageDocumentation
  * @module coterie/nestjs
  */
-export type { KvSource } from './frameworks/kv-source.js';
-export { CoterieCron, type CoterieCronOptions } from './frameworks/nest-cron.js';
-export { COTERIE, CoterieHealthIndicator, CoterieModule, InjectCoterie } from './frameworks/nest-module.js';
-export type { CoterieModuleAsyncOptions, CoterieModuleOptions } from './frameworks/nest-module.js';
+export * from '@coterie/integrations/nestjs';

@@ -4,4 +4,4 @@
  * @packageDocumentation
  * @module coterie/socket.io
  */
-export { createAdapter, type CoterieAdapterFactory, type CoterieAdapterOptions } from './socket-io/create-adapter.js';
+export * from '@coterie/integrations/socket.io';

@@ -4,4 +4,5 @@
  * @packageDocumentation
  * @module coterie/unstorage
  */
-export { coterieDriver, coterieDriver as default, type CoterieDriverOptions } from './adapters/unstorage-driver.js';
+export * from '@coterie/integrations/unstorage';
+export { default } from '@coterie/integrations/unstorage';

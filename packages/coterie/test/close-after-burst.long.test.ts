@@ -1,6 +1,6 @@
 import { freePorts } from '@coterie/examples/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
-import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { connect, type Kv, openPeer, openSharedPeer } from '../src/index.js';
 import { openStore } from '../src/mvcc.js';
 

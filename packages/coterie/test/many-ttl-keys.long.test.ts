@@ -3,7 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { freePorts } from '@coterie/examples/free-ports';
 import { connect, createLocks, openPeer, type Peer, type TracedCall } from 'coterie';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { temporaryDirectory } from '../../wal/test/files/temporary-paths.js';
+import { temporaryDirectory } from '@coterie/test-support/temporary-paths';
 
 const count = Number(process.env.EXPIRY_KEYS ?? 110_000);
 const timeoutMs = 300_000;

@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import { freePorts } from '@coterie/examples/free-ports';
 import { afterEach, expect, test } from 'vitest';
 import { backupWith, headOf } from '../../mvcc/test/backup/backup-state.js';
-import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { connect, createLocks, createQueue, createTopics, openPeer, restoreBackup } from '../src/index.js';
 import type { Kv, Peer } from '../src/index.js';
 

@@ -2,11 +2,11 @@ import { fileURLToPath } from 'node:url';
 import { Dnsmasq, hasDnsmasq } from '@coterie/examples/dnsmasq';
 import { freePorts } from '@coterie/examples/free-ports';
 import { afterEach, expect, test } from 'vitest';
-import { lacks } from '../../system/test/requirements.js';
-import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
+import { lacks } from '@coterie/test-support/requirements';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { connect, openPeer, type ListenOptions, type Peer, type PeerOptions } from '../src/index.js';
-import { run } from './cli/command.js';
-import { ready, servedMembers } from './cli/served-members.js';
+import { run } from '../../cli/test/command.js';
+import { ready, servedMembers } from '../../cli/test/served-members.js';
 
 const fresh = temporaryPaths();
 const { serve } = servedMembers();

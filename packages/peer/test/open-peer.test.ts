@@ -10,7 +10,7 @@ import path from 'node:path';
 import { Readable } from 'node:stream';
 import { pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { lacks } from '../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { inspectDataDir, openPeer, recoverCluster, restoreBackup, type PeerOptions } from '../src/index.js';
 
 let root: string;

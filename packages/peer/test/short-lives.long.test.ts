@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { expect, it } from 'vitest';
-import { temporaryDirectory } from '../../wal/test/files/temporary-paths.js';
+import { temporaryDirectory } from '@coterie/test-support/temporary-paths';
 import { openPeer } from '../src/index.js';
 
 const dataDir = path.join(temporaryDirectory(), 'short');

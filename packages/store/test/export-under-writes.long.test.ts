@@ -8,7 +8,7 @@ import type { Store } from '../src/store.js';
 import { everSplit } from './ever-split.js';
 import { Writer } from './fixture.js';
 import { conf } from './snapshot-member.js';
-import { temporaryDirectory } from '../../wal/test/files/temporary-paths.js';
+import { temporaryDirectory } from '@coterie/test-support/temporary-paths';
 
 const root = temporaryDirectory();
 const valueBytes = 20_000;

@@ -4,7 +4,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
 import { completion } from '../src/completion.js';
 import type { FileStep, OrderedStore } from '../src/ordered/ordered-store.js';
-import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 let directory: string;
 let store: OrderedStore;

@@ -4,7 +4,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { ClassicLevel } from 'classic-level';
 import { checkLevelFiles } from '../src/level/files/check-level-files.js';
 import { levelPieceBytes, LevelLogReader, type LevelLog } from '../src/level/files/level-log.js';
-import { temporaryDirectory } from '../../wal/test/files/temporary-paths.js';
+import { temporaryDirectory } from '@coterie/test-support/temporary-paths';
 
 const dir = temporaryDirectory();
 let log = '';

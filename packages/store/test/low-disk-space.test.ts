@@ -4,7 +4,7 @@ import { nodeBackgroundFiles } from '@coterie/wal';
 import { afterEach, expect, test, vi } from 'vitest';
 import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
 import { completion } from '../src/completion.js';
-import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 afterEach(() => vi.restoreAllMocks());
 

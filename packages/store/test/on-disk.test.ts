@@ -6,7 +6,7 @@ import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
 import { openLevelStore } from '../src/open-level-store.js';
 import type { Store } from '../src/store.js';
 import { Writer, bytes, text } from './fixture.js';
-import { temporaryDirectory } from '../../wal/test/files/temporary-paths.js';
+import { temporaryDirectory } from '@coterie/test-support/temporary-paths';
 
 /** The store over LevelDB, the file system and the event loop of this process. */
 

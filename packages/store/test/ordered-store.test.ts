@@ -10,7 +10,7 @@ import { tableBlocks } from '../src/level/files/level-table.js';
 import { ModelOrderedStores } from '../src/ordered/model-ordered-store.js';
 import type { OrderedCursor, OrderedEntry, OrderedStore, OrderedStores } from '../src/ordered/ordered-store.js';
 import { bytes, text } from './fixture.js';
-import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 const implementations: readonly (readonly [string, () => OrderedStores])[] = [

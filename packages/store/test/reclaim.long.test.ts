@@ -5,7 +5,7 @@ import { SeededRandom } from '@coterie/raft/testing';
 import { nodeBackgroundFiles, nodeFileSystem } from '@coterie/wal';
 import { ClassicLevel } from 'classic-level';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
 import { Reclaimer } from '../src/level/system-reclaimer.js';
 import { openLevelStore } from '../src/open-level-store.js';

@@ -11,7 +11,7 @@ import { compactionBytes, compactionSpaceOf, compactsOnOpen } from '../src/level
 import type { LevelVersion } from '../src/level/files/level-manifest.js';
 import type { OrderedStore } from '../src/ordered/ordered-store.js';
 import { everSplit } from './ever-split.js';
-import { temporaryPaths } from '../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 afterEach(() => vi.restoreAllMocks());
 

@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
-import { has, lacks } from './requirements.js';
+import { has, lacks } from '@coterie/test-support/requirements';
 
 afterEach(() => vi.restoreAllMocks());
 

@@ -1,7 +1,7 @@
 import dns from 'node:dns';
 import { fileURLToPath } from 'node:url';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { lacks } from '../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import type { ClientPort } from '../src/clients/client-port.js';
 import { lastingFault, MemberDialler, type MemberDiallerOptions } from '../src/clients/member-dialler.js';
 import { Connection } from '../src/connection/connection.js';

@@ -1,6 +1,6 @@
 import { connect } from 'node:net';
 import { describe, expect, it } from 'vitest';
-import { lacks } from '../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { encodeMessages } from '../src/wire/frame.js';
 import { closeCodes, type Hello } from '../src/wire/hello.js';
 import { beat, Caller, End, hello, open, openPair, until } from './ends.js';

@@ -5,7 +5,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { freePorts } from '@coterie/examples/free-ports';
-import { isInstalled, Program, until } from './programs.mjs';
+import { isInstalled, Program, until } from '@coterie/test-support/programs';
 
 /** @typedef {'etcd' | 'coterie'} Product */
 /** @typedef {{ name: string, url: string, peerUrl: string, command: string[], program: Program }} Member */

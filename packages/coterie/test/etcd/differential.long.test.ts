@@ -6,7 +6,7 @@
 import { noop } from 'cockatiel';
 import { Etcd3 } from 'etcd3';
 import { expect, onTestFinished, test } from 'vitest';
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { Cluster, hasEtcd, type Product } from './cluster.mjs';
 import { runProgram, type Clients } from './differential/program.js';
 import { QueueClient } from './differential/queue-client.js';

@@ -1,10 +1,10 @@
 // etcdctl's snapshots, locks and elections against `coterie serve`, together with callers of the services.
 import path from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { openPeer } from '../../src/index.js';
 import { Cluster, post } from './cluster.mjs';
-import { Program, run, until } from './programs.mjs';
+import { Program, run, until } from '@coterie/test-support/programs';
 
 const etcdctl = (url: string, ...args: string[]): string[] => ['etcdctl', `--endpoints=${url}`, ...args];
 

@@ -1,9 +1,9 @@
 // The migration that docs/coming-from-etcd.md describes, in both directions.
 import { Etcd3 } from 'etcd3';
 import { expect, onTestFinished, test } from 'vitest';
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { Cluster, hasEtcd, type Product } from './cluster.mjs';
-import { Program, until } from './programs.mjs';
+import { Program, until } from '@coterie/test-support/programs';
 
 /** More than the 1,000 keys that make-mirror reads per page. */
 const initialKeys = 1200;

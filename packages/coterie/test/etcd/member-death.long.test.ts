@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { Etcd3, EtcdLockFailedError } from 'etcd3';
 import { expect, onTestFinished, test } from 'vitest';
 import { Cluster, type Member } from './cluster.mjs';
-import { until } from './programs.mjs';
+import { until } from '@coterie/test-support/programs';
 
 const ttlSeconds = 8;
 

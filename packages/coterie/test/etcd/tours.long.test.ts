@@ -1,8 +1,8 @@
 // The same commands must print the same against etcd and against `coterie serve`, apart from ids and addresses.
 import { expect, onTestFinished, test } from 'vitest';
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { Cluster, hasEtcd, type Product } from './cluster.mjs';
-import { run } from './programs.mjs';
+import { run } from '@coterie/test-support/programs';
 import { curlTour } from './tours/curl-tour.js';
 import { etcdctlTour } from './tours/etcdctl-tour.js';
 import { Tour } from './tours/tour.js';

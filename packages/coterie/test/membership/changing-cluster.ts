@@ -6,7 +6,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { expect } from 'vitest';
 import { PeerProcess } from '../../../peer/test/e2e/processes/peer-process.js';
-import { until } from '../../../peer/test/e2e/processes/until.js';
+import { until } from '@coterie/test-support/until';
 
 export const cluster = { id: 'changing', secret: 'the secret of this cluster' };
 

@@ -2,8 +2,8 @@ import { createLocks, type ClusterClient } from 'coterie';
 import path from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { endProcesses } from '../../../peer/test/e2e/processes/peer-process.js';
-import { until } from '../../../peer/test/e2e/processes/until.js';
-import { run } from '../cli/command.js';
+import { until } from '@coterie/test-support/until';
+import { run } from '../../../cli/test/command.js';
 import { ChangingCluster, cluster as identity } from './changing-cluster.js';
 import { SteadyWriter } from './steady-writer.js';
 

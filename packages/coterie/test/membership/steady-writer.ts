@@ -1,6 +1,6 @@
 import type { Kv } from 'coterie';
 import { expect } from 'vitest';
-import { until } from '../../../peer/test/e2e/processes/until.js';
+import { until } from '@coterie/test-support/until';
 
 const prefix = 'steady/';
 

@@ -6,9 +6,9 @@ import path from 'node:path';
 import { freePort } from '@coterie/examples/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { parse } from 'yaml';
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { connect, createConfig, createCron, createQueue, createRegistry, toPrometheusText } from '../../src/index.js';
-import { start, type Running } from '../cli/command.js';
+import { start, type Running } from '../../../cli/test/command.js';
 import { openSolo, read } from './readings.js';
 
 const installed = ['prometheus', 'promtool'].every((program) => spawnSync(program, ['--version']).status === 0);

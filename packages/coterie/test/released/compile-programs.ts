@@ -1,6 +1,6 @@
 import path from 'node:path';
 import ts from 'typescript';
-import { declarationsIn, type ExportedNames } from './exported-names.mjs';
+import { declarationsIn, type ExportedNames } from '@coterie/test-support/exported-names';
 
 const options: ts.CompilerOptions = {
   module: ts.ModuleKind.NodeNext,

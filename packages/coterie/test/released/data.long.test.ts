@@ -7,7 +7,7 @@ import path from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { openPeer, restoreBackup, type Peer } from '../../src/index.js';
-import { unpack } from './archive.mjs';
+import { unpack } from '@coterie/test-support/archive';
 import { describe as read, goOn } from './content.mjs';
 import { expectPast } from './past-reads.js';
 import { fixture, installRelease, releases } from './released-build.mjs';

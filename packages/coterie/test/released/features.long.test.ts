@@ -4,7 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import * as coterie from '../../src/index.js';
-import { unpack } from './archive.mjs';
+import { unpack } from '@coterie/test-support/archive';
 import { describe as read } from './content.mjs';
 import { seeFeatures } from './feature-state.mjs';
 import { fixture, releasesWithJoins } from './released-build.mjs';

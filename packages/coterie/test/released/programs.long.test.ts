@@ -2,9 +2,9 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { filesBelow } from './archive.mjs';
+import { filesBelow } from '@coterie/test-support/archive';
 import { compileFaults, programFaults } from './compile-programs.js';
-import { exportedNames, goneNames, type ExportedNames } from './exported-names.mjs';
+import { exportedNames, goneNames, type ExportedNames } from '@coterie/test-support/exported-names';
 import { checkout, installRelease, releases, releasesWithClients } from './released-build.mjs';
 
 const today = path.join(checkout, 'node_modules');

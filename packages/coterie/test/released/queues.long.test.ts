@@ -5,7 +5,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { createQueue, openPeer, restoreBackup, type Kv } from '../../src/index.js';
-import { unpack } from './archive.mjs';
+import { unpack } from '@coterie/test-support/archive';
 import { fixture, releasesWithQueues } from './released-build.mjs';
 
 const cluster = { id: 'released', solo: true } as const;

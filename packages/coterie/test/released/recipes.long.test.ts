@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { freePorts } from '@coterie/examples/free-ports';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import * as current from '../../src/index.js';
-import { unpack } from './archive.mjs';
+import { unpack } from '@coterie/test-support/archive';
 import { holdRecipes, seeRecipes } from './recipe-state.mjs';
 import { fixture, installRelease, releasesWithClients, releasesWithJoins } from './released-build.mjs';
 

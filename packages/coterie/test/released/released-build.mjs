@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { unpack } from './archive.mjs';
+import { unpack } from '@coterie/test-support/archive';
 
 const here = fileURLToPath(new URL('.', import.meta.url));
 /** The checkout, whose third-party packages every build runs on. */

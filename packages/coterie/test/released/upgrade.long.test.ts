@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { PeerCluster, type Build } from '../../../peer/test/e2e/processes/peer-cluster.js';
 import { childFile, endProcesses, ProcessEnded, RemoteError } from '../../../peer/test/e2e/processes/peer-process.js';
-import { until } from '../../../peer/test/e2e/processes/until.js';
+import { until } from '@coterie/test-support/until';
 import { WriteLedger, type Shown } from '../../../peer/test/e2e/processes/write-ledger.js';
 import { fixture, installRelease, releases } from './released-build.mjs';
 

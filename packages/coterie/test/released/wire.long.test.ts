@@ -6,7 +6,7 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openPeer, type Peer, type PeerOptions } from '../../src/index.js';
-import { until } from '../../../peer/test/e2e/processes/until.js';
+import { until } from '@coterie/test-support/until';
 import { describe as read } from './content.mjs';
 import { fixture, installRelease, releases } from './released-build.mjs';
 

@@ -7,7 +7,7 @@ import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import os from 'node:os';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 
 const hasRedis = spawnSync('redis-server', ['--version']).status === 0;
 

@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import http from 'node:http';
 import { expect, test } from 'vitest';
-import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { connect, openPeer, type PeerOptions } from '../../src/index.js';
 
 const fresh = temporaryPaths();

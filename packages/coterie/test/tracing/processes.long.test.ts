@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import { PeerCluster } from '../../../peer/test/e2e/processes/peer-cluster.js';
 import { endProcesses, PeerProcess } from '../../../peer/test/e2e/processes/peer-process.js';
-import { until } from '../../../peer/test/e2e/processes/until.js';
+import { until } from '@coterie/test-support/until';
 import { installRelease } from '../released/released-build.mjs';
 
 const child = fileURLToPath(new URL('./tracing-child.mjs', import.meta.url));

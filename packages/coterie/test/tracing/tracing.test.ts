@@ -4,7 +4,7 @@ import { AsyncLocalStorage, createHook } from 'node:async_hooks';
 import { subscribe, tracingChannel, unsubscribe } from 'node:diagnostics_channel';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
-import { until } from '../../../peer/test/e2e/processes/until.js';
+import { until } from '@coterie/test-support/until';
 import { createLocks, createQueue, createSingletons, openPeer, traceWithOpenTelemetry } from '../../src/index.js';
 import type { Peer, TracedCall, TracingOptions } from '../../src/index.js';
 import { CutNetwork } from '../surface/cut-network.js';

@@ -8,7 +8,7 @@ import type { KvStore } from '../../src/local/local-store.js';
 import { openStore } from '../../src/local/open-store.js';
 import { restoreStore } from '../../src/local/restore-store.js';
 import { readBackup } from '../../src/backup/read-backup.js';
-import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 

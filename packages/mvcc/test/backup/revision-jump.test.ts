@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import { Readable, Writable } from 'node:stream';
 import { afterEach, expect, it, vi } from 'vitest';
 import { systemWall } from '@coterie/system';
-import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { openStore } from '../../src/local/open-store.js';
 import { restoreStore } from '../../src/local/restore-store.js';
 

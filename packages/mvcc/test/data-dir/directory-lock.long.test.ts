@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { checkUnlocked, lockDataDir, untilLeft, type DataDirLock } from '../../src/data-dir/directory-lock.js';
 import { levelError } from '@coterie/store';
-import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const freshPath = temporaryPaths();
 /** On Windows, a locked file cannot be copied, and there is no `lock/HELD`. */

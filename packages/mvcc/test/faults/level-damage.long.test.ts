@@ -8,7 +8,7 @@ import { nodeBackgroundFiles, nodeFileSystem } from '@coterie/wal';
 import { classicOrderedStores, initialState, openLevelStore, type Store } from '@coterie/store';
 import { allChanges, bytes, Writer } from '../../../store/test/fixture.js';
 import { NaiveModel, show, showChanges } from '../../../store/test/naive-model.js';
-import { temporaryDirectory } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryDirectory } from '@coterie/test-support/temporary-paths';
 
 /** As in the crash tests: a share that another seed draws each time, or more of it. */
 const rounds = process.env['COTERIE_FAULTS'] === 'all' ? 600 : 60;

@@ -15,7 +15,7 @@ import { StoreEngine } from '../../src/local/store-engine.js';
 import { SystemClock, systemRandom, systemWall } from '@coterie/system';
 import { type Store, tableBlocks } from '@coterie/store';
 import { ModelOrderedStores } from '@coterie/store/testing';
-import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 /**
  * Every way on which a stored record leaves the disk, each with a bit of it flipped: in a model of LevelDB, and in the

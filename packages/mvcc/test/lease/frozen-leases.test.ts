@@ -4,7 +4,7 @@ import { LeaseTable } from '../../src/apply/lease/lease-table.js';
 import type { KvStore } from '../../src/local/local-store.js';
 import { openStore } from '../../src/local/open-store.js';
 import type { FrozenPart, KeyEvent, KeyRecord } from '@coterie/store';
-import { temporaryDirectory } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryDirectory } from '@coterie/test-support/temporary-paths';
 
 const record = (lease: number, size: number): KeyRecord => ({
   value: new Uint8Array(size),

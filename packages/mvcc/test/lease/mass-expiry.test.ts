@@ -6,7 +6,7 @@ import { LeaseTable } from '../../src/apply/lease/lease-table.js';
 import { execute } from '../../src/apply/txn/executor.js';
 import { openStore } from '../../src/local/open-store.js';
 import { restoreStore } from '../../src/local/restore-store.js';
-import { temporaryDirectory } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryDirectory } from '@coterie/test-support/temporary-paths';
 import { PlainState } from '../txn/plain-state.js';
 
 function grant(table: LeaseTable, ttlMs: number, own: boolean): number {

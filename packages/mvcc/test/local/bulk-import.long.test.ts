@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { openStore, type CoterieError } from '../../src/index.js';
-import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 // Five times what one session may have open.

@@ -5,7 +5,7 @@ import { expect, it, vi } from 'vitest';
 import { prefixRange } from '@coterie/kv/commands';
 import { openStore, openStoreEngine, type OpenStoreEngine } from '../../src/local/open-store.js';
 import { LocalStore } from '../../src/local/local-store.js';
-import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 

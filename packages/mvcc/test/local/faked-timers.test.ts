@@ -1,6 +1,6 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import { openStore } from '../../src/local/open-store.js';
-import { temporaryDirectory } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryDirectory } from '@coterie/test-support/temporary-paths';
 
 const dir = temporaryDirectory();
 

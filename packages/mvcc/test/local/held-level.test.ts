@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import { expect, it } from 'vitest';
 import { firstFeatureLevel, newestFeatureLevel, prefixRange } from '@coterie/kv/commands';
 import { openStore, openStoreEngine, type OpenStoreEngine } from '../../src/local/open-store.js';
-import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 const dir = fresh();

@@ -5,7 +5,7 @@ import { localSurface, type LocalEngine } from '../../src/local/engine.js';
 import { LocalStore } from '../../src/local/local-store.js';
 import { openStore, openStoreEngine } from '../../src/local/open-store.js';
 import { kvSuite, type KvUnderTest } from '@coterie/kv/testing';
-import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 

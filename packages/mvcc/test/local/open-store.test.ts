@@ -2,11 +2,11 @@ import fs from 'node:fs';
 import path from 'node:path';
 import type { CoterieError } from '@coterie/errors';
 import { expect, it } from 'vitest';
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { DataDir } from '../../src/data-dir/data-dir.js';
 import { diskPorts } from '../../src/data-dir/data-dir-ports.js';
 import { openStore, type OpenStoreOptions } from '../../src/local/open-store.js';
-import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 

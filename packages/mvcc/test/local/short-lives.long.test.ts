@@ -6,7 +6,7 @@ import type { KvStore } from '../../src/local/local-store.js';
 import { openStore } from '../../src/local/open-store.js';
 import { SessionTable } from '../../src/apply/session/session-table.js';
 import { withoutTimes } from '../../src/apply/state/revision-times.js';
-import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 let dir = '';

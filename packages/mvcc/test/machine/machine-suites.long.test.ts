@@ -16,7 +16,7 @@ import { ModelOrderedStores } from '@coterie/store/testing';
 import { settled, tinyLimits } from '../../../store/test/fixture.js';
 import { put } from './replica.js';
 import { VirtualClock } from './virtual-clock.js';
-import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 /** The session of all writes is opened by the first entry that has commands, behind the one that names the members. */

@@ -5,7 +5,7 @@ import { SeededRandom } from '@coterie/raft/testing';
 import { expect, it } from 'vitest';
 import { openStore, readBackup, type KvStore } from '../../src/index.js';
 import { everSplit } from '../../../store/test/ever-split.js';
-import { temporaryPaths } from '../../../wal/test/files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 /**
  * Iterations and a backup stay open on real LevelDB while keys are overwritten and deleted and history is compacted.

@@ -9,10 +9,10 @@ import { Dnsmasq, hasDnsmasq } from '@coterie/examples/dnsmasq';
 import { freePort, freePorts } from '@coterie/examples/free-ports';
 import { DataDir, diskPorts } from '@coterie/mvcc';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { openPeer, type MemberInfo } from '../../src/index.js';
 import { childFile, endProcesses, PeerProcess } from '../e2e/processes/peer-process.js';
-import { until } from '../e2e/processes/until.js';
+import { until } from '@coterie/test-support/until';
 
 /** `COTERIE_DISCOVERY_ROUNDS=20` is the full size. */
 const rounds = Array.from({ length: Number(process.env['COTERIE_DISCOVERY_ROUNDS'] ?? 2) }, (_, i) => i + 1);

@@ -8,9 +8,9 @@ import { Dnsmasq, hasDnsmasq } from '@coterie/examples/dnsmasq';
 import { freePort, freePorts } from '@coterie/examples/free-ports';
 import { openStore } from '@coterie/mvcc';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { openPeer, type Peer } from '../../src/index.js';
-import { until } from '../e2e/processes/until.js';
+import { until } from '@coterie/test-support/until';
 
 const base = { id: 'orders', secret: 'a secret of sixteen' };
 const patient = { timeoutMs: 40_000 };

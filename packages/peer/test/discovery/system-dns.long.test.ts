@@ -1,6 +1,6 @@
 import { Dnsmasq, hasDnsmasq } from '@coterie/examples/dnsmasq';
 import { expect, test } from 'vitest';
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { DnsSource } from '../../src/discovery/dns-source.js';
 import { SystemDns } from '../../src/discovery/system-dns.js';
 

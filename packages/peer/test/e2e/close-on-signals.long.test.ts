@@ -1,4 +1,4 @@
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { closeOnSignals, type CloseOnSignalsOptions } from '../../src/index.js';
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';

@@ -4,7 +4,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 
 const program = fileURLToPath(new URL('./processes/solo-puts.mjs', import.meta.url));
 const puts = 1_000;

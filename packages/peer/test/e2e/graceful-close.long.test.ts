@@ -1,7 +1,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { PeerCluster } from './processes/peer-cluster.js';
 import { endProcesses, PeerProcess, type Exit } from './processes/peer-process.js';
-import { until } from './processes/until.js';
+import { until } from '@coterie/test-support/until';
 
 afterEach(async () => expect(await endProcesses()).toEqual([]));
 

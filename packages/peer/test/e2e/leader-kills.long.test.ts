@@ -5,7 +5,7 @@ import { afterEach, expect, test } from 'vitest';
 import { PeerCluster } from './processes/peer-cluster.js';
 import { endProcesses } from './processes/peer-process.js';
 import { seededRandom } from './processes/seeded-random.js';
-import { until } from './processes/until.js';
+import { until } from '@coterie/test-support/until';
 import { WriteLedger, type Shown } from './processes/write-ledger.js';
 
 const kills = 20;

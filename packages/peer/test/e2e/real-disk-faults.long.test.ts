@@ -1,4 +1,4 @@
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import type { PeerOptions } from '../../src/index.js';
 import fs from 'node:fs';
 import os from 'node:os';
@@ -7,7 +7,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { canInject, InjectedFault } from './processes/injected-fault.js';
 import { PeerCluster } from './processes/peer-cluster.js';
 import { endProcesses, PeerProcess, type RemoteError } from './processes/peer-process.js';
-import { until } from './processes/until.js';
+import { until } from '@coterie/test-support/until';
 import { WriteLedger, type Shown } from './processes/write-ledger.js';
 
 const noStrace = lacks({ 'strace, and permission to trace': canInject() });

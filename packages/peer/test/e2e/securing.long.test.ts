@@ -6,7 +6,7 @@ import type { PeerOptions } from '../../src/index.js';
 import { afterEach, expect, test } from 'vitest';
 import { PeerCluster } from './processes/peer-cluster.js';
 import { endProcesses } from './processes/peer-process.js';
-import { until } from './processes/until.js';
+import { until } from '@coterie/test-support/until';
 
 afterEach(async () => expect(await endProcesses()).toEqual([]));
 

@@ -4,7 +4,7 @@ import { afterEach, expect, test } from 'vitest';
 import { identityOf } from './processes/identity-of.js';
 import { PeerCluster } from './processes/peer-cluster.js';
 import { endProcesses, RemoteError } from './processes/peer-process.js';
-import { until } from './processes/until.js';
+import { until } from '@coterie/test-support/until';
 
 const names = ['a', 'b', 'c'] as const;
 const written = 500;

@@ -3,7 +3,7 @@ import { inspectDataDir, recoverCluster, type MemberInfo } from '../../src/index
 import { identityOf } from '../e2e/processes/identity-of.js';
 import { PeerCluster } from '../e2e/processes/peer-cluster.js';
 import { endProcesses } from '../e2e/processes/peer-process.js';
-import { until } from '../e2e/processes/until.js';
+import { until } from '@coterie/test-support/until';
 
 const names = ['a', 'b', 'c'] as const;
 const written = 300;

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { CoterieError } from '@coterie/errors';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import { failure, type Process } from '../world.js';
 import { all, cipher, publish, scene } from './scene.js';
 

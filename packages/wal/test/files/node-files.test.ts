@@ -2,12 +2,12 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { lacks } from '../../../system/test/requirements.js';
+import { lacks } from '@coterie/test-support/requirements';
 import type { FileResult } from '../../src/files/background-files.js';
 import { writeFileAtomically } from '../../src/files/file-system.js';
 import { roomOf } from '../../src/files/free-space.js';
 import { nodeBackgroundFiles as background, nodeFileSystem as fs } from '../../src/files/node-files.js';
-import { temporaryPaths } from './temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 let dir: string;

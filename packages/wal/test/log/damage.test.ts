@@ -7,7 +7,7 @@ import type { Entry } from '@coterie/raft';
 import { MemoryDisk } from '../../src/files/memory-disk.js';
 import { headerBytes, lengthAt, recordBytes, segmentName, viewOf } from '../../src/log/format.js';
 import { entries, entry, hardState, LogUnderTest, type LogOptions } from './log-under-test.js';
-import { temporaryPaths } from '../files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { trackedFiles } from '../files/tracked-files.js';
 
 const { fs, closeAll } = trackedFiles();

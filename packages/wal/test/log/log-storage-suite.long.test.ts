@@ -6,7 +6,7 @@ import { InlineWalRunner } from '../../src/log/inline-wal-runner.js';
 import { ThreadWalRunner } from '../../src/log/thread-wal-runner.js';
 import { Wal } from '../../src/log/wal.js';
 import { owner } from './log-under-test.js';
-import { temporaryPaths } from '../files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 

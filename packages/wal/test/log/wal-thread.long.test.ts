@@ -9,7 +9,7 @@ import { nodeFileSystem as fs } from '../../src/files/node-files.js';
 import { ThreadWalRunner } from '../../src/log/thread-wal-runner.js';
 import { Wal, type WalOptions } from '../../src/log/wal.js';
 import { entries, entry, hardState, owner } from './log-under-test.js';
-import { temporaryPaths } from '../files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 let dir: string;

@@ -5,7 +5,7 @@ import { backlogBytesMax, Wal } from '../../src/log/wal.js';
 import { InlineWalRunner } from '../../src/log/inline-wal-runner.js';
 import { entryDataBytesMax } from '../../src/log/payloads.js';
 import { entries, entry, hardState, LogUnderTest, noConf, owner, type LogOptions } from './log-under-test.js';
-import { temporaryPaths } from '../files/temporary-paths.js';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { trackedFiles } from '../files/tracked-files.js';
 
 const { fs } = trackedFiles();

@@ -1,5 +1,5 @@
 import type * as etcd from 'etcd3';
-import { until } from '../programs.mjs';
+import { until } from '@coterie/test-support/programs';
 import type { Answer, QueueClient } from './queue-client.js';
 import type { Requests } from './requests.js';
 

@@ -1,5 +1,5 @@
 import { statusOf, type Member } from '../cluster.mjs';
-import { run, until } from '../programs.mjs';
+import { run, until } from '@coterie/test-support/programs';
 import type { Tour } from './tour.js';
 
 const etcdctl = (tour: Tour, line: string, endpoints = tour.cluster.url): string[] => [

@@ -1,5 +1,5 @@
 import { statusOf, type Cluster } from '../cluster.mjs';
-import { Program, run } from '../programs.mjs';
+import { Program, run } from '@coterie/test-support/programs';
 
 /** Coterie's member ids are small numbers, so they are recognized by the text before them. */
 const decimalMemberId = /(?<="(?:member_id|MemberID|leader)" ?: ?"?|"members":\[\{"ID":")\d+/g;

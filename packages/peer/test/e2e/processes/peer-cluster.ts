@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { PeerProcess } from './peer-process.js';
-import { until } from './until.js';
+import { until } from '@coterie/test-support/until';
 
 type Settings = Partial<Pick<PeerOptions, 'electionTimeoutMs' | 'requestTimeoutMs' | 'closeTimeoutMs'>>;
 

@@ -1,0 +1,1 @@
+export { KeyvCoterie, KeyvCoterie as default, type KeyvCoterieOptions } from './adapters/keyv-store.js';

@@ -1,0 +1,1 @@
+export { createAdapter, type CoterieAdapterFactory, type CoterieAdapterOptions } from './socket-io/create-adapter.js';

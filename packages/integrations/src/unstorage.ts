@@ -1,0 +1,1 @@
+export { coterieDriver, coterieDriver as default, type CoterieDriverOptions } from './adapters/unstorage-driver.js';
