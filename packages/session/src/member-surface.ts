@@ -137,22 +137,17 @@ export interface MemberEngine extends Omit<KvEngine, 'write' | 'iterate'>, Parti
 /** The limits on one client's open calls and streams. */
 export const memberPortLimits: PortLimits = { portCalls: 16_384, portStreams: 16_384 };
 
-const { get, range, lease, leases, watch } = kvSurface;
+// A client writes through its session.
+const { write: _write, ...reads } = kvSurface;
 
 /** How the calls of a {@link MemberEngine} cross a connection. */
 export const memberSurface: Surface<MemberEngine> = {
-  get,
-  range,
-  lease,
-  leases,
-  watch,
+  ...reads,
   news: 'stream',
   session: 'stream',
   submit: 'notice',
-  versions: 'read',
   recall: 'read',
   deleteCompacted: 'read',
-  iterate: 'stream',
   backup: 'stream',
   status: 'read',
   metrics: 'read',

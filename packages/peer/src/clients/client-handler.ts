@@ -6,7 +6,6 @@ import {
   encodeWrite,
   featureLevels,
   isSetting,
-  keyAlone,
   type Command,
   type KeyRange,
   type RawEntry,
@@ -45,14 +44,13 @@ import { otherClusterPeers } from '../metrics/gauges.js';
 import type { Replica } from '../replica/replica.js';
 import type { PeerStatus } from '../api/engine.js';
 import { AccountLoad, backupPieces, ClientReads, sizeOf } from './client-reads.js';
-import { checkRead } from './check-read.js';
+import { checkCall } from './request-table.js';
 import { ClientManagement } from './client-management.js';
 import type { PassesAsPeer } from './self-admission.js';
 import type { SessionSubscriber } from '../replica/client-sessions.js';
 import { leasesOf, needsOf, type Rights } from './rights.js';
 import { firstSequence, readsMuch, roundCommands, type TxnRounds } from './txn-rounds.js';
 
-const everything: KeyRange = { start: '' };
 /** The most that any release of the client submits at once. Decoded, a command can be 50 times as large. */
 const submitCommands = 1_024;
 const submitBytes = 2 << 20;
@@ -97,8 +95,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
     request: GetRequest,
     control: CallControl,
   ): Promise<{ readonly revision: number; readonly entry?: RawEntry }> {
-    checkRead('get', request);
-    this.#authorizeRead([keyAlone(request.key)]);
+    checkCall('get', request, this.#rights);
     return this.#engine.get(request, control, this.#reads.turns.get);
   }
 
@@ -106,8 +103,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
     request: RangeRequest,
     control: CallControl & { readonly part?: unknown },
   ): Promise<{ readonly revision: number } & RawRange> {
-    checkRead('range', request);
-    this.#authorizeRead(request.keys?.map(keyAlone) ?? [request.range]);
+    checkCall('range', request, this.#rights);
     // Pages are sent as they are read, so that the member never holds a whole large range.
     const paged = { ...request, part: control.part };
     const kind = request.keys === undefined ? 'scan' : request.keys.length > 1 ? 'keys' : 'get';
@@ -115,14 +111,12 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   }
 
   async versions(request: VersionsRequest, control: CallControl): Promise<VersionsPage> {
-    checkRead('versions', request);
-    this.#authorizeRead([keyAlone(request.key)]);
+    checkCall('versions', request, this.#rights);
     return this.#engine.versions(request, control, this.#reads.turns.scan);
   }
 
   iterate(request: IterateRequest): EngineStream<IteratePage> {
-    checkRead('iterate', request);
-    this.#authorizeRead([request.range]);
+    checkCall('iterate', request, this.#rights);
     return deferredStream(async (signal) => {
       // A revision that this member has applied needs no quorum, so an iteration can resume during an outage.
       const applied = (request.revision ?? Infinity) <= (this.#engine.replica?.machine.revision ?? 0);
@@ -147,8 +141,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   }
 
   watch(request: WatchRequest & { readonly minRevision?: number }): EngineStream<RawBatch> {
-    checkRead('watch', request);
-    this.#authorizeRead(request.ranges);
+    checkCall('watch', request, this.#rights);
     const { minRevision = 0, ...watch } = request;
     return deferredStream(async (signal) => {
       // A watch outlasts a join or an outage of its member.
@@ -169,7 +162,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   }
 
   async lease(request: { readonly id: number }, control: CallControl): ReturnType<KvEngine['lease']> {
-    checkRead('lease', request);
+    checkCall('lease', request, this.#rights);
     const lease = await this.#engine.lease(request, control);
     const rights = this.#rights;
     if (lease === undefined || rights === undefined) return lease;
@@ -179,13 +172,12 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   }
 
   leases(request: LeasesRequest | null): EngineStream<RawLease> {
-    this.#authorizeRead([everything]);
+    checkCall('leases', request, this.#rights);
     return this.#engine.leases(request);
   }
 
   backup(request: Parameters<NonNullable<MemberEngine['backup']>>[0]): EngineStream<Uint8Array> {
-    checkRead('backup', request);
-    this.#authorizeRead([everything]);
+    checkCall('backup', request, this.#rights);
     // Each backup holds a view of the store, so a connection gets one at a time.
     this.#backup?.close();
     const backup = (this.#backup = backupPieces(this.#engine.backup({ consistency: request.consistency })));
@@ -197,7 +189,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   // ------------------------------------------------------------------------------------------------------------ writes
 
   session({ nonce }: { readonly nonce?: string }): EngineStream<SessionEvent> {
-    checkRead('session', { nonce });
+    checkCall('session', { nonce }, this.#rights);
     const follow = async (signal: AbortSignal): Promise<SessionSubscriber> => {
       // The replica must have applied everything that the client has learned about its session.
       const consistency = nonce === undefined ? 'serializable' : 'linearizable';
@@ -220,7 +212,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   }
 
   async #submit({ commands, traces }: Parameters<MemberEngine['submit']>[0]): Promise<void> {
-    checkRead('submit', { commands });
+    checkCall('submit', { commands }, this.#rights);
     if (commands.length > submitCommands || commands.reduce((sum, { length }) => sum + length, 0) > submitBytes) {
       const message = `a message has more than ${submitCommands} commands or ${submitBytes} bytes (limit submitBytes)`;
       throw new CoterieError('ERR_TOO_LARGE', { message, limit: submitBytes });
@@ -280,7 +272,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   }
 
   async deleteCompacted({ revision }: { readonly revision: number }): Promise<null> {
-    this.#rights?.check([{ role: 'admin', range: everything }]);
+    this.#rights?.check([{ role: 'admin', range: { start: '' } }]);
     await this.#replica.machine.deleteCompacted(revision);
     return null;
   }
@@ -321,10 +313,6 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
     if (replica === undefined)
       throw new CoterieError('ERR_NO_LEADER', { message: 'this member has no replica yet', retryable: true });
     return replica;
-  }
-
-  #authorizeRead(ranges: readonly KeyRange[]): void {
-    this.#rights?.check(ranges.map((range) => ({ role: 'read', range })));
   }
 
   /** @returns the command to propose: this one if it is authorized, otherwise a no-op */

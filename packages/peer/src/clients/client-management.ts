@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { CallControl } from '@coterie/kv';
 import { withOutcome, type ManagementEngine, type MemberChange, type MemberInfo } from '@coterie/session';
 import type { PeerEngine } from '../calls/peer-engine.js';
-import { checkRead } from './check-read.js';
+import { checkCall } from './request-table.js';
 import type { Rights } from './rights.js';
 import { refuseSelfAdmission, type PassesAsPeer } from './self-admission.js';
 
@@ -46,7 +46,7 @@ export class ClientManagement implements ManagementEngine {
   async transferLeadership(request: { readonly to?: string }, control: CallControl): Promise<null> {
     this.#rights?.checkManage('transfer leadership');
     try {
-      checkRead('transferLeadership', request);
+      checkCall('transferLeadership', request, this.#rights);
       return await this.#engine.transferLeadership(request, control);
     } catch (error) {
       throw error instanceof CoterieError && refusals.includes(error.code) ? withOutcome(error, 'not-applied') : error;
