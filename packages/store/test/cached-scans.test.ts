@@ -210,3 +210,22 @@ test('scans from memory yield to the event loop, and start in call order', async
   }
   expect(deferred).toEqual([]);
 });
+
+test.each([1, 2, 5, 10])('apply stops reading an image that a checkpoint replaces in read %i', async (reads) => {
+  const world = new World(reads);
+  const writer = new Writer(await world.open(roomy));
+  for (let at = 0; at < 10; at++) writer.apply([[`z${at}`, bytes('new')]]);
+  writer.store.logDurable(writer.index);
+  // Descending, so that no range lies in the span of an earlier one.
+  const ranges = Array.from({ length: 15 }, (_, at) => ({ range: prefixRange(`a${99 - at}/`), limit: 1 }));
+  const loaded = new Promise<void>((ready) => writer.store.prefetch({ keys: [], ranges }, ready));
+  using iterate = vi.spyOn(DiskImage.prototype, 'iterate');
+  while (iterate.mock.calls.length < reads) {
+    world.schedule.step();
+    await settled();
+  }
+  writer.store.checkpointSoon();
+  await world.schedule.until(loaded);
+  // Only the range under way is finished.
+  expect(iterate.mock.calls.length).toBeLessThanOrEqual(reads + 1);
+});

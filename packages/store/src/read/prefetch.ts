@@ -193,7 +193,8 @@ export class Prefetch {
       let bytes = 0;
       for (const wanted of ranges) {
         // The applier requests the rest next. A checkpoint may invalidate all of this before then.
-        if (bytes > this.#limits.prefetchBytes) break;
+        // Nothing is kept of an old image, where each search for the next key would pass all keys created since.
+        if (bytes > this.#limits.prefetchBytes || image !== this.#layers.image) break;
         bytes += await this.#loadRange(image, wanted, needed);
       }
     } catch (error) {
