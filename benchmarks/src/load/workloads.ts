@@ -71,7 +71,7 @@ async function randomRange(kv: Kv, keys: number): Promise<void> {
   if (entries.length !== rangeKeys) throw failure('wrong result');
 }
 
-/** Acquires and releases a lock. Every name is new, so the lock is free and nothing about it is cached. */
+/** Acquires and releases a lock. Every name is new, so the lock is free. */
 async function freeLocks(kv: Kv): Promise<Prepared> {
   // Loaded here, so that it adds nothing to the memory of other rows.
   const locks = (await import('@coterie/recipes')).createLocks(kv);

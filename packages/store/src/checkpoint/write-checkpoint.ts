@@ -90,8 +90,6 @@ export async function writeCheckpoint(job: CheckpointJob): Promise<CheckpointRec
   // Compacted changes need no history, except with several batches: recovery then replays them from it.
   const keepFrom = inSteps ? Math.min(state.compactRevision, job.previous + 1) : state.compactRevision;
   const recordBytes = job.frozen.recordBytes + state.leases.length + state.sessions.length;
-  const changed = inSteps ? await sortedKeys(job) : job.frozen.changedKeys();
-  if (cancelled()) return undefined;
   const written = await history.append(job.changes, keepFrom, job.slices);
   if (!cancelled()) await job.logDurable(state.appliedIndex);
   if (cancelled()) return undefined;
@@ -105,6 +103,7 @@ export async function writeCheckpoint(job: CheckpointJob): Promise<CheckpointRec
   const unfinished = inSteps ? await inSlices({ state, history: written }, job) : undefined;
   const same = record.history.segments.length === written.segments.length;
   const sealed = same && unfinished !== undefined ? unfinished : await inSlices(record, job);
+  const changed = inSteps ? await sortedKeys(job) : job.frozen.changedKeys();
   if (cancelled()) return undefined;
   const write = batchWriter(job, recordBytes);
   const last = await fill(job, changed, unfinished, write);
