@@ -93,7 +93,7 @@ export class Member<Result> implements ReplicatedStateMachine<Result> {
     // A killed process may have renamed a file without making the name durable.
     disk.files.syncDirectory(disk.dir);
     this.#roster = new Roster(this.#options, disk, this.#parts.random);
-    const { id, bootstrapped = false } = this.#roster.own;
+    const { id, names, bootstrapped = false } = this.#roster.own;
     const place = { ...disk, dir: `${disk.dir}/wal`, fs: disk.files, runner: disk.newRunner() };
     const storage = Wal.open({ ...place, metadata: Buffer.from(String(id)), create: !bootstrapped });
     this.#releases.push(() => storage.close());
@@ -106,8 +106,10 @@ export class Member<Result> implements ReplicatedStateMachine<Result> {
       if (event.type === 'conf') this.#current.clear();
       if (event.type === 'role' && this.#link === 'up') this.#link = 'unknown';
     };
+    // A leader drops the commands that overflow its queue, and none is sent again. So each member gets a full share.
+    const options = { ...this.#parts.options, queueBytes: this.#parts.options.queueBytes * names.length };
     const run = (loaded: LoadedLog): void => {
-      this.#node = new RaftNode({ ...this.#parts, id, loaded, storage, ...ports, observer });
+      this.#node = new RaftNode({ ...this.#parts, options, id, loaded, storage, ...ports, observer });
       log.entries = [];
     };
     if (bootstrapped) run(log);

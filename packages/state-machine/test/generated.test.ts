@@ -54,3 +54,12 @@ test.each(['a', 'b'])('bootstraps although %s is wiped at any moment', async (na
     await world.check();
   }
 });
+
+test.each([3, 5])('loses no command when all of %i healthy members reach their limit at once', async (size) => {
+  const world = await new World(1, ['a', 'b', 'c', 'd', 'e'].slice(0, size)).startAll({ apply: () => 0 });
+  // Without jitter, all forwarded commands reach the leader before it can append any.
+  world.network.setFaults({ minLatencyMs: 0, maxLatencyMs: 0 });
+  const commands = Array<Buffer>(8).fill(Buffer.alloc(1 << 20));
+  const calls = world.names.flatMap((name) => commands.map((command) => world.member(name).propose(command)));
+  expect(await world.settle(Promise.all(calls))).toHaveLength(8 * size);
+});
