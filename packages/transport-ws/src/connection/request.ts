@@ -23,8 +23,9 @@ export function exchange(
       return;
     }
     signal.addEventListener('abort', giveUp, { once: true });
-    ws.once('close', closed);
-    ws.once('message', (data: RawData) => {
+    ws.once('close', closed).once('message', (data: RawData) => {
+      // The caller may reuse its signal before this connection has closed. The timer still limits the close.
+      signal.removeEventListener('abort', giveUp);
       if (Buffer.isBuffer(data) && data.length <= maxRequestBytes) resolve(data);
       ws.close(closeCodes.done, 'done');
     });
