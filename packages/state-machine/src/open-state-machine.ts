@@ -17,7 +17,7 @@ import { peersMax } from './roster.js';
  */
 export async function openStateMachine<R>(options: StateMachineOptions<R>): Promise<ReplicatedStateMachine<R>> {
   checkOptions(options);
-  const { listen, cluster, dataDir, electionTimeoutMs } = options;
+  const { listen, cluster, dataDir, electionTimeoutMs, apply, snapshot, restore } = options;
   const { tls } = listen;
   const logger = loggerFor(options.logger);
   const served = typeof tls === 'object' ? { ...tls, requestCert: (tls.ca ?? tls.caFile) !== undefined } : tls;
@@ -32,7 +32,9 @@ export async function openStateMachine<R>(options: StateMachineOptions<R>): Prom
   for (const address of Object.values(cluster.peers)) transport.checkAddress(address);
   const system = { clock: new SystemClock(), turns: systemTurns, wall: systemWall, random: systemRandom };
   const parts = { ...system, transport, logger, options: completeNodeOptions({ electionTimeoutMs }) };
-  return Member.open(options, diskPorts(dataDir, undefined), parts);
+  // The caller may reuse its object for the next member. A spread alone would drop the methods of a class.
+  const functions = { apply: apply.bind(options), snapshot: snapshot.bind(options), restore: restore.bind(options) };
+  return Member.open({ ...options, ...functions }, diskPorts(dataDir, undefined), parts);
 }
 
 function checkOptions(options: StateMachineOptions<unknown>): void {

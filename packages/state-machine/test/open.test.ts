@@ -76,3 +76,14 @@ test('keeps its directory to itself, and reopens it at another address', async (
   const second = await open({ ...options, cluster: moved, listen: { server, path: '/raft' } });
   expect(await second.propose('2')).toBe('12');
 });
+
+test('takes inherited functions, and is unaffected by later changes to its options', async () => {
+  const own = { apply: () => 'first', snapshot: () => '', restore: () => undefined };
+  const placement = { ...(await securedCluster(['a']))('a'), limits: { snapshotEntries: 1 } };
+  const options = Object.assign(Object.create(own) as typeof own, placement);
+  const opening = openStateMachine(options);
+  Object.assign(options, { name: 'b', apply: () => 'second' });
+  const machine = await opening;
+  onTestFinished(() => machine.close());
+  expect(await machine.propose('')).toBe('first');
+});
