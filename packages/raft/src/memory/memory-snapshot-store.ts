@@ -194,6 +194,7 @@ class ImageSource implements SnapshotSource {
  */
 function checksum(bytes: Uint8Array): number {
   let hash = 0x811c9dc5;
-  for (const byte of bytes) hash = Math.imul(hash ^ byte, 0x01000193);
+  // An iterator takes ten times as long, and this blocks the event loop.
+  for (let at = 0, end = bytes.length; at < end; at++) hash = Math.imul(hash ^ bytes[at]!, 0x01000193);
   return hash >>> 0;
 }
