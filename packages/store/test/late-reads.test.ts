@@ -1,6 +1,6 @@
 import { beforeEach, expect, test } from 'vitest';
 import type { KeyRange } from '@coterie/kv/commands';
-import { World, Writer, bytes, text, tinyLimits } from './fixture.js';
+import { World, Writer, bytes, settled, text, tinyLimits } from './fixture.js';
 
 /**
  * What was read from the disk comes back late: after the key was changed, after a checkpoint took the change to the
@@ -136,6 +136,56 @@ test('a range that is loaded while a checkpoint completes is not kept', async ()
   expect(scan(6)).toBeUndefined();
   expect(writer.store.lookup('a')).toBeUndefined();
 });
+
+async function viewed(range: KeyRange, reverse: boolean): Promise<string[]> {
+  const [view, keys] = [writer.store.view(), [] as string[]];
+  for await (const page of view.scan({ range, reverse, pageBytes: 60, cached: true }))
+    keys.push(...page.map(({ key }) => key));
+  await view.close();
+  return keys.sort();
+}
+
+const rangeReaders: Record<string, (range: KeyRange) => Promise<string[]>> = {
+  'a view': (range) => viewed(range, false),
+  'a reverse view': (range) => viewed(range, true),
+  apply: (range) =>
+    new Promise((resolve) => {
+      const wanted = { keys: [], ranges: [{ range, limit: 9 }] };
+      const attempt = (): void => {
+        if (writer.store.prefetch(wanted, attempt)) resolve(writer.store.scan(range, 9)!.map(({ key }) => key));
+      };
+      attempt();
+    }),
+};
+
+test.each(Object.entries(rangeReaders))(
+  'a scan for %s that a checkpoint overtakes at any step hides no new key',
+  async (_, read) => {
+    for (const [end, others] of [
+      ['b', []],
+      ['d', ['b', 'c']],
+    ] as const) {
+      const range = { start: 'a/', end };
+      let steps = 0;
+      for (let overtaken = true; overtaken; steps++) {
+        const reading = read(range);
+        await settled();
+        for (let at = 0; at < steps && world.schedule.step(); at++) await settled();
+        const late = world.schedule.take();
+        overtaken = late.length > 0;
+        writer.apply([['a/new', bytes('new')]]);
+        await checkpoint();
+        late.forEach(world.schedule.add);
+        await world.schedule.until(reading);
+        for (const again of Object.values(rangeReaders))
+          expect(await world.schedule.until(again(range))).toEqual(['a/new', ...others]);
+        writer.apply([['a/new', undefined]]);
+        await checkpoint();
+      }
+      expect(steps).toBeGreaterThan(1);
+    }
+  },
+);
 
 test('the head of a queue is found without walking over what was taken from it', async () => {
   const keys = Array.from({ length: 400 }, (_, at) => `q${String(at).padStart(4, '0')}`);

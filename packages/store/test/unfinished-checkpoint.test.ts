@@ -1,7 +1,8 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { initialState } from '../src/checkpoint/checkpoint-record.js';
 import type { StoreLimits } from '../src/store-limits.js';
-import { unfinishedKey } from '../src/memory/stored-keys.js';
+import { checkpointKey, storedKey, unfinishedKey } from '../src/memory/stored-keys.js';
+import type { OrderedStore } from '../src/ordered/ordered-store.js';
 import { settled, World, Writer, bytes, tinyLimits } from './fixture.js';
 import { NaiveModel } from './naive-model.js';
 
@@ -103,6 +104,27 @@ async function eachPart(seed: number, visit: (life: Life, step: number) => Promi
 }
 
 describe('a checkpoint of several batches', () => {
+  test.each([1, 3, 1_000])('writes each key once and in key order, in slices of %i', async (sliceRecords) => {
+    const world = new World(sliceRecords);
+    const open = vi.spyOn(world.ordered, 'open');
+    const writer = new Writer(await world.open({ ...inSteps, checkpointBytes: 1_000_000, sliceRecords }));
+    const ordered = open.mock.settledResults[0]!.value as OrderedStore;
+    const [newBatch, written] = [ordered.batch.bind(ordered), [] as string[]];
+    ordered.batch = () => {
+      const batch = newBatch();
+      const put: typeof batch.put = (key, value) => {
+        if (key !== checkpointKey && key !== unfinishedKey) written.push(key);
+        batch.put(key, value);
+      };
+      return { ...batch, put };
+    };
+    const keys = Array.from({ length: 300 }, () => `key-${world.random.nextInt(200)}`);
+    for (const key of keys) writer.apply([[key, bytes(key)]]);
+    writer.store.logDurable(writer.index);
+    await world.schedule.until(writer.store.checkpointNow());
+    expect(written).toEqual([...new Set(keys)].sort().map(storedKey));
+  });
+
   test('that a power cut leaves in part is completed at the next start', async () => {
     const parts = await eachPart(1, async (life) => {
       const [last] = life.writer.checkpoints.slice(-1);
