@@ -21,6 +21,8 @@ class Members {
   readonly traffic = { bytes: 0, checks: 0 };
   /** Left out: each says that it leads. */
   leader: string | undefined;
+  /** Each answers a pending read of a member's reports, with one that names no leader. */
+  readonly leaderLosses: (() => void)[] = [];
   readonly pool: MemberPool;
   readonly #known: MemberReport['members'];
 
@@ -59,16 +61,11 @@ class Members {
 
   #dial(url: string): Promise<MemberLink> {
     this.dials.push(url);
-    const news: MemberReport = {
-      name: url,
-      state: 'ready',
-      members: this.#known,
-      featureLevel: 0,
-      leader: this.leader ?? url,
-    };
+    const leaderless: MemberReport = { name: url, state: 'ready', members: this.#known, featureLevel: 0 };
+    const news = { ...leaderless, leader: this.leader ?? url };
     let asked = false;
     const next = (): Promise<readonly MemberReport[]> => {
-      if (asked) return new Promise(() => undefined);
+      if (asked) return new Promise((resolve) => this.leaderLosses.push(() => resolve([leaderless])));
       asked = true;
       return this.#answer(url, [news]);
     };
@@ -138,18 +135,20 @@ describe('the idle connection to the host of a shared peer', () => {
   });
 
   const limits = [
-    { call: true, keptMs: 150, leftMs: 310 },
-    { call: false, keptMs: 2_200, leftMs: 2_560 },
+    { fault: 'silence during a call', keptMs: 150, leftMs: 260 },
+    { fault: 'silence', keptMs: 2_200, leftMs: 2_560 },
+    { fault: 'a lost leader', keptMs: 490, leftMs: 560 },
   ];
-  it.each(limits)('is left within $leftMs ms of silence (call: $call)', async ({ call, keptMs, leftMs }) => {
+  it.each(limits)('is left within $leftMs ms of $fault', async ({ fault, keptMs, leftMs }) => {
     for (let hangsMs = 1_000; hangsMs < 1_250; hangsMs += 20) {
       const members = new Members(['a', 'b'], 'a');
       await members.connected();
       const used: unknown[] = [];
       members.time.schedule(hangsMs, () => {
         members.traffic.bytes++;
-        members.hanging.add('a');
-        if (call) members.pool.enter('call');
+        if (fault === 'a lost leader') for (const report of members.leaderLosses) report();
+        else members.hanging.add('a');
+        if (fault === 'silence during a call') members.pool.enter('call');
         for (const ms of [keptMs, leftMs]) members.time.schedule(ms, () => used.push(members.pool.current?.member));
       });
       await members.pass(4_000);
