@@ -3,8 +3,8 @@ import os from 'node:os';
 import path from 'node:path';
 import { freePort } from '@coterie/examples/free-ports';
 import { openStore } from '@coterie/mvcc';
-import { tryHostPeer } from '@coterie/peer';
 import { connect, openPeer, openSharedPeer, type Peer, type PeerOptions, type SharedPeer } from '../../src/index.js';
+import { trySeparateHost } from '../shared-peer/separate-host.js';
 
 export const kinds = ['store', 'peer', 'thread', 'client', 'shared host', 'shared worker'] as const;
 export type Kind = (typeof kinds)[number];
@@ -68,7 +68,7 @@ export class Site {
     if (kind === 'client') this.server = await this.other(0, changes);
     if (kind === 'shared worker') {
       fs.mkdirSync(dataDir, { recursive: true });
-      this.server = this.keep((await tryHostPeer(options, new AbortController().signal))!);
+      this.server = this.keep((await trySeparateHost(options, new AbortController().signal))!);
     }
     const open = {
       store: () => openStore({ dir: dataDir, logger }),

@@ -1,7 +1,8 @@
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import { PassThrough } from 'node:stream';
 import { openStore, restoreStore } from '@coterie/mvcc';
 import { describe, expect, test } from 'vitest';
@@ -181,4 +182,17 @@ describe.each(kinds)('%s', (kind) => {
     if (logger) for (const what of Object.keys(runs)) expect(logged.join()).toContain(`bug in the ${what}`);
     expect(warnings.join()).not.toContain('a stored value');
   });
+});
+
+test.each([
+  ['shared host', 0],
+  ['shared worker', 1],
+] as const)('a value of a %s passes through %i sockets', async (kind, count) => {
+  await using site = await Site.of(1);
+  const sockets: Socket[] = [];
+  const accepted = (message: unknown) => void sockets.push((message as { socket: Socket }).socket);
+  subscribe('net.server.socket', accepted);
+  site.keep({ close: () => unsubscribe('net.server.socket', accepted) });
+  await (await site.open(kind)).put('k', 'v'.repeat(100_000));
+  expect(sockets.filter(({ bytesRead }) => bytesRead > 100_000)).toHaveLength(count);
 });

@@ -5,7 +5,6 @@ import { streamBackup } from '@coterie/client';
 import { serveEtcd, type EtcdGateway } from '@coterie/etcd-gateway';
 import { freePorts } from '@coterie/examples/free-ports';
 import { openStore } from '@coterie/mvcc';
-import { tryHostPeer } from '@coterie/peer';
 import { gatewayHostOf } from '@coterie/peer/gateway';
 import { ClassicLevel } from 'classic-level';
 import { expect, onTestFinished, vi } from 'vitest';
@@ -14,6 +13,7 @@ import { RawClient } from '../../../etcd-gateway/test/raw-client.js';
 // eslint-disable-next-line coterie/package-borders -- no public port can delay the read of a page
 import { ClassicPage } from '../../../store/src/level/classic-page.js';
 import { connect, openPeer, openSharedPeer, type CoterieKv, type Peer, type PeerOptions } from '../../src/index.js';
+import { trySeparateHost } from '../shared-peer/separate-host.js';
 import { temporaryFolder } from '../thread/threaded.js';
 import type { Handle, Interruption } from './cells.js';
 import { gatewayReads } from './gateway-reads.js';
@@ -36,7 +36,7 @@ export interface World {
 }
 
 /** The two sides of a shared peer. Either may be that of a release. */
-export const currentBuild = { tryHostPeer, openSharedPeer };
+export const currentBuild = { tryHostPeer: trySeparateHost, openSharedPeer };
 export type Build = typeof currentBuild;
 
 const id = 'streams';
