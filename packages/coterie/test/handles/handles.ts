@@ -4,7 +4,7 @@ import path from 'node:path';
 import { freePort } from '@coterie/examples/free-ports';
 import { openStore } from '@coterie/mvcc';
 import { connect, openPeer, openSharedPeer, type Peer, type PeerOptions, type SharedPeer } from '../../src/index.js';
-import { trySeparateHost } from '../shared-peer/separate-host.js';
+import { trySeparateHost } from './separate-host.js';
 
 export const kinds = ['store', 'peer', 'thread', 'client', 'shared host', 'shared worker'] as const;
 export type Kind = (typeof kinds)[number];

@@ -13,7 +13,7 @@ import { RawClient } from '../../../etcd-gateway/test/raw-client.js';
 // eslint-disable-next-line coterie/package-borders -- no public port can delay the read of a page
 import { ClassicPage } from '../../../store/src/level/classic-page.js';
 import { connect, openPeer, openSharedPeer, type CoterieKv, type Peer, type PeerOptions } from '../../src/index.js';
-import { trySeparateHost } from '../shared-peer/separate-host.js';
+import { trySeparateHost } from '../handles/separate-host.js';
 import { temporaryFolder } from '../thread/threaded.js';
 import type { Handle, Interruption } from './cells.js';
 import { gatewayReads } from './gateway-reads.js';
