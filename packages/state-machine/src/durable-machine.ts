@@ -1,4 +1,4 @@
-import { invalidWrite } from '@coterie/errors';
+import { invalid, invalidWrite } from '@coterie/errors';
 import type { DataDirPorts } from '@coterie/mvcc';
 import { MemoryStateMachine, type NodeParts } from '@coterie/raft';
 import { types } from 'node:util';
@@ -17,8 +17,12 @@ export function durableMachine(
   const machine = new MemoryStateMachine<unknown>({
     initial: () => undefined,
     fold: (_state, command) => own.apply(Buffer.from(command)),
-    encode: () => bytesOf('the result of snapshot', own.snapshot()),
-    decode: (bytes) => own.restore(Buffer.from(bytes)),
+    encode: () =>
+      bytesOf(
+        'the result of snapshot',
+        named('snapshot', () => own.snapshot()),
+      ),
+    decode: (bytes) => named('restore', () => own.restore(Buffer.from(bytes))),
     snapshots,
     logStart,
     defer: disk.defer,
@@ -26,6 +30,15 @@ export function durableMachine(
     checkpointBytes: 64 << 20,
   });
   return { machine, snapshots };
+}
+
+/** Otherwise a bug of the application would be reported as a damaged disk. */
+function named<T>(name: string, call: () => T): T {
+  try {
+    return call();
+  } catch (cause) {
+    throw invalid(name, `threw ${String(cause)}`, cause);
+  }
 }
 
 /** `Buffer.from` alone would silently turn an array of objects into zeros. */

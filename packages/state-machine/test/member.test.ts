@@ -216,7 +216,7 @@ describe('propose', () => {
 test.each([
   ['is too large', { limits: { snapshotEntries: 1, snapshotBytes: 10 } }, 'ERR_TOO_LARGE'],
   ['is an array', { snapshot: () => [{}] as never }, 'ERR_INVALID_ARGUMENT'],
-  ['throws', { snapshot: () => JSON.stringify(1n) }, 'ERR_CORRUPT'],
+  ['throws', { snapshot: () => JSON.stringify(1n) }, 'ERR_INVALID_ARGUMENT'],
 ])('a member whose snapshot %s stops, and runs again once that is fixed', async (_what, options, code) => {
   const world = new World(1, ['a']);
   await world.start('a', { limits: { snapshotEntries: 1 }, ...options });
@@ -224,4 +224,13 @@ test.each([
   expect(world.state('a')).toBe('failed');
   await world.start('a');
   await world.check();
+});
+
+test('a restore that throws is named as the cause, and not taken for a damaged disk', async () => {
+  const world = new World(1, ['a']);
+  await world.start('a', { limits: { snapshotEntries: 1 } });
+  for (const command of 'xyz') await world.settle(world.member('a').propose(command));
+  await world.settle(world.member('a').close());
+  const opening = world.start('a', { restore: () => void JSON.parse('{') });
+  await expect(opening).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument: 'restore' });
 });
