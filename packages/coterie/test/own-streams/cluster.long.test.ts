@@ -22,14 +22,12 @@ describe('the transport suite over streams', () => {
       const own = ++seed;
       test(name, async () => {
         network = new StreamNetwork(own);
-        // The suite picks its addresses by binding ports, and sends garbage to one.
-        network.excused = /^Error: TCPSERVERWRAP|sendRaw/;
-        // It expects no loss on a working link, so only handshakes are cut. Requests and snapshots dial only once.
+        // The suite expects no loss on a working link, so only handshakes are cut. Requests and snapshots dial once.
         Object.assign(network, { cutBits: 7, cutPercent: /request|snapshot/i.test(name) ? 0 : 25 });
         await run();
       });
     },
-    { snapshots: 'required' },
+    { snapshots: 'required', dial: ({ host }) => network.connect('stranger', host) },
   );
 });
 

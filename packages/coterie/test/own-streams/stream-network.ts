@@ -102,14 +102,11 @@ export class StreamNetwork {
     const hook = createHook({ init }).enable();
     onTestFinished(async () => {
       hook.disable();
-      expect(used.filter((stack) => !this.excused?.test(stack))).toEqual([]);
+      expect(used).toEqual([]);
       expect([...this.#listeners.keys()]).toEqual([]);
       await vi.waitFor(() => expect([...this.open].map(({ hosts }) => hosts.join('>'))).toEqual([]));
     });
   }
-
-  /** Matches the stacks of sockets that the test itself opens. */
-  excused: RegExp | undefined;
 
   at(host: string): Streams {
     return {
@@ -120,6 +117,7 @@ export class StreamNetwork {
         return this.connect(host, url.host);
       },
       listen: (accept) => {
+        if (this.#listeners.has(host)) throw Object.assign(new Error('address in use'), { code: 'EADDRINUSE' });
         this.#listeners.set(host, accept);
         return { close: () => void this.#listeners.delete(host) };
       },

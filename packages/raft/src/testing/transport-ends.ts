@@ -1,6 +1,7 @@
 import { once } from 'node:events';
-import { createServer } from 'node:net';
+import { connect, createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
+import type { Duplex } from 'node:stream';
 import type { Message, NodeId, SnapshotMeta } from '../core/messages.js';
 import type { SnapshotSink } from '../ports/snapshot-store.js';
 import type {
@@ -13,6 +14,8 @@ import type {
 
 /** Creates the transport under test for one end. If it listens, it does so at `self.address`. */
 export type MakeTransport = (self: TransportPeer) => Promise<Transport>;
+
+type Dial = (url: URL) => Duplex | Promise<Duplex>;
 
 /** A timeout in ms that detects hangs. It is not a speed requirement. */
 const marginMs = 10_000;
@@ -74,18 +77,38 @@ export class TransportEnd {
 /** The ends of one test, which are closed together. */
 export class TransportEnds {
   readonly #make: MakeTransport;
+  readonly #dial: Dial | undefined;
   readonly #opened: Transport[] = [];
 
-  constructor(make: MakeTransport) {
+  /** @param dial replaces TCP */
+  constructor(make: MakeTransport, dial?: Dial) {
     this.#make = make;
+    this.#dial = dial;
   }
 
   /** A peer that is not running, at an address where nothing listens. */
   async absent(): Promise<TransportPeer> {
     const id = ++lastId;
+    if (this.#dial !== undefined) return { id, name: `end-${id}`, address: `ws://end-${id}.invalid` };
     const free = await occupyPort();
     await free.release();
     return { id, name: `end-${id}`, address: `ws://127.0.0.1:${free.port}` };
+  }
+
+  /** A raw connection. Undefined if the transport has no TCP port and there is no `dial`. */
+  async connect(address: string): Promise<Duplex | undefined> {
+    const url = new URL(address);
+    if (this.#dial !== undefined) return this.#dial(url);
+    const socket = connect(Number(url.port), '127.0.0.1');
+    return (await rejects(once(socket, 'connect'))) ? undefined : socket;
+  }
+
+  /** Listens at a free address. On a network other than TCP, only another transport can do that. */
+  async occupy(address: string): Promise<{ release(): Promise<unknown> }> {
+    if (this.#dial === undefined) return occupyPort(Number(new URL(address).port));
+    const { transport, handler } = await this.make({ ...(await this.absent()), address });
+    await settles('start', transport.start(handler));
+    return { release: () => transport.close() };
   }
 
   /** A transport that has not started yet. */
@@ -179,7 +202,7 @@ export const rejects = (promise: Promise<unknown>): Promise<boolean> =>
   );
 
 /** Listens on a port of loopback, by default on any free one. */
-export async function occupyPort(port = 0): Promise<{ readonly port: number; release(): Promise<unknown> }> {
+async function occupyPort(port = 0): Promise<{ readonly port: number; release(): Promise<unknown> }> {
   const server = createServer().listen({ port, host: '127.0.0.1', exclusive: true });
   await once(server, 'listening');
   return { port: (server.address() as AddressInfo).port, release: () => once(server.close(), 'close') };

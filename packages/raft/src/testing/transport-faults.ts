@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { connect } from 'node:net';
-import { occupyPort, type TransportEnds } from './transport-ends.js';
+import { Socket } from 'node:net';
+import type { TransportEnds } from './transport-ends.js';
 import { beat, heard, pause, settles, until } from './transport-ends.js';
 
 export async function sendNeverThrows(ends: TransportEnds): Promise<void> {
@@ -53,10 +53,9 @@ export async function findsLateStarters(ends: TransportEnds): Promise<void> {
   await heard(late, end);
 }
 
-/** Sends garbage to the open port. A transport without a socket passes trivially. */
+/** Sends garbage to the listener. A transport with neither a port nor `dial` passes trivially. */
 export async function survivesStrangeBytes(ends: TransportEnds): Promise<void> {
   const [a, b] = await ends.pair();
-  const port = Number(new URL(a.self.address).port);
   const garbage = [
     Buffer.from('GET / HTTP/1.1\r\nHost: x\r\n\r\n'),
     Buffer.from('\r\n\r\n\r\n'),
@@ -64,26 +63,25 @@ export async function survivesStrangeBytes(ends: TransportEnds): Promise<void> {
     Buffer.from(Array.from({ length: 4096 }, (_, i) => 0x80 | ((i * 197) & 0x7f))),
     Buffer.alloc(0),
   ];
-  await Promise.all(garbage.flatMap((bytes) => [sendRaw(port, bytes, 'reset'), sendRaw(port, bytes, 'end')]));
+  const leaves = ['reset', 'end'] as const;
+  await Promise.all(garbage.flatMap((bytes) => leaves.map((leave) => sendRaw(ends, a.self.address, bytes, leave))));
   await heard(a, b);
   await heard(b, a);
 }
 
 /** Connects, sends, waits briefly, and closes or resets the connection. */
-function sendRaw(port: number, bytes: Uint8Array, leave: 'reset' | 'end'): Promise<void> {
-  return new Promise((resolve) => {
-    const socket = connect(port, '127.0.0.1');
-    socket.on('error', () => undefined);
-    socket.on('close', () => resolve());
-    socket.resume();
-    socket.on('connect', () => {
-      if (bytes.length > 0) socket.write(bytes);
-      setTimeout(() => {
-        if (leave === 'reset') socket.resetAndDestroy();
-        else socket.end().destroySoon();
-      }, 50);
-    });
-  });
+async function sendRaw(ends: TransportEnds, address: string, bytes: Uint8Array, leave: 'reset' | 'end'): Promise<void> {
+  const stream = await settles('a raw connection opens', ends.connect(address));
+  if (stream === undefined) return;
+  stream.on('error', () => undefined).resume();
+  if (bytes.length > 0) stream.write(bytes);
+  await pause(50);
+  // A stream that is not read may never finish.
+  if (leave === 'end') await Promise.race([new Promise((resolve) => void stream.end(resolve)), pause(50)]);
+  // Only TCP has a reset: Unix and TLS sockets have the method, but throw.
+  else if (stream instanceof Socket && !stream.destroyed && stream.remotePort && !('encrypted' in stream))
+    stream.resetAndDestroy();
+  stream.destroy();
 }
 
 export async function closesForGood(ends: TransportEnds): Promise<void> {
@@ -102,7 +100,7 @@ export async function closesForGood(ends: TransportEnds): Promise<void> {
 /** A transport that listens must reject, and one that ignores the address starts. Neither may crash the process. */
 export async function survivesTakenPort(ends: TransportEnds): Promise<void> {
   const self = await ends.absent();
-  const occupant = await occupyPort(Number(new URL(self.address).port));
+  const occupant = await ends.occupy(self.address);
   try {
     const end = await ends.make(self);
     const outcome = await settles(

@@ -1,3 +1,4 @@
+import type { Duplex } from 'node:stream';
 import type { Transport, TransportPeer } from '../ports/transport.js';
 import { suiteOf, type Register, type Suite } from './suite.js';
 import { TransportEnds } from './transport-ends.js';
@@ -18,6 +19,11 @@ export interface TransportSuiteOptions {
    *   `ok` for a snapshot that was never received.
    */
   readonly snapshots?: snapshots.SnapshotMode | undefined;
+  /**
+   * For a network other than TCP: opens a raw stream to a started transport, to which the suite sends garbage. With it,
+   * the suite opens no socket, and addresses are `ws://NAME.invalid`. Default: TCP on loopback.
+   */
+  readonly dial?: ((url: URL) => Duplex | Promise<Duplex>) | undefined;
 }
 
 type Body = (ends: TransportEnds, mode: snapshots.SnapshotMode) => Promise<void>;
@@ -52,7 +58,8 @@ const cases: readonly (readonly [string, Body])[] = [
  * The conformance suite for a {@link Transport}. It tests the guarantees that Raft relies on.
  *
  * @param make creates an unstarted transport for a peer whose `address` is `ws://127.0.0.1:PORT`, with a free port. A
- *   transport with another scheme uses only the port, and one without sockets ignores the address.
+ *   transport with another scheme uses only the port, and one without sockets ignores the address. See
+ *   {@link TransportSuiteOptions.dial} for other networks.
  * @param register a test runner's `test(name, run)`. Default: the global `test` or `it`. If there is none, run
  *   `suite.tests` yourself.
  * @example
@@ -71,7 +78,7 @@ export function transportSuite(
   options: TransportSuiteOptions = {},
 ): Suite {
   const run = async (body: Body): Promise<void> => {
-    const ends = new TransportEnds(make);
+    const ends = new TransportEnds(make, options.dial);
     try {
       await body(ends, options.snapshots ?? 'optional');
     } finally {
