@@ -1,4 +1,8 @@
+import { MemorySnapshotStore } from '@coterie/raft';
+import { SeededRandom } from '@coterie/raft/testing';
+import { MemoryDisk } from '@coterie/wal/testing';
 import { expect, test } from 'vitest';
+import { FileSnapshots } from '../src/file-snapshots.js';
 import { World } from './world.js';
 
 /** Bootstrap, commands, a snapshot install, a restart and a replacement. The victim dies at one of its disk calls. */
@@ -81,3 +85,43 @@ test.each([
   for (const file of ['IDENTITY.tmp', 'snapshot.tmp', 'received.tmp', 'received'])
     expect(seen).toContain(`rename data/${file}`);
 });
+
+// A power loss keeps any subset of the unsynced renames, so each call needs many tries.
+test.each(['receive receive', 'receive keep receive'])(
+  'the snapshot that the log needs survives a power loss at any disk call of: %s',
+  async (steps) => {
+    const conf = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
+    const random = new SeededRandom(1);
+    const tries = 200;
+    for (let run = 0, stopped = true; stopped; run++) {
+      const disk = new MemoryDisk({ random, schedule: (_ms, fn) => setImmediate(fn) });
+      const place = { files: disk.files, dir: 'data' };
+      disk.files.mkdir(place.dir);
+      const [leader, store] = [new MemorySnapshotStore(), new FileSnapshots(place, 0)];
+      disk.stopAtCall(1 + Math.floor(run / tries));
+      let logStart = 0;
+      try {
+        for (const step of steps.split(' ')) {
+          const snapshot = { index: logStart + 1, term: 1, conf, state: Uint8Array.of(logStart + 1) };
+          leader.keep(snapshot);
+          const { meta, source } = await leader.openSnapshot();
+          if (step === 'keep') store.keep(snapshot);
+          else {
+            const sink = await store.receiveSnapshot(meta);
+            await sink.write(await source.read(0, meta.size));
+            await sink.commit();
+          }
+          logStart++;
+          if (step === 'receive') store.installSnapshot(meta);
+        }
+      } catch (error) {
+        if (!disk.stopped) throw error;
+      }
+      stopped = disk.stopped;
+      disk.crash();
+      const found = new FileSnapshots(place, logStart).open(logStart, () => undefined);
+      expect(found?.index ?? 0).toBeGreaterThanOrEqual(logStart);
+      expect(found?.state[0]).toBe(found?.index);
+    }
+  },
+);

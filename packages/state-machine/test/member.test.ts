@@ -101,6 +101,28 @@ describe('a lost directory', () => {
     expect(world.running.get(leader)!.list).toEqual(world.history);
   });
 
+  test('stays replaced under a leader that has never reached the replacement', async () => {
+    const { world, leader, followers } = await started(3);
+    const [unaware, lost] = followers;
+    await world.run(300);
+    // The host vanishes without closing its connections, so only a member that sends to it notices.
+    world.running.get(lost)!.transport.setPeers([]);
+    world.wipe(lost);
+    await world.start(lost, { replace: true });
+    world.network.partition([world.identity(unaware)!.id], [world.identity(lost)!.id]);
+    await world.ready();
+    world.crash(lost);
+    for (let tries = 0; tries < 20 && world.member(unaware).status().leader !== unaware; tries++) {
+      await world.start(leader);
+      await world.run(1000);
+    }
+    expect(world.member(unaware).status().leader).toBe(unaware);
+    // The other two have a quorum only if the replacement is still a voter.
+    world.crash(unaware);
+    await world.start(lost);
+    expect(await world.settle(world.member(lost).propose('x'))).toBe(3);
+  });
+
   test('that is found again can take over from its replacement', async () => {
     const { world } = await started(3);
     const found = world.disks.get('c')!;
@@ -209,7 +231,9 @@ describe('propose', () => {
     await expect(member.propose(Buffer.alloc(2 ** 20 + 1))).rejects.toMatchObject({ code: 'ERR_TOO_LARGE' });
     await expect(member.propose([1] as never)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' });
     await world.settle(Promise.all(calls));
-    expect(await world.settle(member.propose('x'))).toBe(0);
+    // Neither the applied nor the refused commands still count.
+    const again = calls.map(() => member.propose(Buffer.alloc(bytes)));
+    expect(await world.settle(Promise.all(again))).toEqual(calls.map(() => 0));
   });
 });
 

@@ -78,13 +78,19 @@ describe.each(['tls', 'plain', 'lenient'])('streams, %s', (mode) => {
   ])('applies %o, and frees the slots of closed streams', async (limits, closed) => {
     const network = new StreamNetwork(1);
     const { transport } = await open(1, network.at('n1'), { ...limits, helloTimeoutMs: 100_000 });
-    for (let round = 0; round < 2; round++) {
+    // Each round needs the slots of the one before.
+    for (const how of ['end', 'close', 'error', 'end']) {
       const callers = closed.map(() => network.connect('x', 'n1'));
       await sleep(20);
       expect(callers.map(({ other }) => other.destroyed)).toEqual(closed);
       expect(transport.connectionStatistics().refused).toBeGreaterThanOrEqual(2);
-      for (const caller of callers) caller.destroy();
+      for (const caller of callers) {
+        if (how !== 'end') caller.other.destroy(how === 'error' ? new Error('cut') : undefined);
+        caller.destroy();
+      }
       await eventually(() => expect(network.open.size).toBe(0));
+      // A destroyed stream emits its close later.
+      await sleep(0);
     }
   });
 
