@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import { isBuiltin } from 'node:module';
 import os from 'node:os';
@@ -5,6 +6,7 @@ import path from 'node:path';
 import ts from 'typescript';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { publicPackages, standAlonePackages, withDependencies } from '../install/workspace.mjs';
+import { root } from '../tidy/source-tree.js';
 
 const namesOf = (packages: { name: string }[]): string[] => packages.map(({ name }) => name);
 
@@ -31,6 +33,14 @@ describe('declared dependencies', () => {
   it('include no private package', () => {
     expect(() => withDependencies(publicPackages())).not.toThrow();
   });
+});
+
+// `export { default } from` another package would yield that package's whole `exports` object.
+it('the default exports of the integrations are functions in the CommonJS build', () => {
+  const entries = ['keyv', 'express-session', 'unstorage', 'fastify'];
+  const types = entries.map((entry) => `typeof require('./packages/coterie/dist/${entry}.cjs').default`);
+  const printed = execFileSync(process.execPath, ['-p', `[${types.join()}].join()`], { cwd: root, encoding: 'utf8' });
+  expect(printed.trim().split(',')).toEqual(entries.map(() => 'function'));
 });
 
 describe('the packages of a release', () => {

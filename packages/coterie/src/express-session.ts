@@ -5,4 +5,4 @@
  * @module coterie/express-session
  */
 export * from '@coterie/integrations/express-session';
-export { default } from '@coterie/integrations/express-session';
+export { CoterieStore as default } from '@coterie/integrations/express-session';

@@ -5,4 +5,4 @@
  * @module coterie/fastify
  */
 export * from '@coterie/integrations/fastify';
-export { default } from '@coterie/integrations/fastify';
+export { fastifyCoterie as default } from '@coterie/integrations/fastify';

@@ -5,4 +5,4 @@
  * @module coterie/keyv
  */
 export * from '@coterie/integrations/keyv';
-export { default } from '@coterie/integrations/keyv';
+export { KeyvCoterie as default } from '@coterie/integrations/keyv';

@@ -5,4 +5,4 @@
  * @module coterie/unstorage
  */
 export * from '@coterie/integrations/unstorage';
-export { default } from '@coterie/integrations/unstorage';
+export { coterieDriver as default } from '@coterie/integrations/unstorage';
