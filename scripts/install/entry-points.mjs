@@ -82,7 +82,8 @@ export function loadedCode(folder) {
   folder.write('sources.mjs', sourcesProgram);
   const parts = (/** @type {string} */ name) => {
     const sources = folder.run(folder.runtime.node, 'sources.mjs', name);
-    const part = /(?<=\/coterie\/src\/)(adapters|frameworks|socket-io|rate-limit)\b|(?<=\/)(peer|store)(?=\/src\/)/g;
+    const part =
+      /(?<=\/integrations\/src\/)(adapters|frameworks|socket-io|rate-limit)\b|(?<=\/)(peer|store)(?=\/src\/)/g;
     return [...new Set(sources.match(part))].sort();
   };
   assert.deepEqual(parts('coterie'), ['peer', 'store']);

@@ -1,3 +1,4 @@
+import fs from 'node:fs';
 import path from 'node:path';
 
 /**
@@ -11,11 +12,11 @@ import path from 'node:path';
 export function packTo(folder, packages, destination) {
   const packed = JSON.parse(folder.npm('pack', '--json', '--silent', '--pack-destination', destination, ...packages));
   const all = /** @type {{ filename: string, files: { path: string }[] }[]} */ (Object.values(packed));
-  for (const { filename, files } of all) {
+  for (const [at, { filename, files }] of all.entries()) {
+    const { exports } = JSON.parse(fs.readFileSync(`${packages[at]}/package.json`, 'utf8'));
+    const entries = JSON.stringify(exports).match(/dist\/[^"]+/g) ?? ['an entry point'];
     const names = files.map((file) => file.path);
-    const missing = ['LICENSE', 'README.md', 'dist/index.js', 'dist/index.cjs', 'dist/index.d.ts'].filter(
-      (name) => !names.includes(name),
-    );
+    const missing = ['LICENSE', 'README.md', ...entries].filter((name) => !names.includes(name));
     // A bundle that only hands on names has no map of its own.
     if (!names.some((name) => name.endsWith('.js.map'))) missing.push('source maps');
     const stray = names.filter((name) => /tsbuildinfo|^(src|build|test)\//.test(name));
