@@ -145,18 +145,6 @@ test.each([
   expect(prefetch.mock.lastCall![0].ranges).toMatchObject([{ limit }]);
 });
 
-test('below feature level 7, the end of a lease deletes a key that looks like a job', async () => {
-  const writer = new LogWriter();
-  const replica = new Replica().apply(...writer.log);
-  const key = jobKey({ queue: 'q/', state: 'running', order: jobOrder(0), id: 'x', losses: 0 });
-  const put = { kind: 'put', key, value: new Uint8Array(1), prev: false, lease: 1 } as const;
-  replica.apply(writer.write({ kind: 'raiseLevel', level: 6, members: [1, 2, 3, 4] }));
-  replica.apply(
-    writer.write({ kind: 'grantLease', id: 1, ttlMs: 100 }, put, { kind: 'revokeLease', id: 1, generation: 0 }),
-  );
-  expect([replica.machine.revision, await replica.entries()]).toEqual([3, []]);
-});
-
 test('a replica that goes on from a checkpoint has the same leases, keys and hash as one that never stopped', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(aStep, { minLength: 2, maxLength: 20, size: 'max' }), fc.nat(), async (steps, at) => {

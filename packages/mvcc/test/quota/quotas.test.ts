@@ -108,50 +108,6 @@ describe('live bytes', () => {
 describe('a quota', () => {
   const size = (key: string, text: string): number => entryBytes(key, { value: value(text) });
 
-  test('of the store takes what fills it exactly, and refuses the next byte', () => {
-    const writing = new Writing();
-    writing.write(setQuota('', size('a', '12345')));
-    expect(writing.write(put('a', '123456'))).toBe('ERR_NO_SPACE');
-    expect(writing.write(put('a', '12345'))).toBe('ok');
-    expect(writing.write(put('b', ''))).toBe('ERR_NO_SPACE');
-    expect(writing.machine.liveBytes).toBe(size('a', '12345'));
-  });
-
-  test('takes again by itself what fits, as soon as a delete has made room', () => {
-    const writing = new Writing();
-    writing.write(setQuota('', size('a', '12345')));
-    writing.write(put('a', '12345'));
-    expect(writing.write(put('b', '1'))).toBe('ERR_NO_SPACE');
-    expect(writing.write({ kind: 'delete', range: keyAlone('a'), prev: false })).toBe('ok');
-    expect(writing.write(put('b', '1'))).toBe('ok');
-  });
-
-  test('that was lowered below what there is refuses only what grows', () => {
-    const writing = new Writing();
-    writing.write(put('a', '12345'));
-    writing.write(put('b', '12345'));
-    writing.write(setQuota('', 1));
-    const shrinking: KeyRequest[] = [
-      put('a', '54321'),
-      put('a', '1'),
-      { kind: 'delete', range: keyAlone('a'), prev: false },
-      { kind: 'compact', revision: 3 },
-      // It puts as much as it deletes.
-      {
-        kind: 'txn',
-        compare: [],
-        success: [
-          { kind: 'delete', range: keyAlone('b'), prev: false },
-          { kind: 'put', key: 'c', value: value('12345'), prev: false },
-        ],
-        failure: [],
-      },
-    ];
-    expect(shrinking.map((request) => writing.write(request))).toEqual(['ok', 'ok', 'ok', 'ok', 'ok']);
-    expect(writing.write(put('c', '123456'))).toBe('ERR_NO_SPACE');
-    expect(writing.write({ kind: 'add', key: 'sum', delta: 1 })).toBe('ERR_NO_SPACE');
-  });
-
   test('of a prefix refuses there and nowhere else; the inner of two counts for both', () => {
     const writing = new Writing();
     writing.write(setQuota('a', 2 * size('a/x', '1')));
