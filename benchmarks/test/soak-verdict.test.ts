@@ -6,7 +6,7 @@ const flat = { ...Object.fromEntries(Object.keys(tolerances).map((name) => [name
 const run = (figures: (at: number) => object) =>
   Array.from({ length: 40 }, (_, at) => ({ ...flat, ...figures(at) }) as Sample);
 
-test.each(Object.keys(tolerances))('steady growth of %s fails by name, but no sawtooth or warm-up does', (name) => {
+test.each(Object.keys(tolerances))('steady growth of %s is reported, but a sawtooth or warm-up is not', (name) => {
   const failures = (value: (at: number) => number) =>
     failuresOf(
       run((at) => ({ [name]: value(at) })),
@@ -19,7 +19,7 @@ test.each(Object.keys(tolerances))('steady growth of %s fails by name, but no sa
   expect(failures((at) => 50 * Math.min(at, 10))).toEqual([]);
 });
 
-test('a level figure fails above its bound, and a quick run judges no time', () => {
+test('a constant figure fails above its bound, and a quick run ignores CPU time', () => {
   const samples = run((at) => ({ 'LevelDB tables': 3_200, 'lock cost': 2, 'CPU per operation': at }));
   expect(failuresOf(samples, false)).toHaveLength(3);
   expect(failuresOf(samples, true)).toEqual([expect.stringContaining("the peak of LevelDB's files")]);

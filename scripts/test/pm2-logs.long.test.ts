@@ -76,7 +76,7 @@ test(
   },
 );
 
-test.each([1, 3] as const)('five reloads on %i hosts show nothing', { timeout: 300_000 }, async (hosts) => {
+test.each([1, 3] as const)('five reloads on %i hosts log no warning', { timeout: 300_000 }, async (hosts) => {
   const options = await hostOptions(hosts);
   const { pm2, logs } = await start(Object.fromEntries(options.map((each) => [each.name!, each])), 2);
   const sent = async () => (await logs('all', '--out')).length;

@@ -131,7 +131,7 @@ describe('a watch', () => {
     expect(await member.end(page)).toEqual(code && expect.objectContaining({ code }));
   });
 
-  it('among hundreds is reopened late, but even if a write hangs', async () => {
+  it('is reopened after a delay if there are hundreds, even while a write hangs', async () => {
     const watch = vi.fn(() => new Pages<RawBatch>(undefined));
     const member = await connected({ watch });
     void member.client.write({ kind: 'compact', revision: 3 }, { timeoutMs: 0 });
@@ -174,7 +174,7 @@ describe('a member of release 0.2.0', () => {
     expect(await member.end(member.client.iterate(everything).next())).toEqual(entries);
   });
 
-  it.each(['read', 'watch'])('that a %s shows to have lost its data is not asked for an old revision', async (call) => {
+  it.each(['read', 'watch'])('is not asked for an old revision once a %s has revealed its data loss', async (call) => {
     const get = vi.fn().mockResolvedValueOnce({ revision: 10 }).mockResolvedValue({ revision: 1 });
     const member = await connected({ get, watch: () => new Pages(fault('ERR_FUTURE_REVISION')) }, old);
     await member.client.get(key, {});

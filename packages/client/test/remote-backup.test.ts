@@ -39,7 +39,7 @@ it('an aborted backup does not look complete', async () => {
   expect(await backUp([new Pages(piece)], AbortSignal.timeout(1))).toEqual([1, 'ERR_ABORTED']);
 });
 
-it('a failed backup tells a failed dial from a lost connection', async () => {
+it('the error of a backup distinguishes a failed dial from a lost connection', async () => {
   const options = { consistency: 'linearizable', signal: new AbortController().signal } as const;
   const start = (dial: () => Promise<MemberLink>) => remoteBackup({ dial }, ['ws://a'], options).next();
   await expect(start(() => Promise.reject(new Error('port closed')))).rejects.toMatchObject({

@@ -225,7 +225,7 @@ describe('a cache', () => {
 });
 
 describe('a rate limiter', () => {
-  it('stays away from the cluster after a failed probe', async () => {
+  it('does not call the cluster after a failed probe', async () => {
     const { world, a } = threeProcesses();
     for (const call of ['get', 'write'] as const)
       vi.spyOn(world.engine, call).mockRejectedValue(refusal('ERR_NO_LEADER'));

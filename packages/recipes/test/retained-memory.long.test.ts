@@ -25,7 +25,7 @@ async function retainedBytes(work: () => Promise<unknown>): Promise<number> {
   return (await heapBytes()) - before;
 }
 
-test('a removed cron job stands by with less than 30 KB', async () => {
+test('a removed cron job retains less than 30 KB', async () => {
   const world = new World();
   const { kv, clock } = world.process('a');
   const cron = createCron(kv, { clock });

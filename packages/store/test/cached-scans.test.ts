@@ -118,7 +118,7 @@ function randomRange(n: (bound: number) => number): KeyRange {
   return { start: universe[at]!, ...(end === undefined ? {} : { end }) };
 }
 
-test('remembered spans answer as the image does, and know every range that was recorded', () => {
+test('cached spans return the same keys as the image, and cover every recorded range', () => {
   for (let seed = 1; seed <= 300; seed++) {
     const { random } = new World(seed);
     const n = (bound: number): number => random.nextInt(bound);

@@ -142,7 +142,7 @@ describe('a checkpoint of several batches', () => {
   });
 
   // A forced recovery of release 0.4.0 or older wrote such checkpoints.
-  test('that ends with a jump of the revision is completed too', async () => {
+  test('that ends with a revision jump is completed after a crash', async () => {
     let parts = 0;
     for (let steps = 1; steps < 60; steps++) {
       const life = await Life.begin(1, { ...inSteps, checkpointBytes: 1_000_000 });

@@ -63,7 +63,7 @@ describe.each([
     }
   });
 
-  it('has no room until a large response is delivered', async () => {
+  it('applies backpressure until a large response is delivered', async () => {
     const { host } = await connected();
     host.postMessage({ bytes: new Uint8Array(3 << 20) });
     expect(host.room()).toBeInstanceOf(Promise);

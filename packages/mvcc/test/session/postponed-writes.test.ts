@@ -68,7 +68,7 @@ test.each([
 test.each([
   ['transactions', comparing],
   ['conditional puts', failingPut],
-])('a renewal passes most of a burst of slow %s, also some time after a fast one', async (_, make) => {
+])('a renewal overtakes most of a burst of slow %s, even after a fast burst', async (_, make) => {
   const { clock, queue, until, burst, counts } = await setUp();
   await until(burst(4_000, () => make('missing')));
   expect(counts.roundTrips, 'the window grows for fast writes').toBeLessThan(20);

@@ -66,7 +66,7 @@ const attached = `
 const patient = '{ timeoutMs: Infinity, logger }';
 
 describe.skipIf(lacks('signals'))('closeOnSignals', () => {
-  it("lets no list's timeout end the process or close a shared item under another list", async () => {
+  it("keeps the process and a shared item open for one call after another call's timeout", async () => {
     const code = `
       const store = { close: () => (store.closed ??= say('store closed')) };
       closeOnSignals([store], { timeoutMs: 100, logger });

@@ -3,7 +3,11 @@ import { faults, sweepBackup, sweepRecovery, sweepRestore } from './offline-faul
 
 test.each(faults)('a forced recovery survives %j at every disk call', (fault) => sweepRecovery(fault), 600_000);
 
-test.each(faults)('so does one with a checkpoint: %j', (fault) => sweepRecovery(fault, 1, true), 600_000);
+test.each(faults)(
+  'a recovery with a checkpoint survives %j at every disk call',
+  (fault) => sweepRecovery(fault, 1, true),
+  600_000,
+);
 
 test.each(faults)('an offline backup survives %j at every disk call', (fault) => sweepBackup(fault), 600_000);
 
