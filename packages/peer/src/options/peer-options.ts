@@ -72,7 +72,7 @@ export type ListenOptions<Tls extends 'secret' = 'secret', On = ListenOnStreams>
   (
     | { port: number; host?: string | undefined; server?: undefined; path?: undefined; streams?: undefined }
     | { server: HttpServer | HttpsServer; path: string; port?: undefined; host?: undefined; streams?: undefined }
-    | (On & { server?: undefined })
+    | (On & { server?: undefined; path?: undefined; port?: undefined; host?: undefined })
   );
 
 /** Options of a peer whose engine runs in a worker thread. See `docs/engine-thread.md`. */
