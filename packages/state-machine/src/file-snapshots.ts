@@ -1,4 +1,4 @@
-import { MemorySnapshotStore, type KeptSnapshot, type SnapshotMeta, type SnapshotSink } from '@coterie/raft';
+import { MemorySnapshotStore, type KeptSnapshot, type SnapshotMeta } from '@coterie/raft';
 import type { FileSystem } from '@coterie/wal';
 import { readChecked, writeChecked } from './checked-file.js';
 
@@ -9,7 +9,7 @@ export class FileSnapshots extends MemorySnapshotStore {
     logStart: number,
     bytesMax = 256 << 20,
   ) {
-    super({ bytesMax });
+    super({ bytesMax, onReceived: (snapshot) => this.#write('received', snapshot) });
     const read = (name: string) => readChecked<KeptSnapshot>(disk.files, `${disk.dir}/${name}`);
     let newest = read('snapshot');
     // The log has the mark of a received snapshot, and the process ended before it installed that.
@@ -24,11 +24,6 @@ export class FileSnapshots extends MemorySnapshotStore {
   override keep(snapshot: KeptSnapshot): void {
     super.keep(snapshot);
     this.#write('snapshot', snapshot);
-  }
-
-  override async receiveSnapshot(meta: SnapshotMeta): Promise<SnapshotSink> {
-    const sink = await super.receiveSnapshot(meta);
-    return { ...sink, commit: () => sink.commit().then(() => this.#write('received', this.committedSnapshot()!)) };
   }
 
   override installSnapshot(meta: SnapshotMeta): void {

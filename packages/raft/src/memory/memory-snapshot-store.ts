@@ -2,10 +2,12 @@ import { CoterieError, invariant } from '@coterie/errors';
 import type { ConfState, Index, SnapshotMeta, Term } from '../core/messages.js';
 import type { SnapshotSink, SnapshotSource, SnapshotStore } from '../ports/snapshot-store.js';
 
-/** Limits of a {@link MemorySnapshotStore}. */
+/** Options of a {@link MemorySnapshotStore}. */
 export interface MemorySnapshotStoreOptions {
   /** The largest snapshot stored or received, in bytes. A larger one is `ERR_TOO_LARGE`. Default 256 MiB. */
   readonly bytesMax?: number;
+  /** Called with a snapshot that has arrived whole, to make it durable. If it throws, the sink's `commit` rejects. */
+  readonly onReceived?: (snapshot: KeptSnapshot) => void;
 }
 
 /** A snapshot produced by a state machine. */
@@ -40,6 +42,7 @@ const checksumBytes = 4;
  */
 export class MemorySnapshotStore implements SnapshotStore {
   readonly #bytesMax: number;
+  readonly #onReceived: MemorySnapshotStoreOptions['onReceived'];
   #newest: Stored | undefined;
   #part: Part | undefined;
   #committed: Stored | undefined;
@@ -48,6 +51,7 @@ export class MemorySnapshotStore implements SnapshotStore {
 
   constructor(options: MemorySnapshotStoreOptions = {}) {
     this.#bytesMax = options.bytesMax ?? 256 << 20;
+    this.#onReceived = options.onReceived;
   }
 
   /**
@@ -119,6 +123,7 @@ export class MemorySnapshotStore implements SnapshotStore {
         this.#committed = part;
         this.#part = undefined;
         this.#generation++;
+        this.#onReceived?.(open(part));
       },
       abort: async () => {
         if (generation === this.#generation) this.#generation++;
@@ -132,11 +137,6 @@ export class MemorySnapshotStore implements SnapshotStore {
     this.#newest = committed;
     this.#committed = undefined;
     this.#restore?.(open(committed));
-  }
-
-  /** The snapshot that a sink has committed and that is not installed yet, for a subclass that makes it durable. */
-  protected committedSnapshot(): KeptSnapshot | undefined {
-    return this.#committed && open(this.#committed);
   }
 
   #checkSize(size: number): void {
