@@ -61,7 +61,7 @@ export async function connectLocal(options: LocalClientOptions): Promise<Cluster
   const local = new LocalDialler({ dataDir, expected, keepAliveMs: timerMsMax });
   const dialler: Dialler = {
     dial: async (url, signal, members) => {
-      if (url === home) return { ...(await awaitHost(local, signal, options)), local: true };
+      if (url === home) return awaitHost(local, signal, options);
       // As between peers, a certificate may be for a member's name instead of its host.
       const names = [...members.map(({ name }) => name), others?.serviceName ?? []].flat();
       urls.splice(0, Infinity, ...names.map((name) => `wss://${name}`).filter((each) => parseUrl(each)));

@@ -39,7 +39,7 @@ export interface MemberDiallerOptions<Tls extends 'secret' = never> {
 }
 
 /** A connection to a member. */
-interface Dialled {
+export interface Dialled {
   readonly port: ClientPort & {
     /** The bytes received, in frames of all kinds. */
     readonly bytesRead: number;

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { CoterieError } from '@coterie/errors';
 import { ClusterSecret } from '../auth/cluster-secret.js';
+import type { Dialled } from '../clients/member-dialler.js';
 import { SocketPort } from '../clients/socket-port.js';
 import { dial } from '../connection/dial.js';
 import { Keepalive } from '../connection/keepalive.js';
@@ -42,7 +43,7 @@ export class LocalDialler {
    * @param name without one, messages to a host in this thread pass in memory. With '', they always use the socket
    * @throws CoterieError ERR_DATA_DIR_MISMATCH; another Error if no host has accepted the connection
    */
-  async dial(signal: AbortSignal, name: string = randomUUID()): Promise<{ port: SocketPort; member: string }> {
+  async dial(signal: AbortSignal, name: string = randomUUID()): Promise<Dialled> {
     const { dataDir, expected } = this.#options;
     const { clusterId, address, token } = readEndpoint(dataDir);
     const socket = connect(socketPath(dataDir, address)).on('error', () => undefined);
@@ -65,7 +66,7 @@ export class LocalDialler {
       // With one frame per iteration, a worker and its host would take turns instead of working at the same time.
       const port = new SocketPort(open, { keepalive: this.#keepalive, frameMessagesMax: 32 });
       ownDials.get(name)?.pair(port);
-      return { port, member };
+      return { port, member, local: true };
     } catch (error) {
       socket.destroy();
       throw error;
