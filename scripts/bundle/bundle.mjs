@@ -159,12 +159,31 @@ async function modulesOf(order, ...names) {
   return new Set(modules.flatMap(([id, { renderedLength }]) => (renderedLength > 0 ? [id] : [])));
 }
 
+/**
+ * Grouping can create a cycle that the sources do not have. One file then reads a constant before it is initialized.
+ *
+ * @param {import('rolldown').RolldownOutput['output']} output
+ */
+function checkNoCycle(output) {
+  const imports = new Map(output.map((file) => [file.fileName, file.type === 'chunk' ? file.imports : []]));
+  /** @type {(file: string, importers: string[]) => void} */
+  const visit = (file, importers) => {
+    if (importers.includes(file)) throw new Error(`the bundle has an import cycle: ${[...importers, file].join(', ')}`);
+    for (const next of imports.get(file) ?? []) visit(next, [...importers, file]);
+    imports.delete(file);
+  };
+  for (const file of imports.keys()) visit(file, []);
+}
+
 /** @param {Order} order */
 async function bundleCode(order) {
   const [withoutStore, ofRecipes] = await Promise.all([
     modulesOf(order, 'client', 'socket.io', 'rate-limit'),
     modulesOf(order, 'recipes'),
   ]);
+  // The adapters run none of it, but modules that they share with the recipes import it.
+  const recipeArguments = path.join(root, 'packages/recipes/build/kernel/arguments.js');
+  const ofCommandLine = /[\\/]packages[\\/]cli[\\/]build[\\/]/;
   /** @type {import('rolldown').OutputOptions['codeSplitting']} */
   const codeSplitting = {
     // Else a module brings along all that its package exports.
@@ -179,8 +198,9 @@ async function bundleCode(order) {
         priority: 3,
       },
       // What the command line and a client without a replica need: they start often, and must not load a store.
-      { name: 'command-line', test: /[\\/]packages[\\/]cli[\\/]build[\\/]/, minShareCount: 2, priority: 3 },
-      { name: 'common', test: (id) => withoutStore.has(id), minShareCount: 2, priority: 2 },
+      { name: 'command-line', test: ofCommandLine, tags: ['$initial'], priority: 4 },
+      { name: (id) => (ofCommandLine.test(id) ? `cli-${path.parse(id).name}` : null), minShareCount: 2, priority: 3 },
+      { name: 'common', test: (id) => withoutStore.has(id) || id === recipeArguments, minShareCount: 2, priority: 2 },
       { name: 'recipe-code', test: (id) => ofRecipes.has(id), minShareCount: 2, priority: 1 },
       // `coterie serve` shares these with `coterie/etcd` and `coterie/console`. `import 'coterie'` must not load
       // them.
@@ -194,8 +214,9 @@ async function bundleCode(order) {
     const bundle = await rolldown({ ...inputOf({ ...order, entries }), cwd: root });
     // The declarations have the docs, the source maps the sources.
     const files = { dir: order.to, comments: false, entryFileNames: names, chunkFileNames: names };
-    await bundle.write({ ...files, codeSplitting, ...options });
+    const { output } = await bundle.write({ ...files, codeSplitting, ...options });
     await bundle.close();
+    checkNoCycle(output);
   };
   await Promise.all([
     write(order.entries, '[name].js', { format: 'esm', sourcemap: true }),

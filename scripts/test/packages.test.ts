@@ -43,6 +43,12 @@ it('the default exports of the integrations are functions in the CommonJS build'
   expect(printed.trim().split(',')).toEqual(entries.map(() => 'function'));
 });
 
+// The other quick tests run the command line from its sources.
+it('the built command prints its version', () => {
+  const printed = execFileSync(process.execPath, ['packages/coterie/dist/cli/main.js', '--version'], { cwd: root });
+  expect(String(printed).trim()).toBe(JSON.parse(fs.readFileSync(path.join(root, 'package.json'), 'utf8')).version);
+});
+
 describe('the packages of a release', () => {
   function workspace(manifests: Record<string, object>): ReturnType<typeof publicPackages> {
     const root = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-workspace-'));
