@@ -80,7 +80,7 @@ export function supports(system: string, cell: Cell): boolean {
   if (ofOneHost) return false;
   if (system === 'floor') return cell.case === 'put';
   // A user's cluster may compact the revision that an old read needs.
-  if (system === 'urls') return cell.case !== 'members' && cell.later === undefined && cell.keys < large.keys;
+  if (system === 'urls') return cell.case !== 'members' && cell.later === undefined && !cell.case.endsWith('-large');
   if (cell.later?.unrelated === older.later.unrelated) return system === 'coterie';
   // etcd's API has no such consistency level.
   return cell.case !== 'get-lease' || system === 'coterie' || system === 'coterie-remote';
