@@ -19,7 +19,13 @@ export function paceRequests(socket: Socket): void {
     state = 'released';
     socket.resume();
   };
+  const isHandedOver = (): boolean => (socket as { parser?: unknown }).parser === null;
   const onData = (chunk: Buffer): void => {
+    // Deno's parser keeps reading the socket directly, so the first chunk here comes after an upgrade.
+    if (isHandedOver()) {
+      socket.off('data', onData);
+      return;
+    }
     let at = 0;
     // Node pauses the socket while a request or a response is backed up.
     while (at < chunk.length && state !== 'waiting' && !socket.isPaused() && !socket.destroyed) {
@@ -27,7 +33,7 @@ export function paceRequests(socket: Socket): void {
       state = turn === undefined ? 'reading' : 'waiting';
       if (turn === undefined) parse(chunk.subarray(at, (at = endOfSlice(chunk, at))));
       else void turn.then(release);
-      if ((socket as { parser?: unknown }).parser !== null) continue;
+      if (!isHandedOver()) continue;
       // Node has handed the socket over. A client must wait for the upgrade before it sends more.
       socket.off('data', onData);
       if (at < chunk.length) socket.destroy();
