@@ -243,6 +243,8 @@ async function bundleTypes({ from, to, typed, commonJs, whole }) {
     format: 'esm',
     entryFileNames: '[name].d.ts',
     chunkFileNames: 'shared.d.ts',
+    // Otherwise entries that only re-export are merged, and one imports the optional libraries of all the others.
+    experimentalMinChunkSize: 0,
     // A user's declaration file can name an inferred type only if the compiler has seen an entry that exports it.
     banner: ({ name }) => (name === 'client' || name === 'recipes' ? "import './index.js';" : ''),
   });
