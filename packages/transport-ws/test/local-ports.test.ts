@@ -34,7 +34,7 @@ describe.each([
     await server.start(dataDir, 'x');
     const { port: client } = await dialler.dial(new AbortController().signal);
     expect(ownDials.size).toBe(0);
-    return { client, host, server };
+    return { client: client as Port, host, server };
   }
 
   it(`writes ${frames} frames for 40 messages, and delivers them in order before the close`, async () => {
