@@ -1,5 +1,6 @@
 import { freePort } from '@coterie/examples/free-ports';
 import { afterAll, describe, test } from 'vitest';
+import { connect } from '../../src/index.js';
 import { collectWarnings, kinds, secret, Site, type Handle } from './handles.js';
 
 interface Mistake {
@@ -42,7 +43,7 @@ const mistakes: Record<string, Mistake> = {
   'a lost quorum': {
     async make(site, open) {
       const [other, kv] = await Promise.all([site.other(1), open()]);
-      await kv.put('k', 'v');
+      await kv.put('k', 'v', { timeoutMs: 30_000 });
       await other.close();
       return kv;
     },
@@ -51,8 +52,12 @@ const mistakes: Record<string, Mistake> = {
   },
   'a member that was removed': {
     async make(site, open) {
-      const [other, kv] = await Promise.all([site.other(1), open()]);
-      await kv.put('k', 'v');
+      // The other member has no room for the handle. One that had moved there would rightly name only that outage.
+      const other = await site.other(1, { listen: { ...site.options(1).listen, limits: { maxClients: 1 } } });
+      const urls = [site.peers[site.names[1]!]!];
+      site.keep(await connect({ urls, cluster: { id: 'handles', secret }, logger: false }));
+      const kv = await open();
+      await kv.put('k', 'v', { timeoutMs: 30_000 });
       // An idle client looks for no other member.
       await kv.lease({ ttlMs: 60_000 });
       await other.members.remove(site.names[0]!);
