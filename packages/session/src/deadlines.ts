@@ -5,13 +5,21 @@ import type { Clock } from '@coterie/raft';
 /** The precision of deadlines: a call may end this much late. */
 const sweepMs = 10;
 
-interface Waiting {
-  readonly deadlineMs: number;
-  readonly what: string;
-  readonly timeoutMs: number;
-  readonly end: (error: CoterieError) => void;
+/**
+ * A class, because V8 pretenures object literals: if most objects of a literal survive one young collection, as in a
+ * burst of calls, it allocates all later ones in the old generation. There each keeps its call's closures and promises
+ * alive until a full collection, which halves the rate of reads for the life of the process.
+ */
+class Waiting {
   previous: Waiting | undefined;
   next: Waiting | undefined;
+
+  constructor(
+    readonly deadlineMs: number,
+    readonly what: string,
+    readonly timeoutMs: number,
+    readonly end: (error: CoterieError) => void,
+  ) {}
 }
 
 /**
@@ -53,7 +61,7 @@ export class Deadlines {
       invariant(timeoutMs >= 0, 'a timeout is not negative, which would wait forever');
       let settled = false;
       let unlisten: (() => void) | undefined;
-      const held: { giveUp?: (() => void) | undefined } = {};
+      let giveUp: (() => void) | undefined = undefined;
       const finish = (): boolean => {
         if (settled) return false;
         settled = true;
@@ -63,16 +71,13 @@ export class Deadlines {
       };
       const end = (error: CoterieError): void => {
         if (!finish()) return;
-        held.giveUp?.();
+        giveUp?.();
         reject(error);
       };
-      const waiting: Waiting | undefined =
-        timeoutMs > 0
-          ? { deadlineMs: this.#clock.now() + timeoutMs, what, timeoutMs, end, previous: undefined, next: undefined }
-          : undefined;
+      const waiting = timeoutMs > 0 ? new Waiting(this.#clock.now() + timeoutMs, what, timeoutMs, end) : undefined;
       if (waiting !== undefined) this.#add(waiting);
       if (signal !== undefined) unlisten = onceAborted(signal, () => end(this.#aborted(what, signal)));
-      held.giveUp = begin(
+      giveUp = begin(
         (value) => {
           if (finish()) resolve(value);
         },

@@ -15,6 +15,13 @@ export interface Freshness {
 
 type Lifecycle = Pick<PeerLifecycle, 'stage' | 'shownRevision' | 'status'>;
 
+/** A class, so that V8 does not pretenure it after a burst of reads. See `Waiting` in `Deadlines`. */
+class Waiter implements ReadWaiter {
+  cancelled = false;
+
+  constructor(readonly settle: ReadWaiter['settle']) {}
+}
+
 /** Delays a read until the replica meets the requested consistency. */
 export class ReadGate {
   readonly #lifecycle: Lifecycle;
@@ -103,14 +110,11 @@ export class ReadGate {
   /** Gets a read index from the leader, and waits until the local replica has applied it. */
   confirm(what: string, replica: Replica, control: CallControl, policy: ReadPolicy = 'index'): Promise<undefined> {
     return this.#deadlines.run<undefined>(what, control, this.#requestTimeoutMs, (resolve, reject) => {
-      const waiter: ReadWaiter = {
-        cancelled: false,
-        settle: (error) => {
-          if (error === undefined) resolve(undefined);
-          // The reason why the peer stopped is more useful than the read's own error.
-          else reject(this.#lifecycle.stage.refusal ?? error);
-        },
-      };
+      const waiter = new Waiter((error) => {
+        if (error === undefined) resolve(undefined);
+        // The reason why the peer stopped is more useful than the read's own error.
+        else reject(this.#lifecycle.stage.refusal ?? error);
+      });
       replica.node.read(waiter, policy);
       return () => (waiter.cancelled = true);
     });
