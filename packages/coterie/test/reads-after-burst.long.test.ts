@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 const entry = new URL('../dist/index.js', import.meta.url).href;
 
 // V8 decides once per object literal whether to pretenure it, at the first collection of a young generation of full
-// size. The flags and the forced collection put that moment inside the burst, where an application meets it by chance.
+// size. The flags and the forced collection put that moment inside the burst, which is random in an application.
 const flags = ['--expose-gc', '--min-semi-space-size=16', '--max-semi-space-size=16', '--input-type=module'];
 const program = `
   import { GCProfiler } from 'node:v8';
