@@ -26,7 +26,7 @@ function withoutComments(text, file) {
 
 /**
  * The files by which a built package runs and types what it exports: everything that its entries lead to, but no source
- * map, and of the suites for tests (`./testing`) the declarations only.
+ * map. The entries for tests are included, because releases are compared on their own `createTestCluster`.
  *
  * @param {string} folder of the package
  * @returns {Map<string, Buffer>} by their paths below it
@@ -39,12 +39,11 @@ export function buildFiles(folder) {
   const found = new Map([['package.json', Buffer.from(text)]]);
   const internal = Object.values(manifest.imports ?? {}).flatMap((targets) => Object.values(targets));
   const waiting = [...Object.values(manifest.bin ?? {}), ...internal.filter((file) => /^\.\/dist\/.*\.js$/.test(file))];
-  for (const [entry, target] of Object.entries(manifest.exports ?? {})) {
+  for (const target of Object.values(manifest.exports ?? {})) {
     const types = typesOf(target);
     const code = typeof target === 'string' ? target : target['default'];
     if (types !== undefined && fs.existsSync(path.join(folder, types))) waiting.push(types);
-    // The store of 0.2.0 imports the simulated disk from the log's testing entry.
-    if (code !== undefined && (entry !== './testing' || manifest.name === '@coterie/wal')) waiting.push(code);
+    if (code !== undefined) waiting.push(code);
   }
   for (let next = waiting.pop(); next !== undefined; next = waiting.pop()) {
     const file = path.posix.normalize(next);

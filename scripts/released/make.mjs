@@ -5,11 +5,14 @@
 //
 // - `build.br`, the packages as they run; `data.br`, data directories and backups that they wrote, with what they read
 //   of them; `manifest.json`, the rest
+//
+// With `--build-only`, it repacks `build.br` and keeps the other two.
 import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { parseArgs } from 'node:util';
 import { filesBelow, pack } from '@coterie/test-support/archive';
 import { packagesIn } from '@coterie/test-support/exported-names';
 import { checkout, fixture, linkDependencies } from '../../packages/coterie/test/released/released-build.mjs';
@@ -52,10 +55,15 @@ function linkModules(from, to) {
  * @param {number} level its newest feature level
  */
 function writeData(folder, level) {
-  for (const program of ['write-data.mjs', 'content.mjs', 'recipe-state.mjs', 'feature-state.mjs', 'queue-state.mjs'])
+  const states = ['recipe', 'feature', 'queue', 'machine'].map((name) => `${name}-state.mjs`);
+  for (const program of ['write-data.mjs', 'content.mjs', ...states])
     fs.copyFileSync(path.join(checkout, 'packages/coterie/test/released', program), path.join(folder, program));
   const data = path.join(folder, 'data');
-  const newer = [...(level >= 6 ? ['grown'] : []), ...(level >= 7 ? ['queues'] : [])];
+  const newer = [
+    ...(level >= 6 ? ['grown'] : []),
+    ...(level >= 7 ? ['queues'] : []),
+    ...(level >= 8 ? ['machine'] : []),
+  ];
   for (const kind of ['store', 'solo', 'killed', 'cluster', 'recipes', ...newer]) {
     const { status, signal } = spawnSync(process.execPath, ['write-data.mjs', kind, data], {
       cwd: folder,
@@ -67,8 +75,12 @@ function writeData(folder, level) {
   return data;
 }
 
-/** @param {string} given @param {string | undefined} name its version, if package.json has another */
-async function make(given, name) {
+/**
+ * @param {string} given
+ * @param {string | undefined} name its version, if package.json has another
+ * @param {boolean} buildOnly
+ */
+async function make(given, name, buildOnly) {
   const commit = git('rev-parse', '--verify', `${given}^{commit}`);
   const release = commit.slice(0, 7);
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-release-'));
@@ -80,6 +92,7 @@ async function make(given, name) {
     for (const name of packagesIn(modules)) {
       for (const [file, content] of buildFiles(path.join(modules, name))) files.set(`${name}/${file}`, content);
     }
+    if (buildOnly) return fs.writeFileSync(fixture(release, 'build.br'), pack(files));
     const installed = path.join(folder, 'installed');
     for (const [file, content] of files) {
       fs.mkdirSync(path.dirname(path.join(installed, 'node_modules', file)), { recursive: true });
@@ -104,8 +117,9 @@ async function make(given, name) {
   }
 }
 
-const [commit, version, ...rest] = process.argv.slice(2);
+const { values, positionals } = parseArgs({ allowPositionals: true, options: { 'build-only': { type: 'boolean' } } });
+const [commit, version, ...rest] = positionals;
 if (commit === undefined || rest.length > 0) {
-  console.error('usage: node scripts/released/make.mjs COMMIT [VERSION]');
+  console.error('usage: node scripts/released/make.mjs COMMIT [VERSION] [--build-only]');
   process.exitCode = 2;
-} else await make(commit, version);
+} else await make(commit, version, values['build-only'] === true);

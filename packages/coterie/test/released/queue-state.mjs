@@ -25,8 +25,23 @@ export async function leaveJobs(build, kv, name) {
   });
   for (let tries = 0; tries < 100; tries++) {
     const { waiting, delayed, active, failed } = await queue.counts();
-    if (waiting === 1 && delayed === 3 && active === 1 && failed === 1) return;
+    if (waiting === 1 && delayed === 3 && active === 1 && failed === 1) return leaveLookAlike(kv, name);
     await sleep(10);
   }
   throw new Error(`the jobs of ${name} did not reach their states`);
+}
+
+/**
+ * An application's key with a TTL that is named like a delayed job. From level 8 it expires, and a job moves.
+ *
+ * @param {import('coterie').Kv} kv
+ * @param {string} name
+ */
+async function leaveLookAlike(kv, name) {
+  for await (const { key } of kv.iterate({ all: true })) {
+    if (!key.includes('/delayed/')) continue;
+    await kv.put(`look-alike/${name}${key.slice(key.indexOf('/delayed/'))}`, 'no job', { ttlMs: returnMs });
+    return;
+  }
+  throw new Error('there is no delayed job');
 }

@@ -6,7 +6,7 @@ import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { createQueue, openPeer, restoreBackup, type Kv } from '../../src/index.js';
 import { unpack } from '@coterie/test-support/archive';
-import { fixture, releasesWithQueues } from './released-build.mjs';
+import { fixture, releasesWithMachines, releasesWithQueues } from './released-build.mjs';
 
 const cluster = { id: 'released', solo: true } as const;
 
@@ -27,12 +27,17 @@ async function drain(kv: Kv, name: string): Promise<void> {
   expect(await queue.cancel('tomorrow')).toBe(true);
 }
 
-const drainAll = (kv: Kv): Promise<unknown> => Promise.all([drain(kv, 'checkpointed'), drain(kv, 'logged')]);
-
 describe.concurrent.each(releasesWithQueues)('waiting, delayed, running and failed jobs of %s', (release) => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-queues-'));
   beforeAll(() => unpack(fixture(release, 'data.br'), folder));
   afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
+
+  async function drainAll(kv: Kv): Promise<void> {
+    const lookAlikes = () => kv.count({ prefix: 'look-alike/' });
+    expect(await lookAlikes()).toBe(releasesWithMachines.includes(release) ? 2 : 0);
+    await Promise.all([drain(kv, 'checkpointed'), drain(kv, 'logged')]);
+    await vi.waitFor(async () => expect(await lookAlikes()).toBe(0), 20_000);
+  }
 
   test('run on a peer that was killed', async () => {
     await using peer = await openPeer({ name: 'queues', dataDir: path.join(folder, 'queues'), cluster });

@@ -25,6 +25,9 @@ export const releasesWithJoins = releases.slice(2);
 /** The releases that have job queues and `history()`: 0.4.0 and later. */
 export const releasesWithQueues = releases.slice(3);
 
+/** The releases that have `openStateMachine` and feature level 8: 0.5.0 and later. */
+export const releasesWithMachines = releases.slice(4);
+
 /** @param {string} release */
 function madeAt(release) {
   return Date.parse(JSON.parse(fs.readFileSync(fixture(release, 'manifest.json'), 'utf8')).committed);

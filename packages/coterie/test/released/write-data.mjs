@@ -1,5 +1,5 @@
 // Runs on the released build, which its folder holds: writes one kind of data directory and, beside it, what was read
-// of it last. `node write-data.mjs store|solo|killed|cluster|recipes|grown|queues FOLDER`
+// of it last. `node write-data.mjs store|solo|killed|cluster|recipes|grown|queues|machine FOLDER`
 import { openStore } from '@coterie/mvcc';
 import * as coterie from 'coterie';
 import { once } from 'node:events';
@@ -8,6 +8,7 @@ import net from 'node:net';
 import path from 'node:path';
 import { describe, fill, goOn } from './content.mjs';
 import { writeFeatures } from './feature-state.mjs';
+import { machineNames, openList } from './machine-state.mjs';
 import { leaveJobs } from './queue-state.mjs';
 import { holdRecipes } from './recipe-state.mjs';
 
@@ -142,6 +143,19 @@ const kinds = {
     );
     // From another peer, because a backup writes a checkpoint.
     await source.backup(fs.createWriteStream(at('queues.backup')));
+    die();
+  },
+  /** A state machine with a snapshot and later commands in its log. One member closed early, and two were killed. */
+  async machine() {
+    const build = await import('coterie/state-machine');
+    const ports = await freePorts(machineNames.length);
+    const [a, b] = await Promise.all(machineNames.map((name) => openList(build, at('machine'), name, ports)));
+    for (let n = 0; n < 50; n++) {
+      if (n === 45) await b?.machine.close();
+      await a?.machine.read();
+      await a?.machine.propose(`command ${n}`);
+    }
+    keep('machine', a?.state.commands);
     die();
   },
 };
