@@ -33,7 +33,7 @@ describe.concurrent.each(releasesWithQueues)('waiting, delayed, running and fail
   afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
 
   async function drainAll(kv: Kv): Promise<void> {
-    const lookAlikes = () => kv.count({ prefix: 'look-alike/' });
+    const lookAlikes = async () => (await kv.range({ prefix: 'look-alike/' })).entries.length;
     expect(await lookAlikes()).toBe(releasesWithMachines.includes(release) ? 2 : 0);
     await Promise.all([drain(kv, 'checkpointed'), drain(kv, 'logged')]);
     await vi.waitFor(async () => expect(await lookAlikes()).toBe(0), 20_000);
