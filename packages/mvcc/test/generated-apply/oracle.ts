@@ -22,6 +22,7 @@ const sum = <T>(items: readonly T[], of: (item: T) => number): number => items.r
 const usedBy = (entries: readonly RawEntry[], prefix: string): number =>
   sum(entries, (entry) => (entry.key.startsWith(prefix) ? bytesOf(entry) : 0));
 const jobName = /\/(waiting|delayed|running)\/[0-9a-f]{24}(\/[^/]+)\/\d\.job$/;
+const isNamedAsLeasedJob = (key: string): boolean => /^[dr]/.test(jobName.exec(key)?.[1] ?? '');
 /** A key with a job's name, without the parts that a move changes. */
 const jobOf = (key: string): string => key.replace(jobName, '\u0100$2');
 
@@ -37,6 +38,8 @@ export interface Context {
  */
 export class Oracle {
   readonly model = new NaiveModel();
+  /** Every key that was ever seen on a lease, by the lease's id. */
+  readonly #everAttached = new Map<number, Set<string>>();
   readonly #note: (event: string) => void;
 
   constructor(note: (event: string) => void) {
@@ -45,7 +48,7 @@ export class Oracle {
 
   /** Below level 7 nothing is a job. At level 7 the name decides. The rise to level 8 records what was so before. */
   inferJobs(level: number): void {
-    const named = this.model.live.filter(({ key, lease }) => lease !== 0 && /^[dr]/.test(jobName.exec(key)?.[1] ?? ''));
+    const named = this.model.live.filter(({ key, lease }) => lease !== 0 && isNamedAsLeasedJob(key));
     this.model.leases.jobs = new WeakSet(level < featureLevels.counters ? [] : named);
   }
 
@@ -96,6 +99,7 @@ export class Oracle {
       const actual = [state.leases.usage(id), state.leases.keysOf(id)];
       checkSame(actual, [usage, its.map(({ key }) => key)], "the leases are the model's");
     }
+    this.#checkJobMarks(state);
     const { count, ownCount, keyBytes } = state.leases;
     checkSame(
       [state.revision, state.compactRevision, state.content.keys, count, ownCount, keyBytes],
@@ -109,6 +113,21 @@ export class Oracle {
       checkSame(used, usedBy(counted, prefix), 'quotas equal a recount');
     }
     check(quotas.length <= limits.quotas + 1 && state.sessions.size <= limits.sessions, 'tables keep their limits');
+  }
+
+  /** A mark that outlives its key is in no checkpoint, so only a replica that has not restarted would act on it. */
+  #checkJobMarks(state: ReplicatedState): void {
+    const { live, leases } = this.model;
+    const recorded = state.featureLevel >= featureLevels.jobRecords;
+    const isJob = (entry: RawEntry): boolean => (recorded ? leases.jobs.has(entry) : isNamedAsLeasedJob(entry.key));
+    for (const { id } of leases.all) {
+      const its = live.filter(({ lease }) => lease === id);
+      const seen = new Set([...(this.#everAttached.get(id) ?? []), ...its.map(({ key }) => key)]);
+      this.#everAttached.set(id, seen);
+      const marked = [...seen].filter((key) => state.leases.isJob(id, key)).sort();
+      const jobs = its.filter(isJob).map(({ key }) => key);
+      checkSame(marked, jobs, "a lease's jobs are the model's");
+    }
   }
 
   #sizesExceeded(request: KeyRequest, ran: readonly Ran[], events: Events): string[] {
