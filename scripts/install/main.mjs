@@ -15,7 +15,7 @@ import { entryPoints, loadedCode } from './entry-points.mjs';
 import { Folder, root, thisRuntime, tsc } from './folder.mjs';
 import { inJest, inNode, libraries } from './integrations.mjs';
 import { inNext, underYarn } from './other-tools.mjs';
-import { gitFlags, readmeProgram, readmePrograms } from './readme.mjs';
+import { gitFlags, readmeFragments, readmeProgram, readmePrograms } from './readme.mjs';
 import { standAlone } from './stand-alone.mjs';
 import { testRunners } from './test-runners.mjs';
 import { threeProcesses } from './three-processes.mjs';
@@ -23,8 +23,11 @@ import { standAlonePackages } from './workspace.mjs';
 
 /** Declarations stand on their own: strict, every declaration file checked, with nothing else installed. */
 async function compile(/** @type {Folder} */ folder) {
-  for (const { name } of readmePrograms) folder.write(`${name}.mts`, await readmeProgram(name));
-  const files = readmePrograms.map(({ name }) => `${name}.mts`);
+  const programs = await Promise.all(readmePrograms.map(({ name }) => readmeProgram(name)));
+  const files = [...programs, ...readmeFragments()].map((program, i) => {
+    folder.write(`readme-${i}.mts`, program);
+    return `readme-${i}.mts`;
+  });
   const strict = ['--noEmit', '--strict', '--skipLibCheck', 'false', '--target', 'es2022', '--types', 'node'];
   folder.run(process.execPath, tsc, ...strict, '--module', 'nodenext', ...files);
   folder.run(process.execPath, tsc, ...strict, '--module', 'esnext', '--moduleResolution', 'bundler', ...files);
@@ -78,9 +81,11 @@ async function tryOut(how, folder, specs) {
   folder.npm('install', '--no-audit', '--no-fund', ...specs);
   say(`installed in ${((Date.now() - started) / 1000).toFixed(0)} s`);
   say(repack(folder));
-  folder.npm('install', '--no-audit', '--no-fund', '--save-dev', '@types/node@20');
-  await compile(folder);
-  say('its types compile');
+  for (const types of ['@types/node@latest', '@types/node@20']) {
+    folder.npm('install', '--no-audit', '--no-fund', '--save-dev', types);
+    await compile(folder);
+    say(`its types compile with ${types}`);
+  }
   for (const { name, prints } of readmePrograms) {
     folder.write(`${name}.mjs`, await readmeProgram(name));
     const printed = folder.run(node, `${name}.mjs`);

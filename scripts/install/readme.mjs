@@ -20,6 +20,12 @@ export async function readmeProgram(name) {
   return written.reduce((text, port, i) => text.replaceAll(port, String(free[i])), program);
 }
 
+/** The README's samples that continue its first program, each with that program's imports. */
+export function readmeFragments() {
+  const imports = /^import .*\n/m.exec(readme())?.[0];
+  return [...readme().matchAll(/^```[jt]s\n([\s\S]*?)^```/gm)].map(([, code]) => `${imports}${code}`);
+}
+
 /** What the README gives `npm install` beside the address of the repository. */
 export function gitFlags() {
   const flags = /^npm install (.*?) ?git\+/m.exec(readme())?.[1];

@@ -49,7 +49,9 @@ export interface TracedCommit {
 }
 
 /** Events around calls. Check `hasSubscribers` before building a message. */
-export const callChannel = tracingChannel<unknown, TracedCall>('coterie.call');
+// Newer versions of @types/node swap the two type parameters, and refuse `unknown` as the first.
+// eslint-disable-next-line @typescript-eslint/no-explicit-any -- the only type that fits any store in both orders
+export const callChannel = tracingChannel<any, TracedCall>('coterie.call');
 /** Publishes a {@link TracedCommit} for each log entry with traced writes. */
 export const commitChannel = channel('coterie.commit');
 
