@@ -1,0 +1,43 @@
+import { exportedNames, type ExportedNames } from '@coterie/test-support/exported-names';
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { standAlonePackages } from '../../../../scripts/install/workspace.mjs';
+import { checkout, installRelease, releases } from './released-build.mjs';
+
+/**
+ * The public names that the next release adds, as `import path: name`. Each is a promise, so add only what users need.
+ * Empty the list when that release is stored.
+ */
+const additions: string[] = [];
+
+/** The names in the packages that users install. */
+function publicNames(all: ExportedNames): string[] {
+  const installed = ['coterie', ...standAlonePackages().map(({ name }) => name)];
+  return Object.entries(all)
+    .filter(([entry]) => installed.some((name) => `${entry}/`.startsWith(`${name}/`)))
+    .flatMap(([entry, names]) => Object.keys(names).map((name) => `${entry}: ${name}`));
+}
+
+function namesOf(release: string): ExportedNames {
+  const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-exports-'));
+  onTestFinished(() => fs.rmSync(folder, { recursive: true, force: true }));
+  installRelease(release, folder);
+  return exportedNames(path.join(folder, 'node_modules'));
+}
+
+function addedNames(was: ExportedNames, now: ExportedNames): string[] {
+  const released = new Set(publicNames(was));
+  return publicNames(now).filter((name) => !released.has(name));
+}
+
+test('every public name is released or a listed addition', () => {
+  const now = exportedNames(path.join(checkout, 'node_modules'));
+  expect(addedNames(namesOf(releases.at(-1)!), now).sort()).toEqual(additions.toSorted());
+});
+
+test('it notices a helper that `export *` made public in 0.5.0', () => {
+  const added = addedNames(namesOf('34cc108'), namesOf('84e042c'));
+  expect(added).toEqual(expect.arrayContaining(['coterie/mvcc: inTurn', '@coterie/mvcc: inTurn']));
+});
