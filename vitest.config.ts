@@ -39,7 +39,7 @@ const exhaustive = [
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];
 const long = '**/*.long.test.ts';
 const released =
-  'packages/coterie/test/released/{data,features,queues,programs,queue-upgrade,state-machine}.long.test.ts';
+  'packages/coterie/test/released/{data,exports,features,queues,programs,queue-upgrade,state-machine}.long.test.ts';
 const slow = [long, ...exhaustive];
 const installed = ['**/node_modules/**', '**/dist/**'];
 const afterOthers = { maxWorkers: 2, sequence: { groupOrder: 1 } };
