@@ -38,8 +38,10 @@ const exhaustive = [
 ];
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];
 const long = '**/*.long.test.ts';
-const released =
-  'packages/coterie/test/released/{data,exports,features,queues,programs,queue-upgrade,state-machine}.long.test.ts';
+const released = [
+  'packages/coterie/test/released/{data,features,queues,programs,queue-upgrade,state-machine}.long.test.ts',
+  'scripts/test/exports.long.test.ts',
+];
 const slow = [long, ...exhaustive];
 const installed = ['**/node_modules/**', '**/dist/**'];
 const afterOthers = { maxWorkers: 2, sequence: { groupOrder: 1 } };
@@ -61,9 +63,9 @@ export default defineConfig({
       // Searches that are alike on every platform. `npm test` has no time for them, but CI runs all of them.
       { extends: true, test: { name: 'exhaustive', include: exhaustive, isolate: false } },
       // Minutes, and not for every change.
-      { extends: true, test: { name: 'long', include: [long], exclude: [released, ...installed], ...afterOthers } },
+      { extends: true, test: { name: 'long', include: [long], exclude: [...released, ...installed], ...afterOthers } },
       // The long tests that CI always runs: released data and programs work, and the last release can be upgraded.
-      { extends: true, test: { name: 'released', include: [released], ...afterOthers } },
+      { extends: true, test: { name: 'released', include: released, ...afterOthers } },
     ],
     coverage: {
       provider: 'v8',

@@ -12,7 +12,7 @@ test.each(releasesWithMachines)('a killed state machine of %s opens from its sna
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-machine-'));
   onTestFinished(() => fs.rmSync(folder, { recursive: true, force: true }));
   unpack(fixture(release, 'data.br'), folder);
-  const acknowledged = JSON.parse(fs.readFileSync(path.join(folder, 'machine.json'), 'utf8'));
+  const acknowledged: string[] = JSON.parse(fs.readFileSync(path.join(folder, 'machine.json'), 'utf8'));
   const ports = await freePorts(machineNames.length);
   const members = await Promise.all(machineNames.map((name) => openList(current, `${folder}/machine`, name, ports)));
   onTestFinished(async () => {

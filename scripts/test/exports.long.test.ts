@@ -3,8 +3,8 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { standAlonePackages } from '../../../../scripts/install/workspace.mjs';
-import { checkout, installRelease, releases } from './released-build.mjs';
+import { standAlonePackages } from '../install/workspace.mjs';
+import { checkout, installRelease, releases } from '../../packages/coterie/test/released/released-build.mjs';
 
 /**
  * The public names that the next release adds, as `import path: name`. Each is a promise, so add only what users need.
