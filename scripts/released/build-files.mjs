@@ -26,7 +26,7 @@ function withoutComments(text, file) {
 
 /**
  * The files by which a built package runs and types what it exports: everything that its entries lead to, but no source
- * map. The entries for tests are included, because releases are compared on their own `createTestCluster`.
+ * map. The entries for tests are included, so that a test can use a release's own `createTestCluster`.
  *
  * @param {string} folder of the package
  * @returns {Map<string, Buffer>} by their paths below it
