@@ -1,6 +1,7 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import { directoryError, type DataDirPorts } from '@coterie/mvcc';
 import { encodeConfChange, RaftNode, type Entry, type LoadedLog, type NodeParts } from '@coterie/raft';
+import type { SnapshotMeta, SnapshotSink } from '@coterie/raft';
 import type { Logger } from '@coterie/transport-ws';
 import { storageError, Wal } from '@coterie/wal';
 import { promisify, types } from 'node:util';
@@ -40,8 +41,10 @@ export class Member<Result> implements ReplicatedStateMachine<Result> {
   static async open<R>(options: StateMachineOptions<R>, disk: DataDirPorts, parts: Parts): Promise<Member<R>> {
     const member = new Member(options, parts);
     try {
-      await member.#load(disk);
+      const start = await member.#load(disk);
       await member.#listen();
+      // Nothing is awaited after this, so the caller has its handle before the node's first event calls `apply`.
+      start();
       return member;
     } catch (error) {
       await member.close();
@@ -86,7 +89,8 @@ export class Member<Result> implements ReplicatedStateMachine<Result> {
     void this.close();
   }
 
-  async #load(disk: DataDirPorts): Promise<void> {
+  /** Restores the last snapshot. @returns a function that starts the node, or its bootstrap */
+  async #load(disk: DataDirPorts): Promise<() => void> {
     disk.files.mkdir(disk.dir);
     const lock = await disk.lock?.take(disk.dir);
     this.#releases.push(() => lock?.release());
@@ -112,8 +116,8 @@ export class Member<Result> implements ReplicatedStateMachine<Result> {
       this.#node = new RaftNode({ ...this.#parts, options, id, loaded, storage, ...ports, observer });
       log.entries = [];
     };
-    if (bootstrapped) run(log);
-    else this.#bootstrap = () => void this.#found(storage, log, run).catch((error: unknown) => this.#fail(error));
+    const bootstrap = (): void => void this.#found(storage, log, run).catch((error: unknown) => this.#fail(error));
+    return bootstrapped ? () => run(log) : () => (this.#bootstrap = bootstrap);
   }
 
   /** Writes the first entries, unless an earlier process has. They are equal on all members, and so committed. */
@@ -139,7 +143,7 @@ export class Member<Result> implements ReplicatedStateMachine<Result> {
       clusterId: cluster.id,
       onMessages: (_from, messages) => this.#node?.receive(messages),
       onBytes: (_from, bytes) => this.#node?.receiveForwarded(bytes),
-      onSnapshot: (from, meta) => this.#node?.receiveSnapshot(from, meta) ?? Promise.reject(new Error('not running')),
+      onSnapshot: (from, meta) => this.#receiveSnapshot(from, meta),
       onUnreachable: (id, reason) => {
         this.#current.delete(this.#roster.nameOf(id));
         if (id === this.#node?.leader && this.#link === 'up') this.#link = 'unknown';
@@ -154,6 +158,17 @@ export class Member<Result> implements ReplicatedStateMachine<Result> {
     this.#stop.signal.throwIfAborted();
     const timer = clock.setInterval(() => this.#tick(), options.heartbeatMs);
     this.#releases.push(() => clock.clearInterval(timer));
+  }
+
+  /** The leader repeats a broken transfer. A member that cannot keep the snapshot stops, as it does for its own. */
+  async #receiveSnapshot(from: number, meta: SnapshotMeta): Promise<SnapshotSink> {
+    if (this.#node === undefined) throw new Error('not running');
+    const refused = (error: unknown): never => {
+      if (hasCode(error, 'ERR_TOO_LARGE') || hasCode(error, 'ERR_STORAGE')) this.#fail(error);
+      throw error;
+    };
+    const sink = await this.#node.receiveSnapshot(from, meta).catch(refused);
+    return { ...sink, commit: () => sink.commit().catch(refused) };
   }
 
   #tick(): void {

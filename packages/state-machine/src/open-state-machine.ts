@@ -11,6 +11,7 @@ import { peersMax } from './roster.js';
 
 /**
  * Opens one member of a replicated state machine. It resolves once the member listens: calls then wait for a leader.
+ * `restore` may run before that, and `apply` only afterwards.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT before anything is written; ERR_DATA_DIR_IN_USE, ERR_DATA_DIR_MISMATCH,
  *   ERR_CORRUPT, ERR_STORAGE, ERR_LISTEN

@@ -9,6 +9,7 @@ async function disturb(world: World, steps: number, mayWipe: (name: string) => b
   network.setFaults({ loss: 0.02, tail: 0.05, reconnect: 0.02 });
   for (let step = 0; step < steps; step++) {
     const [name, action] = [random.pick(world.names), random.nextInt(20)];
+    world.listenMs = random.pick([0, 10]);
     if (world.state(name) === 'failed')
       expect(world.member(name).status().error).toHaveProperty('code', 'ERR_DATA_DIR_MISMATCH');
     if ((world.state(name) ?? 'failed') === 'failed')

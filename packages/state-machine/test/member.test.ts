@@ -258,3 +258,16 @@ test('a restore that throws is named as the cause, and not taken for a damaged d
   const opening = world.start('a', { restore: () => void JSON.parse('{') });
   await expect(opening).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument: 'restore' });
 });
+
+test.each(['ERR_TOO_LARGE', 'ERR_STORAGE'])('a member that cannot accept a snapshot stops with %s', async (code) => {
+  const { world } = await started(30);
+  world.wipe('c');
+  const disk = world.disks.get('c')!;
+  disk.saboteur = (_operation, path) => (path.endsWith('received.tmp') ? { kind: 'error', code: 'EIO' } : undefined);
+  await world.start('c', { replace: true, limits: code === 'ERR_TOO_LARGE' ? { snapshotBytes: 10 } : {} });
+  await world.until(() => world.state('c') === 'failed');
+  await expect(world.member('c').read()).rejects.toMatchObject({ code });
+  disk.saboteur = undefined;
+  await world.start('c');
+  await world.check();
+});

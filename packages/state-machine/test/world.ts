@@ -34,6 +34,8 @@ export class World {
   readonly #violations: string[] = [];
   readonly #founders = new Set<string>();
   readonly #schedule = (ms: number, fn: () => void): void => this.time.schedule(ms, fn);
+  /** How long a transport takes to start, as when it derives a key or opens a tunnel. */
+  listenMs = 0;
   #proposed = 0;
 
   constructor(
@@ -64,6 +66,8 @@ export class World {
     const disk = this.disks.get(name)!;
     const own: Process = { transport: this.network.transport(), list: [], dead: false };
     this.running.set(name, own);
+    const listen = own.transport.start.bind(own.transport);
+    if (this.listenMs > 0) own.transport.start = (handler) => listen(handler).then(() => this.run(this.listenMs));
     const time = this.time.process(() => own.dead || disk.stopped);
     const schedule = (ms: number, fn: () => void): void => this.#schedule(ms, () => time.run(fn));
     const options: StateMachineOptions<number> = {
@@ -75,6 +79,7 @@ export class World {
       limits: { snapshotEntries: 5 },
       apply: (bytes) => {
         const [command, at] = [bytes.toString(), own.list.length];
+        if (own.member === undefined) this.#violations.push(`${name} applies before it is open`);
         if ((this.history[at] ??= command) !== command) this.#violations.push(`${name} diverges at ${at}`);
         return own.list.push(command) - 1;
       },
