@@ -26,7 +26,8 @@ export function onStopRequest(
   };
   for (const signal of signals) process.on(signal, listener);
   // PM2 passes its options in the environment. Elsewhere, a listener would consume the messages that arrive before the
-  // application listens.
+  // application listens. PM2 reads `PM2_KILL_USE_MESSAGE` in its daemon, whose environment a process in fork mode need
+  // not inherit, so the manual asks for it in both.
   const byMessage = process.env['shutdown_with_message'] === 'true' || Boolean(process.env['PM2_KILL_USE_MESSAGE']);
   let channel = byMessage ? (process.channel as Channel | undefined) : undefined;
   if (channel) process.on('message', onMessage);

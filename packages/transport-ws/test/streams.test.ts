@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
+import { Socket } from 'node:net';
 import { Duplex, PassThrough } from 'node:stream';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { socketOver } from '../src/connection/stream-socket.js';
 import type { Streams } from '../src/options.js';
 import { open, pause, until } from './ends.js';
@@ -42,4 +43,11 @@ it('stops reading a stream while its data is not consumed, and loses none at its
   await pause(20);
   expect(socket.bytesRead).toBeLessThan(100_000);
   expect(Buffer.concat(await socket.toArray()).length).toBe(1_000_000);
+});
+
+it("turns off Nagle's algorithm on a stream that is a TCP socket", () => {
+  const stream = new Socket();
+  const setNoDelay = vi.spyOn(stream, 'setNoDelay');
+  socketOver(() => stream).destroy();
+  expect(setNoDelay).toHaveBeenCalledWith(true);
 });

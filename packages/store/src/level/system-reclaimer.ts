@@ -86,6 +86,10 @@ export class Reclaimer {
    * `compactRange` merges each level into the next, so it leaves a table alone that has none above it. A flushed
    * memtable can become such a table, with all its garbage. So this flushes first, and then puts a table above the
    * whole range, by deleting a key at each end that cannot exist. Each of the three is a write for the fence.
+   *
+   * The two deletes usually fall between tables, so the first merge may drop them (`IsBaseLevelForKey`). A deeper table
+   * is then rewritten only if other keys above it overlap it. One that LevelDB moved down unmerged can keep its garbage
+   * until then.
    */
   async #compact({ start, end }: Span): Promise<void> {
     const level = this.#level;

@@ -60,6 +60,8 @@ class StreamSocket extends Duplex {
     if (this.destroyed) stream.destroy();
     if (stream.destroyed) throw stream.errored ?? new Error('it is closed');
     this.#setHold(this.#hold);
+    // ws does this only for the socket that it sees. Nagle's algorithm would delay small messages.
+    (stream as Partial<Socket>).setNoDelay?.(true);
     // After an orderly end, what is buffered here must still be read.
     stream.on('end', () => this.push(null)).on('close', () => stream.readableEnded || this.destroy());
     stream.resume().on('data', (chunk: Buffer) => {

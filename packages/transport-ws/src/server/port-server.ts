@@ -17,6 +17,8 @@ export class PortServer {
 
   /** @param plainToo with `tls`: also accepts plaintext connections */
   constructor(tls: TlsListenOptions | undefined, plainToo: boolean, timeoutMs: number) {
+    // Node enforces these timeouts only in a server that listens itself: not on the application's streams, nor behind
+    // `sorting`. The hello timer of `PendingConnections` covers every connection.
     const http = { headersTimeout: timeoutMs, requestTimeout: timeoutMs, maxHeaderSize: 8 << 10 };
     const secure = tls === undefined ? undefined : createHttpsServer({ handshakeTimeout: timeoutMs, ...tls, ...http });
     const plain = tls === undefined || plainToo ? createHttpServer(http) : undefined;
