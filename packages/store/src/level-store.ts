@@ -115,7 +115,8 @@ export class LevelStore implements Store {
 
   get diskWait(): number | undefined {
     const { prefetch, running, history, files } = this.#current;
-    if (prefetch.loading || files.store.unavailable !== undefined) return prefetch.steps;
+    if (prefetch.loading || files.store.unavailable !== undefined)
+      return prefetch.steps + (files.store.reopenSteps ?? 0);
     // A postponed checkpoint waits for free space, not for the disk.
     if (!this.overloaded || running === undefined) return undefined;
     return this.statistics.checkpoints + this.statistics.diskWrites + history.steps;

@@ -1,4 +1,5 @@
-import { appendFileSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { createHook } from 'node:async_hooks';
+import { appendFileSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '@coterie/raft/testing';
@@ -178,6 +179,17 @@ function flip(path: string, record: number, byte: number): void {
 test.each<[string, (member: Member) => void]>([
   ['a missing CURRENT', ({ level }) => rmSync(join(level, 'CURRENT'))],
   ['a missing MANIFEST', (member) => rmSync(manifestOf(member))],
+  [
+    'a missing table',
+    ({ level }) =>
+      renameSync(
+        join(
+          level,
+          readdirSync(level).find((name) => name.endsWith('.ldb'))!,
+        ),
+        join(level, 'moved.ldb'),
+      ),
+  ],
   ['a wrong length in the MANIFEST', (member) => flip(manifestOf(member), 2, 5)],
   ['a wrong checksum in the MANIFEST', (member) => flip(manifestOf(member), 2, 0)],
 ])('a reopening reports %s, and deletes no table', async (_, damage) => {
@@ -199,6 +211,29 @@ test('a reopening that hangs counts as waiting for the disk', async () => {
   await written;
   expect([state, member.failures]).toMatchObject([[false, expect.any(Number)], [{ code: 'ERR_STORAGE' }]]);
 });
+
+// In a busy process, each call takes an event-loop iteration.
+test.each([1, 40])(
+  'a reopening with %i tables pauses apply for a few disk calls, and shows progress',
+  async (tables) => {
+    const member = await new Member().open(MiB / 2);
+    await member.store.close();
+    const level = new ClassicLevel(member.level);
+    for (const key of keys('~', tables)) await level.del(key).then(() => level.compactRange('\0', '\0'));
+    await level.close();
+    await member.open(MiB / 2);
+    appendFileSync(join(member.level, 'LOG'), ' '.repeat(MiB));
+    const progress: number[] = [];
+    const init = (_id: number, type: string): void => {
+      const { diskWait } = member.store;
+      if (diskWait !== undefined && /^(FSREQ|FILEHANDLECLOSE|classic_level)/.test(type)) progress.push(diskWait);
+    };
+    const hook = createHook({ init }).enable();
+    await member.write(['c'], 1).finally(() => hook.disable());
+    expect(progress.length).toBeLessThan(25);
+    expect(new Set(progress).size).toBeGreaterThan(2);
+  },
+);
 
 test('MANIFEST and LOG stay bounded, and no read notices the reopenings or the compactions', async () => {
   const [member, random] = [await new Member().open(MiB / 2), new SeededRandom(1)];

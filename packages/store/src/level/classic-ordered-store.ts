@@ -243,6 +243,10 @@ class ClassicOrderedStore implements OrderedStore {
     return this.#reopening.unavailable;
   }
 
+  get reopenSteps(): number {
+    return this.#reopening.steps;
+  }
+
   trimJournals(growthBytes: number, hasSpace: Garbage['hasSpace']): Promise<void> {
     return this.#reopening.reopenBeyond(growthBytes, hasSpace);
   }

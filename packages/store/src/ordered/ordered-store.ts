@@ -112,6 +112,8 @@ export interface OrderedStore {
   trimJournals?(growthBytes: number, hasSpace: Garbage['hasSpace']): Promise<void>;
   /** Set during a part of `trimJournals`. Asynchronous reads wait for it, and callers of `getSync` must. */
   readonly unavailable?: Promise<void> | undefined;
+  /** Rises as the work behind `unavailable` makes progress. */
+  readonly reopenSteps?: number;
   /** Absent if the store has no files. */
   files?(): FileWalk;
   /** Waits for pending operations. Idempotent; a second call completes with the first. */

@@ -17,7 +17,8 @@ const checkedBytesMax = 16 * 1024 * 1024;
  * replaced is deleted.
  *
  * @param readBytesMax how many bytes of the newest tables are read, because an unreadable sector would kill the process
- *   inside LevelDB. Other tables only have to exist
+ *   inside LevelDB. Other tables only need the right size. With 0, they only have to exist, which takes no disk call
+ *   per table
  * @returns the MANIFEST's contents; undefined for a new store
  * @throws CoterieError ERR_CORRUPT; a system error if a file cannot be read
  */
@@ -28,9 +29,11 @@ export async function checkLevelFiles(directory: string, readBytesMax: number): 
   await checkLogs(directory, names, version);
   const budget = { checked: Math.min(checkedBytesMax, readBytesMax), read: readBytesMax };
   const piece = new Uint8Array(levelPieceBytes);
+  const present = new Set(names);
   for (const table of newestFirst([...version.tables].map(([number, { bytes }]) => ({ number, bytes })))) {
-    const name = [`${table.digits}.ldb`, `${table.digits}.sst`].find((possible) => names.includes(possible));
+    const name = [`${table.digits}.ldb`, `${table.digits}.sst`].find((possible) => present.has(possible));
     if (name === undefined) throw corruptLevel(`table ${table.digits} is missing`);
+    if (readBytesMax === 0) continue;
     const path = `${directory}/${name}`;
     const { size } = await stat(path);
     if (size !== table.bytes) throw corruptLevel(`table ${table.digits} has ${size} of ${table.bytes} bytes`);
