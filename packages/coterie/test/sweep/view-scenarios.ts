@@ -1,5 +1,6 @@
 import { IncomingMessage, ServerResponse } from 'node:http';
 import { Socket } from 'node:net';
+import { isDeepStrictEqual } from 'node:util';
 import * as coterie from '../../src/index.js';
 import { session, virtualClock, type App } from './app.js';
 import type { Scenario, Scenarios } from './run.js';
@@ -36,6 +37,40 @@ function limiter(mode: 'exact' | 'leased'): Scenario {
   };
 }
 
+/**
+ * `a` observes while `b` replaces the holders, so that a gap hides both deletions and new entries. In the end, it must
+ * show what a new observer shows.
+ */
+function observer<T extends { observe(opts: { signal: AbortSignal }): AsyncIterableIterator<unknown> }>(
+  open: (app: App) => T,
+  hold: (recipe: T) => Promise<AsyncDisposable>,
+): Scenario {
+  return async (run) => {
+    const { a, b } = run;
+    const [own, other] = [open(a), open(b)];
+    let held = await hold(other);
+    let shown: unknown;
+    a.consume(
+      () => own.observe({ signal: a.signal }),
+      (state) => (shown = state),
+    );
+    for (let round = 0; round < 2; round++) {
+      await run.sleep(400);
+      // A fault begins only at a call, and a running observer makes none.
+      await a.try(() => a.kv.get('k'));
+      await held[Symbol.asyncDispose]();
+      held = await hold(other);
+    }
+    return async () => {
+      for await (const state of other.observe({ signal: b.signal })) {
+        await run.eventually('the observer is correct', () => a.isClosing || isDeepStrictEqual(shown, state));
+        break;
+      }
+      await held[Symbol.asyncDispose]();
+    };
+  };
+}
+
 const registry = ({ kv }: App) => coterie.createRegistry(kv, session);
 const register = (app: App, id: string) =>
   app.open(() => registry(app).register({ name: 's', id, address: '127.0.0.1', port: 1 }, { signal: app.signal }));
@@ -56,6 +91,19 @@ export const viewScenarios: Scenarios = {
     async ({ kv }) =>
       async () =>
         Number((await kv.update('n', (n) => `${Number(n ?? 0) + 1}`)).value),
+  ),
+
+  'createLocks: an observer of a mutex': observer(
+    ({ kv }) => coterie.createLocks(kv, session).mutex('m'),
+    (mutex) => mutex.acquire(),
+  ),
+  'createLocks: an observer of a semaphore': observer(
+    ({ kv }) => coterie.createLocks(kv, session).semaphore('s', { limit: 2 }),
+    (semaphore) => semaphore.acquire(),
+  ),
+  'createElections: an observer': observer(
+    ({ kv }) => coterie.createElections(kv, session).election('e'),
+    (election) => election.campaign(),
   ),
 
   'createRateLimiter: exact': limiter('exact'),

@@ -31,6 +31,11 @@ export class QueueOrder {
 
   /** Applies the latest changes of the state. Call it once for each. @returns the keys that have begun to hold */
   advance(): string[] {
+    // The state after a gap does not list the keys that were deleted.
+    if (this.state.isWhole) {
+      for (const known of [this.entries, this.waiters, this.#limits]) known.clear();
+      this.heldPermits = 0;
+    }
     this.revision = this.state.revision;
     this.storedLimit = this.state.get(limitKey(this.#queue))?.value.limit;
     for (const key of this.state.changed) if (key !== limitKey(this.#queue)) this.#update(key);

@@ -43,7 +43,7 @@ export function observeSemaphore(
   let order: QueueOrder | undefined;
   let reported: SemaphoreState | undefined;
   return observing({ kv, prefix: queue.prefix, clock }, opts, (stored) => {
-    if (order?.state !== stored) order = new QueueOrder(queue, stored);
+    order ??= new QueueOrder(queue, stored);
     order.advance();
     const limit = stored.size === 0 ? ownLimit() : order.limit;
     const state = { limit, held: order.heldPermits, waiting: order.waiters.size };
