@@ -2,7 +2,7 @@ import { checkFunction } from '../../kernel/arguments.js';
 import { startIdleTimer, type Background } from '../../kernel/background.js';
 import { ofHandler, report, warn } from '../../kernel/report.js';
 
-/** A listener's next call waits for at most this long for its previous one. */
+/** When a listener's call has run for this long, all calls that wait for it start. Their waits would add up. */
 const turnMsMax = 10_000;
 /** The most calls that wait for one listener. Beyond that, the oldest are dropped. */
 const waitingMax = 1_000;
@@ -58,27 +58,30 @@ export class Listeners<A extends readonly unknown[]> {
     for (const entry of this.#entries) if (this.#entries.delete(entry)) entry.endTurn?.();
   }
 
-  #callNext(entry: Entry<A>): void {
+  /** @param isOverdue only the last waiting call gets a turn */
+  #callNext(entry: Entry<A>, isOverdue = false): void {
     const [{ fn, waiting }, { clock, logger }] = [entry, this.#background];
     const failed = (error: unknown): void => report(logger, `${this.#description} failed`, error, ofHandler);
     while (entry.endTurn === undefined && waiting.length > 0 && this.#entries.has(entry)) {
       try {
         const result = fn(...waiting.shift()!) as PromiseLike<unknown> | undefined;
         if (typeof result?.then !== 'function') continue;
-        const endTurn = (): void => {
+        const settled = Promise.resolve(result).catch(failed);
+        if (isOverdue && waiting.length > 0) continue;
+        const endTurn = (isLate = false): void => {
           if (entry.endTurn !== endTurn) return;
           clock.clearInterval(timer);
           entry.endTurn = undefined;
-          this.#callNext(entry);
+          this.#callNext(entry, isLate);
         };
         const overdue = (): void => {
           if (waiting.length > 0)
             warn(logger, { turnMsMax }, `${this.#description} is called again before it has ended`);
-          endTurn();
+          endTurn(true);
         };
         const timer = startIdleTimer(clock, overdue, turnMsMax);
         entry.endTurn = endTurn;
-        void Promise.resolve(result).catch(failed).then(endTurn);
+        void settled.then(() => endTurn());
       } catch (error) {
         failed(error);
       }
