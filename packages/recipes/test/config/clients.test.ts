@@ -386,6 +386,55 @@ describe('the last-good file', () => {
     },
   );
 
+  describe('of several workers', () => {
+    const zones = ['eu', 'us', 'other'];
+
+    /** The first two zones have a gray each. */
+    async function writtenIn(zone: string, hasMain = true) {
+      const { world, editor, follower } = scene();
+      const fallbackFile = join(await temporaryDirectory(), 'app.json');
+      const open = (zone: string) => follower.client({ fallbackFile, labels: { zone } });
+      if (hasMain) await publish(editor, { n: 'main' });
+      const writer = await open(zone);
+      for (const name of zones.slice(0, 2)) {
+        const draft = (await editor.draft()).set('n', name);
+        await editor.gray.start({ name, draft, rules: [{ labels: { zone: name } }], author: 'ann' });
+      }
+      await world.settle();
+      await writer.close();
+      loseQuorum(world);
+      const start = async (zone: string) => {
+        await using client = await open(zone);
+        return client.get('n');
+      };
+      const edit = async (change: (text: string) => string) =>
+        writeFile(fallbackFile, change(await readFile(fallbackFile, 'utf8')));
+      return { start, edit };
+    }
+
+    it.each(zones)('starts each on its own release, if the one in %s wrote it', async (writer) => {
+      const { start } = await writtenIn(writer);
+      for (const zone of zones) expect(await start(zone)).toBe(zone === 'other' ? 'main' : zone);
+    });
+
+    it('does not start one that has no release', async () => {
+      const { start } = await writtenIn('eu', false);
+      expect([await start('us'), (await failure(start('other'))).code]).toEqual(['us', 'ERR_NO_LEADER']);
+    });
+
+    it('is ignored if a rule is damaged', async () => {
+      const { start, edit } = await writtenIn('eu');
+      await edit((text) => text.replace('"zone":"us"', '"zone":"other"'));
+      expect((await failure(start('other'))).code).toBe('ERR_NO_LEADER');
+    });
+
+    it("has its writer's release in the fields of 0.5.0, which suffice", async () => {
+      const { start, edit } = await writtenIn('eu');
+      await edit((text) => JSON.stringify(JSON.parse(text), ['format', 'namespace', 'checksum', 'release']));
+      expect(await start('eu')).toBe('eu');
+    });
+  });
+
   it('does not stop the client if it cannot be written', async () => {
     const { editor, follower, logs } = scene();
     await publish(editor, { n: 1 });

@@ -179,7 +179,7 @@ export class FeedClient<C> implements ConfigClient<C> {
     if (accepted === undefined && (problem !== undefined || !leftGray)) return;
     if (problem !== undefined && this.#fromFile) return;
     this.#fromFile = false;
-    this.#settings.file?.save(accepted?.stored);
+    this.#settings.file?.save(accepted && { release: accepted.stored.text, choices: state.choices });
     if (accepted?.stored.text !== this.#accepted?.stored.text) this.#switchTo(accepted);
   }
 

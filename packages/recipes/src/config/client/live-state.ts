@@ -31,6 +31,12 @@ interface Slot {
   readonly problem?: Error | undefined;
 }
 
+/** A release as it is stored, and the instances that get it unless an earlier choice selects them. */
+export interface Choice extends Pick<GrayRecord, 'name' | 'id' | 'rules'> {
+  /** Null if there is no usable release. */
+  readonly text: string | null;
+}
+
 /** Releases whose version may have named another release, before a removal of the namespace or a restore. */
 export const reusedVersions = new WeakSet<Release>();
 
@@ -78,6 +84,15 @@ export class LiveState {
     return [this.#main, ...this.#grays].some(
       ({ accepted, problem }) => accepted !== undefined && problem !== undefined,
     );
+  }
+
+  /** What `resolve` chooses from: the grays, then the main release. Undefined without a gray. */
+  get choices(): Choice[] | undefined {
+    if (this.#grays.length === 0) return undefined;
+    const main = { name: '', id: '', rules: [{ percent: 100 }], ...this.#main };
+    return [...this.#grays, main].map(({ name, id, rules, accepted = main.accepted }) => {
+      return { name, id, rules, text: accepted?.stored.text ?? null };
+    });
   }
 
   /** The accepted release for a reference, if this state has it. */

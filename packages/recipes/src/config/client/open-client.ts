@@ -42,6 +42,7 @@ export async function openClient<C>(
   const checked = callOptions(opts, ['labels', 'instanceId', 'fallbackFile', 'fallbackAfterMs', 'report']);
   const { fallbackFile, fallbackAfterMs = 2_000, report = true, signal, timeoutMs } = checked;
   const { labels, instanceId = defaultInstanceId(context) } = targetOf(checked);
+  const target = { labels, instanceId };
   if (fallbackFile !== undefined) wellFormed('fallbackFile', fallbackFile, pathBytesMax);
   if (!isDuration(fallbackAfterMs)) throw invalidWrite('fallbackAfterMs', 'must be a number of at least 0');
   checkFlag(report, 'report');
@@ -49,7 +50,7 @@ export async function openClient<C>(
   let deadline = new Deadline(checked, clock);
   await pauseOf(context.kv);
 
-  const file = fallbackFile === undefined ? undefined : new LastGoodFile(context, fallbackFile);
+  const file = fallbackFile === undefined ? undefined : new LastGoodFile(context, fallbackFile, target);
   const lastGood = file && (await lastGoodOf(context, file, signal));
   if (lastGood !== undefined)
     deadline = new Deadline(
@@ -62,10 +63,7 @@ export async function openClient<C>(
       if (lastGood === undefined || signal?.aborted === true || isForbidden(error) || storeIsClosed(error)) throw error;
       context.logger.warn({ namespace: context.name, error: String(error) }, 'starting from the last-good file');
     });
-  const client = await onFeed(
-    catchUp,
-    (feed) => new FeedClient<C>(context, feed, { target: { labels, instanceId }, file }),
-  );
+  const client = await onFeed(catchUp, (feed) => new FeedClient<C>(context, feed, { target, file }));
   try {
     if (lastGood !== undefined) client.startFrom(lastGood);
     if (client.release === undefined && client.problem !== undefined) throw client.problem;
