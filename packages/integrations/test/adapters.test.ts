@@ -227,6 +227,19 @@ describe('express-session', () => {
     expect(await store.get('late')).toBeNull();
   });
 
+  test.each([
+    ['an expiry', (at: number) => ({ expires: new Date(4e12 + at) })],
+    ['no expiry', () => ({})],
+  ])('concurrent touches of a cookie with %s share one write, and later ones write again', async (_, cookieAt) => {
+    const kv = view();
+    const store = promised(new CoterieStore(kv));
+    await store.set('s', { cookie: cookieAt(0) });
+    for (const page of [1, 2]) {
+      await Promise.all(Array.from({ length: 50 }, (_, at) => store.touch('s', { cookie: cookieAt(50 * page + at) })));
+      expect((await kv.get('sessions/s'))?.version).toBe(1 + page);
+    }
+  });
+
   describe('with requests in two processes', () => {
     const [hour, month] = [3_600_000, 30 * 86_400_000];
     type Change = (data: session.Session) => unknown;

@@ -1,5 +1,5 @@
 /**
- * What Coterie's other packages share with `clear`. Not a public API: the main entry is re-exported to users, and this
+ * What Coterie's other packages share with this one. Not a public API: the main entry is re-exported to users, and this
  * one is not.
  *
  * @packageDocumentation
@@ -11,3 +11,4 @@
  * ```
  */
 export { deleteInSlices, keyPages, rangeAfter, unlessTooLarge, type ListKeys } from './api/clear.js';
+export { updateSymbol, type Updatable } from './api/update/update-key.js';

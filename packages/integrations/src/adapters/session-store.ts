@@ -1,6 +1,6 @@
 import session, { type SessionData } from 'express-session';
 import { invalid } from '@coterie/errors';
-import { clear, type AnyKv, type Kv } from '@coterie/kv';
+import { clear, type AnyKv, type Entry, type Kv } from '@coterie/kv';
 import { systemWall } from '@coterie/system';
 import { CallOrder } from './call-order.js';
 import { adapterView, storedTtlMs } from './text-store.js';
@@ -38,6 +38,8 @@ export class CoterieStore extends session.Store {
   readonly #order: CallOrder;
   /** For the session object of each request, its last known cookie in JSON. */
   readonly #loaded = new WeakMap<object, string>();
+  /** By session, the first revision that concurrent touches have read. Touches join until one of them has ended. */
+  readonly #bursts = new Map<string, { revision?: number }>();
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT */
   constructor(kv: AnyKv, options: CoterieStoreOptions = {}) {
@@ -91,19 +93,22 @@ export class CoterieStore extends session.Store {
       if (this.#disableTouch && sameSettings(loaded ?? own, own)) return;
       const cookie = JSON.parse(own) as StoredSession['cookie'];
       const leftMs = (of: StoredSession): number => timeLeftMs(of) ?? this.#ttlMs;
-      let attempts = 0;
-      const extend = (text: string | undefined): string | undefined => {
+      const burst = this.#bursts.get(id) ?? {};
+      const extend = (text: string | undefined, entry: Entry | undefined): string | undefined => {
         const stored = liveSession(text);
         if (stored === undefined) return undefined;
         const current = JSON.stringify(stored.cookie ?? {});
         const gainMs = leftMs({ cookie }) - leftMs(stored);
-        // Concurrent requests extend a session to nearly the same time, which is not worth a retry.
-        const isNewer = attempts++ === 0 ? gainMs >= 0 || loaded === current : gainMs >= driftMs;
+        // Concurrent requests extend a session to nearly the same time, which is worth only one write.
+        const isFirst = (burst.revision ??= entry!.modRevision) === entry!.modRevision;
+        const isNewer = isFirst ? gainMs >= 0 || loaded === current : gainMs >= driftMs;
         const replaces = loaded === undefined || sameSettings(own, current) ? isNewer : sameSettings(loaded, current);
         return replaces ? JSON.stringify({ ...stored, cookie }) : undefined;
       };
       const ttlMs = storedTtlMs(leftMs({ cookie }));
-      await this.#order.run('refresh', [id], () => this.#kv.update(id, extend, { ttlMs }));
+      this.#bursts.set(id, burst);
+      const touched = this.#order.run('refresh', [id], () => this.#kv.update(id, extend, { ttlMs }));
+      await touched.finally(() => this.#bursts.get(id) === burst && this.#bursts.delete(id));
     });
   }
 

@@ -29,8 +29,8 @@ import * as result from './results.js';
 import type { Compares, Ops } from './txn/transaction.js';
 import { TxnCompiler, type TxnPlan } from './txn/txn-request.js';
 import { expireWith } from './update/expire-key.js';
-import { deadline, updateKey, type UpdateCall } from './update/update-key.js';
-import { updateChoice } from './update/update-loop.js';
+import { deadline, updateKey, updateSymbol, type UpdateCall, type WriteSteps } from './update/update-key.js';
+import { updateChoice, type UpdateFn } from './update/update-loop.js';
 import { ViewCodec } from './encoding/view-codec.js';
 import { WatchHandle } from './watch/watch-handle.js';
 import type { Watch, WatchOptions } from './watch/watch.js';
@@ -168,6 +168,10 @@ export class KvView implements Placed {
   }
 
   async update(key: unknown, fn: UpdateCall['fn'], opts?: UpdateOptions): Promise<Updated<unknown>> {
+    return this[updateSymbol](key, fn, opts);
+  }
+
+  [updateSymbol](key: unknown, fn: UpdateFn, opts?: UpdateOptions, own?: WriteSteps): Promise<Updated<unknown>> {
     const { engine, lifecycle, pacer, random } = this.#core;
     const codec = this.#codec;
     const call = beforeSending((): UpdateCall => {
@@ -175,7 +179,7 @@ export class KvView implements Placed {
       const choice = updateChoice(fn, opts, codec.limits.updateAttempts);
       return { key: codec.key(key, 'key'), fn, ...choice, control: controlOf(opts) };
     });
-    return updateKey({ engine, codec, pacer, random }, call);
+    return updateKey({ engine, codec, pacer, random }, call, own);
   }
 
   async get(key: unknown, opts?: GetOptions): Promise<Entry<unknown, unknown> | undefined> {

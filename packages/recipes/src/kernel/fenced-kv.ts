@@ -25,11 +25,12 @@ import {
   type UpdateOptions,
   type UpdateSteps,
 } from '@coterie/kv';
+import { updateSymbol, type Updatable } from '@coterie/kv/parts';
 import { Deadline } from './call.js';
 import { lockLost } from './errors.js';
 import type { Hold } from './hold.js';
 import { forCalls } from './system-clock.js';
-import { fencedOver, placeIn } from './unfenced.js';
+import { fencedOver, placeIn, unfenced } from './unfenced.js';
 import { sleep } from './waiting.js';
 
 type KeyOf<T> = T extends Kv<infer K, any> ? K : never;
@@ -154,6 +155,9 @@ class Fenced {
       // No jitter, because an exclusive holder has few competitors.
       random: () => 1,
     };
+    const base = unfenced(this.#kv) as Updatable;
+    if (base[updateSymbol]) return base[updateSymbol](key, fn, { signal, timeoutMs, maxAttempts: attempts }, steps);
+    // The updates of an application's own `Kv` cannot share reads.
     const { store, namespace } = placeIn(this.#kv);
     // Keys of other types share one turn.
     const name = typeof key === 'string' || key instanceof Uint8Array ? String(key) : '';

@@ -3,12 +3,12 @@ import type { RawEntry } from '../../command/operation.js';
 import type { CallControl, KvEngine } from '../../engine/engine.js';
 import type { BinaryKey } from '../../command/binary-key.js';
 import { throwIfAborted } from '../options/call-control.js';
-import type { Updated } from '../kv.js';
+import type { Updated, UpdateOptions } from '../kv.js';
 import { beforeSending, notSent } from '../outcome.js';
 import type { Pacer } from '../runtime/pacing.js';
 import { updateLoop, type Seen, type UpdateFn, type UpdateSteps } from './update-loop.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
-import { inTurn } from './update-turns.js';
+import { inSharingTurn } from './update-turns.js';
 
 /** What an update needs from its store. */
 export interface UpdateContext {
@@ -27,19 +27,30 @@ export interface UpdateCall {
   readonly control: CallControl;
 }
 
+/** How an update writes and retries. */
+export type WriteSteps = Omit<UpdateSteps, 'read'>;
+
+/** Names the method of {@link Updatable}. */
+export const updateSymbol: unique symbol = Symbol.for('coterie.update');
+
+/** A view that can run an update with the writes of a wrapper, such as a fenced view. */
+export interface Updatable {
+  [updateSymbol]?(key: unknown, fn: UpdateFn, opts: UpdateOptions, own: WriteSteps): Promise<Updated<unknown>>;
+}
+
 /** Runs `update` against an engine. */
-export function updateKey(context: UpdateContext, call: UpdateCall): Promise<Updated<unknown>> {
+export function updateKey(context: UpdateContext, call: UpdateCall, own?: WriteSteps): Promise<Updated<unknown>> {
   const { engine, codec, pacer, random } = context;
   const { key, control } = call;
   const left = deadline(control, pacer);
-  const steps: UpdateSteps = {
-    async read() {
-      try {
-        return seenBy(codec, await engine.get({ consistency: 'linearizable', key }, left()));
-      } catch (error) {
-        throw notSent(error);
-      }
-    },
+  const get = async (): ReturnType<KvEngine['get']> => {
+    try {
+      return await engine.get({ consistency: 'linearizable', key }, left());
+    } catch (error) {
+      throw notSent(error);
+    }
+  };
+  const steps: WriteSteps = own ?? {
     async put(value, ifRevision) {
       const bytes = beforeSending(() => codec.value(value, 'fn'));
       const put = { kind: 'put', key, value: bytes, prev: false, ifRevision, ...call.lease } as const;
@@ -53,11 +64,21 @@ export function updateKey(context: UpdateContext, call: UpdateCall): Promise<Upd
     random,
   };
   const turn = { ...control, store: codec.store, key, clock: pacer.clock };
-  return inTurn(
-    turn,
-    () => steps.read(),
-    () => updateLoop(steps, call.fn, call.attempts),
-  );
+  return inSharingTurn(turn, get, (shared, number) => {
+    const read = async (): Promise<Seen> => {
+      // Throws after an abort or the deadline, also if no request is needed.
+      left();
+      // A read that began after this call is linearizable for it too. Each decodes a copy, which `fn` may modify.
+      if (shared.last === undefined || shared.last.calls < number)
+        shared.last = { calls: shared.calls, result: await get() };
+      return seenBy(codec, shared.last.result);
+    };
+    const put: WriteSteps['put'] = (value, ifRevision) => {
+      shared.last = undefined;
+      return steps.put(value, ifRevision);
+    };
+    return updateLoop({ ...steps, read, put }, call.fn, call.attempts);
+  });
 }
 
 function seenBy(

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { startInterval } from '@coterie/system';
-import type { CallControl } from '../../engine/engine.js';
+import type { CallControl, KvEngine } from '../../engine/engine.js';
 import { throwIfAborted } from '../options/call-control.js';
 import { beforeSending } from '../outcome.js';
 import { onceAborted } from '../runtime/abort-listeners.js';
@@ -23,7 +23,15 @@ interface Waiter {
   probe(): void;
 }
 
-interface Lane {
+/** What the updates of one key have in common. */
+export interface SharedRead {
+  /** How many updates have been called. Each has its number in this count. */
+  calls: number;
+  /** The last read, which began after this many calls. An update must drop it before it writes. */
+  last?: { readonly calls: number; readonly result: Awaited<ReturnType<KvEngine['get']>> } | undefined;
+}
+
+interface Lane extends SharedRead {
   readonly waiting: Set<Waiter>;
   /** Kept, because a new iterator would walk over all deleted entries again. */
   next?: Iterator<Waiter, undefined>;
@@ -38,14 +46,25 @@ const lanesByStore = new WeakMap<object, Map<string, Lane>>();
  *
  * @param read fails as the update would in an outage. The default timeouts of the waiting updates must not add up.
  */
-export async function inTurn<T>(turn: Turn, read: () => Promise<unknown>, update: () => Promise<T>): Promise<T> {
+export function inTurn<T>(turn: Turn, read: () => Promise<unknown>, update: () => Promise<T>): Promise<T> {
+  return inSharingTurn(turn, read, (shared) => {
+    shared.last = undefined;
+    return update();
+  });
+}
+
+type SharingUpdate<T> = (shared: SharedRead, number: number) => Promise<T>;
+
+/** Like `inTurn`, for an update that can use the read of an earlier one. */
+export async function inSharingTurn<T>(turn: Turn, read: () => Promise<unknown>, update: SharingUpdate<T>): Promise<T> {
   const lanes = lanesByStore.get(turn.store) ?? new Map<string, Lane>();
   const busy = lanes.get(turn.key);
-  const lane: Lane = busy ?? { waiting: new Set() };
+  const lane: Lane = busy ?? { waiting: new Set(), calls: 0 };
+  const number = ++lane.calls;
   if (busy === undefined) lanesByStore.set(turn.store, lanes.set(turn.key, lane));
   else await waitIn(lane, turn, read);
   try {
-    return await update();
+    return await update(lane, number);
   } finally {
     lane.hasMoved = true;
     const { value: next } = (lane.next ??= lane.waiting.values()).next();
