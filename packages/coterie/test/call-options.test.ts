@@ -1,6 +1,7 @@
 import { Writable } from 'node:stream';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
-import { createLocks, op, openPeer, type CoterieError, type CoterieKv, type Lease, type Peer } from '../src/index.js';
+import { beforeAll, describe, expect, it, vi } from 'vitest';
+import { createLocks, op, openPeer } from '../src/index.js';
+import type { CoterieError, CoterieKv, Lease, Logger, Peer } from '../src/index.js';
 
 /** A valid value for every option of any call. */
 const values: Readonly<Record<string, unknown>> = {
@@ -17,11 +18,11 @@ let fenced: CoterieKv;
 const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
 const warnings = (): string[] => emitWarning.mock.calls.map(([text]) => String(text));
 
-beforeAll(async () => {
-  peer = await openPeer({ name: 'a', cluster: { id: 'options', solo: true } });
+async function open(logger?: Logger | false): Promise<() => Promise<void>> {
+  peer = await openPeer({ name: 'a', cluster: { id: 'options', solo: true }, logger });
   fenced = (await createLocks(peer, { ttlMs: 600_000 }).mutex('m').acquire()).kv as CoterieKv;
-});
-afterAll(() => peer.close());
+  return () => peer.close();
+}
 
 type Call = (opts: never, kv: CoterieKv) => Promise<unknown>;
 
@@ -104,40 +105,67 @@ async function treatment(name: string, kv: CoterieKv, option: string): Promise<s
   return [...(used ? ['used'] : []), ...(refused ? ['refused'] : []), ...warned.map(() => 'warned')].join();
 }
 
-describe.each(Object.keys(calls))('the options of %s', (name) => {
-  it('may be undefined', async () => {
-    const opts = Object.fromEntries(Object.keys(values).map((option) => [option, undefined]));
+const logged: unknown[] = [];
+const log = (_: object, message?: string) => void logged.push(message);
+
+// These come first, because a process warning is not repeated.
+describe.each([
+  ['logger: false', false as const],
+  ['a logger', { debug: log, info: log, warn: log, error: log }],
+])('with %s', (_, logger) => {
+  beforeAll(() => open(logger));
+
+  it.each(Object.keys(calls))('an option that %s ignores causes no process warning', async (name) => {
     emitWarning.mockClear();
-    for (const kv of [fenced, peer]) expect(await refusal(calls[name]!, kv, opts)).toBeUndefined();
+    for (const kv of [fenced, peer]) await refusal(calls[name]!, kv, name === 'watch' ? { id: 7 } : { only: 'put' });
     expect(warnings()).toEqual([]);
+    expect(logged.filter((text) => String(text).startsWith(`${name} ignores`))).toHaveLength(logger ? 1 : 0);
   });
+});
 
-  it('are used, refused or warned about once', async () => {
-    for (const option of Object.keys(values)) {
+describe('without a logger', () => {
+  beforeAll(() => open());
+
+  describe.each(Object.keys(calls))('the options of %s', (name) => {
+    it('may be undefined', async () => {
+      const opts = Object.fromEntries(Object.keys(values).map((option) => [option, undefined]));
       emitWarning.mockClear();
-      const destructive = option === 'ifRevision' ? name in writes : option === 'limit' && name.endsWith('of a range');
-      // The fenced view comes first, or the peer's warning would hide its silence.
-      const found = await treatment(name, fenced, option);
-      expect.soft(['used', destructive ? 'refused' : 'warned'], option).toContain(found);
-      expect.soft(await treatment(name, peer, option), option).toBe(found);
-      expect.soft(warnings(), option).toHaveLength(found === 'warned' ? 1 : 0);
-    }
+      for (const kv of [fenced, peer]) expect(await refusal(calls[name]!, kv, opts)).toBeUndefined();
+      expect(warnings()).toEqual([]);
+    });
+
+    it('are used, refused or warned about once, and may be null where 0.4.0 ignored them', async () => {
+      const nulls: Record<string, null> = name === 'iterate' ? { limit: null } : {};
+      for (const option of Object.keys(values)) {
+        emitWarning.mockClear();
+        const destructive =
+          option === 'ifRevision' ? name in writes : option === 'limit' && name.endsWith('of a range');
+        // The fenced view comes first, or the peer's warning would hide its silence.
+        const found = await treatment(name, fenced, option);
+        expect.soft(['used', destructive ? 'refused' : 'warned'], option).toContain(found);
+        expect.soft(await treatment(name, peer, option), option).toBe(found);
+        expect.soft(warnings(), option).toHaveLength(found === 'warned' ? 1 : 0);
+        if (found !== 'used') nulls[option] = null;
+      }
+      if (name === 'delete of a range') delete nulls['ifRevision'];
+      for (const kv of [fenced, peer]) expect(await refusal(calls[name]!, kv, nulls)).toBeUndefined();
+    });
+
+    it('must not be misspelt', async () => {
+      for (const kv of [fenced, peer])
+        expect(await refusal(calls[name]!, kv, { ifRevison: 0 })).toContain('ifRevison is not an option');
+    });
   });
 
-  it('must not be misspelt', async () => {
-    for (const kv of [fenced, peer])
-      expect(await refusal(calls[name]!, kv, { ifRevison: 0 })).toContain('ifRevison is not an option');
+  it('covers every call of a view and every operation', () => {
+    const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(peer.namespace('n')));
+    const others = [...methods, ...Object.keys(op).map((name) => `op.${name}`)].filter(
+      (name) => !Object.hasOwn(calls, name),
+    );
+    expect(others.sort()).toEqual(['cmp', 'constructor', 'namespace', 'onClose', 'op', 'withEncoding']);
   });
-});
 
-it('covers every call of a view and every operation', () => {
-  const methods = Object.getOwnPropertyNames(Object.getPrototypeOf(peer.namespace('n')));
-  const others = [...methods, ...Object.keys(op).map((name) => `op.${name}`)].filter(
-    (name) => !Object.hasOwn(calls, name),
-  );
-  expect(others.sort()).toEqual(['cmp', 'constructor', 'namespace', 'onClose', 'op', 'withEncoding']);
-});
-
-it('accepts op.get and op.txn as callbacks of map', async () => {
-  expect((await peer.txn({ success: [{ success: [key].map(op.get) }].map(op.txn) })).succeeded).toBe(true);
+  it('accepts op.get and op.txn as callbacks of map', async () => {
+    expect((await peer.txn({ success: [{ success: [key].map(op.get) }].map(op.txn) })).succeeded).toBe(true);
+  });
 });

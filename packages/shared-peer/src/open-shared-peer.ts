@@ -89,6 +89,7 @@ async function open(given: SharedPeerOptions): Promise<SharedPeer> {
   const member = (attachment.member ??= new HostedMember({
     ...{ dataDir, expected: { clusterId, name: given.name }, requestTimeoutMs: given.requestTimeoutMs ?? 10_000 },
     whyUnhosted: () => hosting.fault,
+    logger: placeOf(client).logger,
   }));
   const end = async (): Promise<void> => {
     attachments().delete(dataDir);

@@ -7,6 +7,7 @@ import { PassThrough } from 'node:stream';
 import { openStore, restoreStore } from '@coterie/mvcc';
 import { describe, expect, test } from 'vitest';
 import * as coterie from '../../src/index.js';
+import { CoterieRateLimitStore } from '../../src/rate-limit.js';
 import { collectWarnings, kinds, lacking, Site, type Handle, type Kind } from './handles.js';
 
 const failure = (code: string) => ({ code });
@@ -141,6 +142,31 @@ describe.each(kinds)('%s', (kind) => {
     const covered = Object.keys(cases).flatMap((names) => names.split(' '));
     expect(membersOf(kv)).toEqual(covered.filter((name) => has(kind, name)).sort());
     for (const [names, run] of Object.entries(cases)) if (has(kind, names.split(' ')[0]!)) await run(kv, site, kind);
+    expect(warnings).toEqual([]);
+  });
+
+  test('logger: false silences ignored options, and a refund that fails', async () => {
+    using warnings = collectWarnings();
+    await using site = await Site.of(1);
+    const kv = await site.open(kind, { logger: false });
+    // Each kind has its own option, because a process warning is not repeated.
+    const option = ['prev', 'only', 'min', 'max', 'id', 'limit', 'reverse', 'initial'][kinds.indexOf(kind)]!;
+    const opts: object = { [option]: 1 };
+    const calls = {
+      ...{ ready: () => kv.ready(opts), get: () => kv.get('k', opts), members: () => kv.members.list(opts) },
+      ...{ quotas: () => kv.quotas.list(opts), metrics: () => kv.metrics(opts) },
+      status: (): unknown => Reflect.apply(Reflect.get(kv, 'status'), kv, [opts]),
+      diagnostics: () => kv.diagnostics(opts),
+      statusChanges: () => first(kv.statusChanges(opts)),
+      transferLeadership: () => kv.transferLeadership({ ...opts, to: site.names[0] }),
+      backup: () => kv.backup(new PassThrough().resume(), opts),
+      leave: () => expect(kv.leave(opts)).rejects.toThrow(),
+    };
+    for (const [name, call] of Object.entries(calls)) if (has(kind, name)) await call();
+    const limits = new CoterieRateLimitStore(kv);
+    await kv.close();
+    await limits.decrement('k');
+    await new Promise(setImmediate);
     expect(warnings).toEqual([]);
   });
 

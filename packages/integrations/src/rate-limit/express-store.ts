@@ -1,5 +1,6 @@
 import { invalid } from '@coterie/errors';
-import type { AnyKv } from '@coterie/kv';
+import type { AnyKv, Logger } from '@coterie/kv';
+import { loggerOf, reportVisibly } from '@coterie/recipes/runtime';
 import { wallNow } from '@coterie/system';
 import { keyPart, WindowCounters, type RateLimitStoreOptions, type Window } from './window-counters.js';
 
@@ -16,12 +17,14 @@ export class CoterieRateLimitStore {
   readonly localKeys = false;
   readonly #counters: WindowCounters;
   readonly #base: string;
+  readonly #logger: Logger | undefined;
   #warned = false;
   #limiter: { readonly windowMs: number; readonly scope: string } | undefined;
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT */
   constructor(kv: AnyKv, options: RateLimitStoreOptions = {}) {
     this.#counters = new WindowCounters(kv, options);
+    this.#logger = loggerOf(kv);
     this.prefix = this.#base = options.prefix ?? 'rate-limit/';
   }
 
@@ -42,13 +45,13 @@ export class CoterieRateLimitStore {
     return infoOf(await this.#counters.hit(this.#scope + keyPart(key), this.#limiter!.windowMs));
   }
 
-  /** Takes a request back. A failure is a process warning, because older middlewares do not catch it. */
+  /** Takes a request back. A failure is only logged, because older middlewares do not catch it. */
   async decrement(key: string): Promise<void> {
     try {
       await this.#counters.refund(this.#scope + keyPart(key));
       this.#warned = false;
     } catch (error) {
-      if (!this.#warned) process.emitWarning(`cannot take a request back: ${String(error)}`, 'CoterieWarning');
+      if (!this.#warned) reportVisibly(this.#logger, 'cannot take a request back', error);
       this.#warned = true;
     }
   }

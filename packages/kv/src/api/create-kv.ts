@@ -85,7 +85,7 @@ class RootView extends KvView {
       answeredWrites: () => answered,
     };
     options.trackLeases?.(core.leases);
-    super(core, new ViewCodec(engine, limits, '', keyCodec('utf8'), valueCodec('utf8')));
+    super(core, new ViewCodec(engine, limits, '', keyCodec('utf8'), valueCodec('utf8'), core.logger));
   }
 }
 

@@ -142,17 +142,18 @@ export class KvView implements Placed {
     n: number,
     opts?: CallOptions & { min?: number | undefined; max?: number | undefined; ttlMs?: number | undefined },
   ): Promise<AddResult> {
-    return result.addResult(await this.#write(() => addOperation(this.#codec, key, n, options(opts, 'add')), opts));
+    const make = (): WriteRequest => addOperation(this.#codec, key, n, options(opts, 'add', this.#codec.logger));
+    return result.addResult(await this.#write(make, opts));
   }
 
   async compact(revision: number, opts?: CallOptions & { physical?: boolean | undefined }): Promise<void> {
-    await this.#write(() => request.compactRequest(revision, opts), opts);
+    await this.#write(() => request.compactRequest(this.#codec, revision, opts), opts);
   }
 
   async txn(spec: unknown, opts?: CallOptions): Promise<result.DecodedTxn> {
     let plan: TxnPlan | undefined;
     const done = await this.#write(() => {
-      options(opts, 'txn');
+      options(opts, 'txn', this.#codec.logger);
       const planned = new TxnCompiler(this.#codec).compile(txnParts(spec));
       plan = planned.plan;
       return planned.operation;
@@ -176,7 +177,7 @@ export class KvView implements Placed {
     const codec = this.#codec;
     const call = beforeSending((): UpdateCall => {
       lifecycle.assertOpen();
-      const choice = updateChoice(fn, opts, codec.limits.updateAttempts);
+      const choice = updateChoice(fn, opts, codec.limits.updateAttempts, codec.logger);
       return { key: codec.key(key, 'key'), fn, ...choice, control: controlOf(opts) };
     });
     return updateKey({ engine, codec, pacer, random }, call, own);
@@ -204,13 +205,13 @@ export class KvView implements Placed {
   async ttl(key: unknown, opts?: CallOptions): Promise<number | undefined> {
     const { engine, lifecycle, pacer } = this.#core;
     lifecycle.assertOpen();
-    return readTtl(engine, this.#codec.key(key, 'key'), deadline(callControl(opts, 'ttl'), pacer));
+    return readTtl(engine, this.#codec.key(key, 'key'), deadline(callControl(opts, 'ttl', this.#codec.logger), pacer));
   }
 
   async expire(key: unknown, opts: ExpireOptions): Promise<boolean> {
     const { pacer, random, member } = this.#core;
     const binary = beforeSending(() => this.#codec.key(key, 'key'));
-    const retries = { pacer, random, attempts: this.#codec.limits.updateAttempts };
+    const retries = { pacer, random, attempts: this.#codec.limits.updateAttempts, logger: this.#codec.logger };
     // The key is copied now, because the caller may reuse its bytes before the last step.
     const copied = this.#codec.withKeys(keyCodec('bytes'));
     const view = new KvView(this.#core, copied) as unknown as AnyKv;
@@ -243,8 +244,8 @@ export class KvView implements Placed {
     try {
       const checked = request.iterateRequest(codec, range, opts);
       signal = signalOf(opts?.signal);
-      // Released programs may pass either of these for no limit.
-      limit = opts?.limit === 0 || opts?.limit === Infinity ? undefined : optionalInteger(opts?.limit, 'limit', 1);
+      // Released programs may pass 0, Infinity or null for no limit.
+      limit = [0, Infinity].includes(opts?.limit ?? 0) ? undefined : optionalInteger(opts?.limit, 'limit', 1);
       make = () => checked;
     } catch (error) {
       make = () => {
@@ -275,7 +276,7 @@ export class KvView implements Placed {
     const { lifecycle, leases } = this.#core;
     const { id, ttlMs, keepAlive, control } = beforeSending(() => {
       lifecycle.assertOpen();
-      return { ...request.grantOf(opts), control: controlOf(opts) };
+      return { ...request.grantOf(this.#codec, opts), control: controlOf(opts) };
     });
     return leases.grant(this.#codec, id, ttlMs, keepAlive, control);
   }
@@ -284,14 +285,14 @@ export class KvView implements Placed {
     const { lifecycle, leases } = this.#core;
     lifecycle.assertOpen();
     const checked = integer(id, 'id', 1);
-    const keepAlive = flag(options(opts, 'attachLease')?.keepAlive, 'keepAlive');
+    const keepAlive = flag(options(opts, 'attachLease', this.#codec.logger)?.keepAlive, 'keepAlive');
     return leases.attach(this.#codec, checked, keepAlive, controlOf(opts));
   }
 
   async leases(opts?: CallOptions): Promise<readonly LeaseInfo[]> {
     const { engine, lifecycle, pacer } = this.#core;
     lifecycle.assertOpen();
-    return listLeases(engine, pacer, callControl(opts, 'leases'));
+    return listLeases(engine, pacer, callControl(opts, 'leases', this.#codec.logger));
   }
 
   namespace(prefix: unknown): KvView {
@@ -307,7 +308,7 @@ export class KvView implements Placed {
     const { store, limits, namespace } = this.#codec;
     const keys = key === undefined ? this.#codec.keys : keyCodec(key);
     const values = value === undefined ? this.#codec.values : valueCodec(value);
-    return new KvView(this.#core, new ViewCodec(store, limits, namespace, keys, values));
+    return new KvView(this.#core, new ViewCodec(store, limits, namespace, keys, values, this.#codec.logger));
   }
 
   onClose(fn: () => unknown): Disposable {

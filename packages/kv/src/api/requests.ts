@@ -25,7 +25,7 @@ export function putRequest(
 ): WriteRequest {
   const binary = codec.key(key, 'key');
   const bytes = codec.value(value, 'value');
-  const opts = options(given, 'put');
+  const opts = options(given, 'put', codec.logger);
   if (opts === undefined) return { kind: 'put', key: binary, value: bytes, prev: false };
   const lease = leaseChoice(opts);
   const prev = flag(opts.prev, 'prev');
@@ -36,8 +36,8 @@ export function putRequest(
 }
 
 /** How a lease is to be made. */
-export function grantOf(given: NewLeaseOptions): { id: number; ttlMs: number; keepAlive: boolean } {
-  const opts = options(given, 'lease');
+export function grantOf(codec: ViewCodec, given: NewLeaseOptions): { id: number; ttlMs: number; keepAlive: boolean } {
+  const opts = options(given, 'lease', codec.logger);
   const ttlMs = integer(opts?.ttlMs, 'ttlMs', 1);
   const id = optionalInteger(opts?.id, 'id', 1) ?? 0;
   const keepAlive = opts?.keepAlive === undefined || flag(opts.keepAlive, 'keepAlive');
@@ -52,16 +52,18 @@ export function deleteRequest(
 ): WriteRequest {
   const ranged = isPlainObject(what);
   const range = codec.target(what, ranged ? 'range' : 'key');
-  const opts = options(given, ranged ? 'delete of a range' : 'delete');
+  const opts = options(given, ranged ? 'delete of a range' : 'delete', codec.logger);
   const prev = flag(opts?.prev, 'prev');
   const ifRevision = optionalInteger(opts?.ifRevision, 'ifRevision', 0);
   if (ifRevision === undefined) return { kind: 'delete', range, prev };
   return { kind: 'delete', range, prev, ifRevision };
 }
 
-export function compactRequest(revision: number, given: { physical?: boolean | undefined } | undefined): WriteRequest {
+type CompactOptions = { physical?: boolean | undefined };
+
+export function compactRequest(codec: ViewCodec, revision: number, given?: CompactOptions): WriteRequest {
   const checked = integer(revision, 'revision', 1);
-  const physical = flag(options(given, 'compact')?.physical, 'physical');
+  const physical = flag(options(given, 'compact', codec.logger)?.physical, 'physical');
   return physical ? { kind: 'compact', revision: checked, physical } : { kind: 'compact', revision: checked };
 }
 
@@ -86,7 +88,7 @@ export function getRequest(
   const binary = codec.key(key, 'key');
   if (given === undefined) return { consistency: 'linearizable', key: binary };
   // The spread comes last: V8 creates a new hidden class whenever a literal adds to a leading spread.
-  return { key: binary, ...readRequest(options(given, call)) };
+  return { key: binary, ...readRequest(options(given, call, codec.logger)) };
 }
 
 export function getManyRequest(
@@ -101,12 +103,12 @@ export function getManyRequest(
   const bytes = binary.reduce((sum, key) => sum + key.length, 0);
   const { commandBytes } = codec.limits;
   if (bytes > commandBytes) throw tooLarge(`keys has ${bytes} bytes`, 'commandBytes', commandBytes);
-  return { keys: binary, read: readRequest(options(given, 'getMany')) };
+  return { keys: binary, read: readRequest(options(given, 'getMany', codec.logger)) };
 }
 
 export function rangeRequest(codec: ViewCodec, range: unknown, given: RangeOptions | undefined): RangeRequest {
   const keys = codec.range(range, 'range');
-  const opts = options(given, 'range');
+  const opts = options(given, 'range', codec.logger);
   return {
     range: keys,
     ...readRequest(opts),
@@ -123,7 +125,7 @@ export function iterateRequest(
   given: { revision?: number | undefined; reverse?: boolean | undefined } | undefined,
 ): IterateRequest {
   const keys = codec.range(range, 'range');
-  const opts = options(given, 'iterate');
+  const opts = options(given, 'iterate', codec.logger);
   const reverse = flag(opts?.reverse, 'reverse');
   const revision = optionalInteger(opts?.revision, 'revision', 1);
   return revision === undefined ? { range: keys, reverse } : { range: keys, reverse, revision };
@@ -144,7 +146,7 @@ function watchTargets(codec: ViewCodec, what: unknown): WatchRequest['ranges'] {
 
 export function watchRequest(codec: ViewCodec, what: unknown, given: WatchOptions | undefined): WatchRequest {
   const ranges = watchTargets(codec, what);
-  const opts = options(given, 'watch');
+  const opts = options(given, 'watch', codec.logger);
   const from = optionalInteger(opts?.fromRevision, 'fromRevision', 0);
   const initial = flag(opts?.initial, 'initial');
   if (initial && from !== undefined)

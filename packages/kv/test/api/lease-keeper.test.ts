@@ -169,7 +169,7 @@ test('a handle that is not kept alive needs no timer until its signal is read', 
 test('a lease that is not kept alive counts as held until it is revoked or expires', async () => {
   const { clock, engine, lifecycle } = setUp();
   const keeper = new LeaseKeeper(engine, clock, lifecycle);
-  const grant = (ttlMs: number) => keeper.grant(undefined as never, 0, ttlMs, false, {});
+  const grant = (ttlMs: number) => keeper.grant({} as never, 0, ttlMs, false, {});
   await (await grant(60_000)).revoke();
   expect(keeper.holding).toBe(false);
   await grant(1_000);

@@ -5,6 +5,7 @@ import {
   choice,
   type Consistency,
   type EngineStream,
+  type Logger,
 } from '@coterie/kv';
 import { writeAll, type ByteSink } from './byte-streams.js';
 import type { BackupChunk } from './write-backup.js';
@@ -35,8 +36,9 @@ export async function backUp(
   open: (request: BackupRequest) => EngineStream<BackupChunk>,
   to: ByteSink,
   opts: BackupOptions | undefined,
+  logger?: Logger,
 ): Promise<BackupReport> {
-  const control: CallControl = callControl(opts, 'backup');
+  const control: CallControl = callControl(opts, 'backup', logger);
   const stream = open({
     consistency: choice(opts?.consistency, ['linearizable', 'serializable', 'lease'], 'consistency') ?? 'linearizable',
   });

@@ -79,11 +79,11 @@ export class LocalStore extends KvHandle implements KvStore {
   }
 
   async diagnostics(opts?: CallOptions): Promise<LocalDiagnostics> {
-    return this.#parts.engine.diagnostics(null, callControl(opts));
+    return this.#parts.engine.diagnostics(null, callControl(opts, 'a management call', this.#parts.logger));
   }
 
   async backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport> {
     this.lifecycle.assertOpen();
-    return this.hold.during(backUp((request) => this.#parts.engine.backup(request), to, opts));
+    return this.hold.during(backUp((request) => this.#parts.engine.backup(request), to, opts, this.#parts.logger));
   }
 }

@@ -73,10 +73,12 @@ export class PeerHandle extends KvHandle implements Peer {
       () => ({ reason: 'closed' as const }),
     );
     this.members = memberCalls({
+      logger: parts.kv?.logger,
       members: (request, control) => engine.members(request, control),
       changeMembers: (request, control) => this.hold.during(engine.changeMembers?.(request, control) ?? unsupported()),
     });
     this.quotas = quotaCalls({
+      logger: parts.kv?.logger,
       write: (request, control) => this.hold.during(engine.write(request, control)),
       quotas: (request, control) => this.hold.duringRead(engine.quotas(request, control)),
     });
@@ -86,7 +88,7 @@ export class PeerHandle extends KvHandle implements Peer {
 
   async ready(opts?: CallOptions): Promise<void> {
     // This waits for other peers, so it has no default timeout.
-    this.#status = await this.#parts.engine.ready(null, { timeoutMs: 0, ...callControl(opts) });
+    this.#status = await this.#parts.engine.ready(null, { timeoutMs: 0, ...this.#control(opts) });
   }
 
   status(): PeerStatus {
@@ -94,7 +96,7 @@ export class PeerHandle extends KvHandle implements Peer {
   }
 
   async *statusChanges(opts?: EndlessOptions): AsyncIterableIterator<PeerStatus> {
-    const signal = signalOf(options(opts, 'statusChanges')?.signal);
+    const signal = signalOf(options(opts, 'statusChanges', this.#parts.kv?.logger)?.signal);
     const stream = this.#parts.engine.statuses(null);
     const stop = (): void => stream.close();
     const unlisten = signal === undefined ? undefined : onceAborted(signal, stop);
@@ -112,12 +114,12 @@ export class PeerHandle extends KvHandle implements Peer {
 
   async transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void> {
     const request = transferRequest(opts);
-    const control = callControl(opts, 'transferLeadership');
+    const control = callControl(opts, 'transferLeadership', this.#parts.kv?.logger);
     await this.hold.during(this.#parts.engine.transferLeadership(request, control));
   }
 
   async leave(opts?: CallOptions): Promise<void> {
-    const control = callControl(opts);
+    const control = this.#control(opts);
     this.#leaving ??= this.hold.during(this.#leave(control));
     try {
       await this.#leaving;
@@ -129,11 +131,11 @@ export class PeerHandle extends KvHandle implements Peer {
 
   async backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport> {
     this.lifecycle.assertOpen();
-    return this.hold.during(backUp((request) => this.#parts.engine.backup(request), to, opts));
+    return this.hold.during(backUp((request) => this.#parts.engine.backup(request), to, opts, this.#parts.kv?.logger));
   }
 
   async metrics(opts?: CallOptions): Promise<PeerMetrics> {
-    const collected = this.#parts.engine.metrics?.(null, callControl(opts));
+    const collected = this.#parts.engine.metrics?.(null, this.#control(opts));
     // An application's own engine may have no metrics.
     const ofEngine = collected
       ? await this.hold.duringRead(collected)
@@ -142,7 +144,11 @@ export class PeerHandle extends KvHandle implements Peer {
   }
 
   async diagnostics(opts?: CallOptions): Promise<PeerDiagnostics> {
-    return this.#parts.engine.diagnostics(null, callControl(opts));
+    return this.#parts.engine.diagnostics(null, this.#control(opts));
+  }
+
+  #control(opts: CallOptions | undefined): CallControl {
+    return callControl(opts, 'a management call', this.#parts.kv?.logger);
   }
 
   /** Only the demotion can be refused, so it comes before the hooks, which cannot be undone. */

@@ -88,13 +88,14 @@ class Fenced {
   }
 
   async put(key: unknown, value: unknown, opts?: PutOptions): Promise<unknown> {
-    const { ifRevision, lease, ttlMs, prev } = writeOptions(opts, 'put') ?? {};
+    const { ifRevision, lease, ttlMs, prev } = writeOptions(opts, 'put', placeIn(this.#kv).logger) ?? {};
     const put = this.#kv.op.put(key, value, { lease, ttlMs, prev });
     return this.#changed(key, ifRevision, put, opts);
   }
 
   async delete(what: unknown, opts?: CallOptions & { prev?: boolean; ifRevision?: number }): Promise<unknown> {
-    const { ifRevision, prev } = writeOptions(opts, isPlainObject(what) ? 'delete of a range' : 'delete') ?? {};
+    const { ifRevision, prev } =
+      writeOptions(opts, isPlainObject(what) ? 'delete of a range' : 'delete', placeIn(this.#kv).logger) ?? {};
     return this.#changed(what, ifRevision, this.#kv.op.delete(what, { prev }), opts);
   }
 
@@ -119,7 +120,7 @@ class Fenced {
   }
 
   async add(key: unknown, n: number, opts?: CallOptions & OpAddOptions): Promise<unknown> {
-    const { min, max, ttlMs } = writeOptions(opts, 'add') ?? {};
+    const { min, max, ttlMs } = writeOptions(opts, 'add', placeIn(this.#kv).logger) ?? {};
     const texts = this.#kv.withEncoding({ value: 'utf8' });
     const parts = { success: [this.#kv.op.add(key, n, { min, max, ttlMs })], failure: [texts.op.get(key)] };
     const { succeeded, revision, results } = await this.#write(parts, opts, 2);
@@ -129,11 +130,11 @@ class Fenced {
   }
 
   async txn(spec: TxnSpec<readonly AnyOp[], readonly AnyOp[]>, opts?: CallOptions): Promise<unknown> {
-    return this.#write(spec, writeOptions(opts, 'txn'), 1);
+    return this.#write(spec, writeOptions(opts, 'txn', placeIn(this.#kv).logger), 1);
   }
 
   async update(key: unknown, fn: UpdateFn, opts?: UpdateOptions): Promise<unknown> {
-    const { attempts, lease } = updateChoice(fn, opts, updateAttempts);
+    const { attempts, lease } = updateChoice(fn, opts, updateAttempts, placeIn(this.#kv).logger);
     const { signal, timeoutMs } = opts ?? {};
     const { clock } = this.#holding;
     const deadline = new Deadline({ signal, timeoutMs }, clock);
@@ -181,8 +182,9 @@ class Fenced {
     return this.#kv.lease(...args);
   }
 
-  expire(key: unknown, opts: ExpireOptions): Promise<boolean> {
-    return expireKey(this as unknown as AnyKv, key, opts, this.#holding.clock);
+  async expire(key: unknown, opts: ExpireOptions): Promise<boolean> {
+    const { ttlMs, signal, timeoutMs } = writeOptions(opts, 'expire', placeIn(this.#kv).logger) ?? {};
+    return expireKey(this as unknown as AnyKv, key, { ttlMs: ttlMs!, signal, timeoutMs }, this.#holding.clock);
   }
 
   getMany: ExtendedKv['getMany'] = (...args) => (this.#kv as ExtendedKv).getMany(...args);
@@ -213,9 +215,9 @@ class Fenced {
 }
 
 /** Validates the names of a write's options. An error has the outcome 'not-applied'. */
-const writeOptions: typeof options = (opts, call) => {
+const writeOptions: typeof options = (opts, call, logger) => {
   try {
-    return options(opts, call);
+    return options(opts, call, logger);
   } catch (error) {
     throw notSent(error);
   }

@@ -135,7 +135,7 @@ export class KvLease implements Lease {
   }
 
   async renew(opts?: CallOptions): Promise<void> {
-    const control = callControl(opts, 'lease.renew');
+    const control = callControl(opts, 'lease.renew', this.#codec.logger);
     if (!this.held) throw notFound(this.id, 'it has ended, or may have expired');
     // A handle that only observes its lease may lack the permission, which only a command of its own reports.
     const shares = this.#closeRevokes && control.signal === undefined && control.timeoutMs === undefined;
@@ -144,7 +144,7 @@ export class KvLease implements Lease {
   }
 
   async keys(opts?: CallOptions): Promise<readonly string[]> {
-    const lease = await this.#keeper.engine.lease({ id: this.id }, callControl(opts, 'lease.keys'));
+    const lease = await this.#keeper.engine.lease({ id: this.id }, callControl(opts, 'lease.keys', this.#codec.logger));
     if (lease?.generation !== this.generation || this.#invalid) {
       this.lose('it expired, was revoked or never existed');
       throw notFound(this.id, 'it expired, was revoked or never existed');
@@ -155,7 +155,7 @@ export class KvLease implements Lease {
   }
 
   async revoke(opts?: CallOptions): Promise<void> {
-    await this.#revoke(callControl(opts, 'lease.revoke'));
+    await this.#revoke(callControl(opts, 'lease.revoke', this.#codec.logger));
   }
 
   async close(): Promise<void> {

@@ -1,4 +1,5 @@
 import { invalid } from '@coterie/errors';
+import { emitsWarnings, guardedLogger, type Logger } from '../logger.js';
 import { isPlainObject, kindOf } from './arguments.js';
 
 interface Row {
@@ -56,21 +57,22 @@ export type CallName = keyof typeof table;
 
 const rows: ReadonlyMap<string, Row> = new Map(Object.entries(table));
 
-/** The calls that have warned, for every known option. */
-const warned: ReadonlyMap<string, Set<string>> = new Map(
-  Object.values<Row>(table).flatMap(({ takes }) => takes.map((name) => [name, new Set()])),
-);
+const known: ReadonlySet<string> = new Set(Object.values<Row>(table).flatMap(({ takes }) => takes));
+/** The calls and options that each logger, or else the process, was warned about. */
+const warned = new WeakMap<object, Set<string>>();
 
 /**
  * Validates the names in the optional options object of a call. Most options of other calls only cause a warning,
  * because programs may pass one object to several calls.
  *
  * @param call released programs pass any name for the argument instead, which allows the options of all calls
+ * @param logger the handle's, which gets that warning
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
 export function options<T extends object>(
   opts: T | undefined,
   call: CallName | (string & {}) = 'options',
+  logger?: Logger,
 ): T | undefined {
   if (opts === undefined) return undefined;
   const row = rows.get(call);
@@ -79,18 +81,21 @@ export function options<T extends object>(
   for (const name in opts) {
     if (row?.takes.includes(name) === true || opts[name] === undefined) continue;
     // A misspelt condition must not turn into an unconditional write.
-    if (!warned.has(name)) throw invalid(`${argument}.${name}`, 'is not an option');
-    if (row !== undefined) refuseOrWarn(call, row, name);
+    if (!known.has(name)) throw invalid(`${argument}.${name}`, 'is not an option');
+    // Null restricts nothing, and released programs may pass it.
+    if (row !== undefined && opts[name] !== null) refuseOrWarn(call, row, name, logger);
   }
   return opts;
 }
 
-function refuseOrWarn(call: string, { takes, refuses }: Row, name: string): void {
-  const calls = warned.get(name)!;
-  if (calls.has(call)) return;
+function refuseOrWarn(call: string, { takes, refuses }: Row, name: string, logger: Logger | undefined): void {
   const refused = refuses?.find((each) => each === name);
   if (refused !== undefined) throw invalid(name, `is not supported by ${call}: ${remedies[refused]}`);
-  calls.add(call);
+  const own = emitsWarnings(logger) ? undefined : logger;
+  const seen = warned.get(own ?? process) ?? new Set<string>();
+  if (seen.has(call + name)) return;
+  warned.set(own ?? process, seen.add(call + name));
   const text = `${call} ignores the option ${name}; it takes ${takes.join(', ') || 'no options'}`;
-  process.emitWarning(text, 'CoterieWarning', 'COTERIE_IGNORED_OPTION');
+  if (own !== undefined) guardedLogger(own).warn({ option: name }, text);
+  else process.emitWarning(text, 'CoterieWarning', 'COTERIE_IGNORED_OPTION');
 }

@@ -80,7 +80,8 @@ export class TxnCompiler {
     if (!isOp(each)) throw invalid(place, `must be made by op, not ${kindOf(each)}`);
     this.#charge();
     if (each[brand] === 'txn') {
-      const { parts } = each as TxnOpSpec;
+      const { parts, check } = each as TxnOpSpec;
+      if (check !== undefined) this.#bound(check, place);
       if (parts instanceof CoterieError) throw at(place, parts);
       return this.compile(parts as TxnParts, `${place}.`, depth + 1);
     }

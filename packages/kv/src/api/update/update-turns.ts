@@ -24,14 +24,11 @@ interface Waiter {
 }
 
 /** What the updates of one key have in common. */
-export interface SharedRead {
+interface Lane {
   /** How many updates have been called. Each has its number in this count. */
   calls: number;
   /** The last read, which began after this many calls. An update must drop it before it writes. */
   last?: { readonly calls: number; readonly result: Awaited<ReturnType<KvEngine['get']>> } | undefined;
-}
-
-interface Lane extends SharedRead {
   readonly waiting: Set<Waiter>;
   /** Kept, because a new iterator would walk over all deleted entries again. */
   next?: Iterator<Waiter, undefined>;
@@ -53,7 +50,7 @@ export function inTurn<T>(turn: Turn, read: () => Promise<unknown>, update: () =
   });
 }
 
-type SharingUpdate<T> = (shared: SharedRead, number: number) => Promise<T>;
+type SharingUpdate<T> = (shared: Pick<Lane, 'calls' | 'last'>, number: number) => Promise<T>;
 
 /** Like `inTurn`, for an update that can use the read of an earlier one. */
 export async function inSharingTurn<T>(turn: Turn, read: () => Promise<unknown>, update: SharingUpdate<T>): Promise<T> {

@@ -31,20 +31,18 @@ const sameRelease = '';
 export class LastGoodFile {
   readonly #context: Context;
   readonly #path: string;
-  readonly #target: ConfigTarget;
   /** `null` until the first `save()`. */
   #wanted: Saved | undefined | null = null;
   #written: Saved | undefined | null = null;
   #writing: Promise<void> = Promise.resolve();
 
-  constructor(context: Context, path: string, target: ConfigTarget) {
-    this.#target = target;
+  constructor(context: Context, path: string) {
     this.#context = context;
     this.#path = resolve(path);
   }
 
   /** This client's release; undefined if it has none, or the file is missing, damaged or from another namespace. */
-  async read(): Promise<StoredRelease | undefined> {
+  async read(target: ConfigTarget): Promise<StoredRelease | undefined> {
     const { name, logger } = this.#context;
     const path = this.#path;
     try {
@@ -58,7 +56,7 @@ export class LastGoodFile {
       if (namespace !== name) throw damaged(path, `belongs to the namespace '${namespace}'`);
       if (checksum !== sha256(release) || choicesChecksum !== (choices && sha256(JSON.stringify(choices))))
         throw damaged(path, 'does not match its checksum');
-      const { text = sameRelease } = select(choices ?? [], this.#target).gray ?? {};
+      const { text = sameRelease } = select(choices ?? [], target).gray ?? {};
       return text === null ? undefined : decodeRelease(path, text === sameRelease ? release : text);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT')

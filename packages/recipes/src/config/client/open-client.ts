@@ -10,6 +10,7 @@ import { placeIn } from '../../kernel/unfenced.js';
 import { within } from '../../kernel/waiting.js';
 import type { Context } from '../context.js';
 import { targetOf } from '../gray/rules.js';
+import type { StoredRelease } from '../storage/records.js';
 import { FeedClient, type ConfigClient } from './client.js';
 import type { Feed } from './feed.js';
 import { LastGoodFile } from './last-good-file.js';
@@ -50,8 +51,8 @@ export async function openClient<C>(
   let deadline = new Deadline(checked, clock);
   await pauseOf(context.kv);
 
-  const file = fallbackFile === undefined ? undefined : new LastGoodFile(context, fallbackFile, target);
-  const lastGood = file && (await lastGoodOf(context, file, signal));
+  const file = fallbackFile === undefined ? undefined : new LastGoodFile(context, fallbackFile);
+  const lastGood = file && (await tryAccept(context, await file.read(target), signal));
   if (lastGood !== undefined)
     deadline = new Deadline(
       { signal, timeoutMs: Math.max(1, Math.min(fallbackAfterMs, timeoutMs ?? Infinity)) },
@@ -87,8 +88,11 @@ function defaultInstanceId({ kv }: Context): string {
   return member === undefined ? hostname() : `${hostname()}/${member}`;
 }
 
-async function lastGoodOf(context: Context, file: LastGoodFile, signal?: AbortSignal): Promise<Accepted | undefined> {
-  const stored = await file.read();
+async function tryAccept(
+  context: Context,
+  stored?: StoredRelease,
+  signal?: AbortSignal,
+): Promise<Accepted | undefined> {
   try {
     return stored && (await accept(context, stored, signal));
   } catch (error) {
