@@ -53,10 +53,16 @@ describe('refusals', () => {
     [
       'locks of which the caller holds one',
       'ERR_DEADLOCK',
-      (a) =>
-        locks(a)
+      async (a) => {
+        // The error of the inner call. The outer one has run its function.
+        throw await locks(a)
           .mutex('m')
-          .run(() => locks(a).all(['m', 'n'])),
+          .run(() =>
+            locks(a)
+              .all(['m', 'n'])
+              .catch((error: unknown) => error),
+          );
+      },
     ],
   ])('%s are refused with %s', async (_, code, call) => {
     await expect(call(threeProcesses().a)).rejects.toMatchObject({ code, outcome: 'not-applied' });
