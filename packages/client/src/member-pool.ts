@@ -330,7 +330,7 @@ export class MemberPool {
       }
     } catch (error) {
       // Normally the connection is lost, which `link.closed` reports.
-      this.#ports.logger.debug({ error: String(error) }, "the member's status stream has failed");
+      if (!this.closed) this.#ports.logger.debug({ error: String(error) }, "the member's status stream has failed");
     } finally {
       stream?.close();
     }

@@ -40,6 +40,14 @@ function recordingLogger(): { lines: string[]; logger: NonNullable<SharedPeerOpt
 }
 
 describe('openSharedPeer', () => {
+  it('logs no failure at a clean close', async () => {
+    const { lines, logger } = recordingLogger();
+    const shared = await open({ dataDir: temporaryFolder(), logger: { ...logger, debug: logger.warn.bind(logger) } });
+    await shared.put('k', 'v');
+    await shared.close();
+    expect(lines.filter((line) => line.includes('failed'))).toEqual([]);
+  });
+
   it('keeps writes, watches and locks across a takeover, and runs the hook of each host', async () => {
     const dataDir = temporaryFolder();
     const hosted: Peer[] = [];
