@@ -138,6 +138,108 @@ const cleansUp: Scenario = async (run) => {
   );
 };
 
+const register = ({ a }: Run) =>
+  a.open(() => coterie.createRegistry(a.kv, session).register({ name: 's', id: 'i', address: '127.0.0.1', port: 1 }));
+const mutexOf = ({ a }: Run) => coterie.createLocks(a.kv, session).mutex('m');
+
+/** Everything that has to write to the store when it ends. */
+const releasers: Record<string, (run: Run, work: Work) => unknown> = {
+  ...runners,
+  // A closing store still grants locks, because the caller may be a hook.
+  'a lock': (run, work) => void run.a.try(() => mutexOf(run).run(({ signal }) => run.a.isClosing || work(signal))),
+  'a leader with a lock': (run, work) =>
+    runners['a leader'](run, (signal) => mutexOf(run).run((lock) => work(lock.signal), { signal })),
+  'a registration': register,
+  async 'a singleton'({ a, b }, work) {
+    const methods = ({ signal }: { signal: AbortSignal }) => ({ work: () => work(signal) });
+    await a.open(() => coterie.createSingletons(a.kv, session).singleton('s', methods));
+    void b.try(() => coterie.createSingletons(b.kv, session).singleton('s').call('work', 0, { timeoutMs: 1_000 }));
+  },
+  async 'a consumer group'({ a, b, randomBytes }) {
+    const topicOf = ({ kv }: App) => coterie.createTopics(kv, { randomBytes }).topic('t');
+    await topicOf(b).publish(1);
+    a.consume(
+      () => topicOf(a).subscribe({ from: 'earliest', group: 'g', signal: a.signal }),
+      () => undefined,
+    );
+  },
+};
+
+/** The flush needs most of the deadline, so it fails if closing waits for a store that does not answer. */
+const hooksInOrder =
+  (start: (run: Run, work: Work) => unknown): Scenario =>
+  async (run) => {
+    const [{ a }, order] = [run, [] as string[]];
+    const flush = () => (order.push('flush'), run.sleep(1_900).then(() => order.push('flushed')));
+    a.kv.onClose(() => order.push('disconnect'));
+    a.kv.onClose(flush);
+    await start(run, async (signal) => {
+      // A call at which a fault begins while the work runs.
+      if (!a.isClosing) void a.try(() => a.kv.get('k'));
+      await run.sleep(200, signal).catch(() => undefined);
+      run.check(order.length === 0, 'work ends before the older hooks');
+    });
+    await run.sleep(800);
+    await a.try(() => a.kv.get('k'));
+    await a.closeStore(run.fault === undefined);
+    run.check(order.join() === 'flush,flushed,disconnect', `the hooks run one by one: ${order.join()}`);
+    return () => undefined;
+  };
+
+/** @param hookAfterMs 0 makes the hook older than the session */
+const candidatesClose =
+  (hookAfterMs: number): Scenario =>
+  async (run) => {
+    const answers: unknown[] = [];
+    for (const app of [run.b, run.a]) {
+      const service = coterie.createSingletons(app.kv, session).singleton('s', { ping: () => 'pong' });
+      await run.sleep(hookAfterMs);
+      const hook = async () => answers.push(await service.call('ping', undefined, { timeoutMs: 500 }));
+      await app.try(() => app.kv.onClose(hook));
+      await run.sleep(100);
+    }
+    await run.both((app) => app.closeStore(run.fault === undefined));
+    return () => run.check(run.fault !== undefined || answers.join() === 'pong,pong', 'both hooks get an answer');
+  };
+
+const cronCloses: Scenario = async (run) => {
+  const job = await runners['a cron run'](run, (signal) => run.sleep(50, signal));
+  await run.sleep(600);
+  const startedMs = run.time.now;
+  await job?.close();
+  run.check(run.time.now - startedMs <= 1_100, 'a job waits at most a second for the store');
+  return () => undefined;
+};
+
+const runClosesItsJob: Scenario = async (run) => {
+  let isRunning = false;
+  const job: coterie.CronJob | undefined = await runners['a cron run'](run, async () => {
+    isRunning = true;
+    await job?.close();
+    await run.sleep(400);
+    isRunning = false;
+  });
+  await run.sleep(600);
+  await job?.close();
+  run.check(!isRunning, 'a second close waits for the run');
+  return () => undefined;
+};
+
+const hookDrains: Scenario = async (run) => {
+  const state: { registration?: coterie.Registration | undefined; drainMs?: number } = {};
+  run.a.kv.onClose(async () => {
+    const startedMs = run.time.now;
+    await state.registration?.drain({ graceMs: 200 });
+    state.drainMs = run.time.now - startedMs;
+  });
+  state.registration = await register(run);
+  return closeDuring(
+    run,
+    () => true,
+    () => run.check(state.drainMs! >= 200, 'the drain keeps its grace period'),
+  );
+};
+
 /** Work that uses other recipes while its store closes. */
 export const closingScenarios: Scenarios = {
   ...Object.fromEntries(
@@ -147,6 +249,14 @@ export const closingScenarios: Scenarios = {
       [`onClose: ${runner} waits for a singleton that waits for its signal`, waitsForService(runner)],
     ]),
   ),
+  ...Object.fromEntries(
+    Object.entries(releasers).map(([name, start]) => [`onClose: slow hooks follow ${name}`, hooksInOrder(start)]),
+  ),
+  'onClose: two candidates close together': candidatesClose(50),
+  'onClose: two candidates close together, with hooks older than their sessions': candidatesClose(0),
+  'onClose: an older hook drains a registration': hookDrains,
+  'createCron: a job closes in time': cronCloses,
+  'createCron: a run closes its own job': runClosesItsJob,
   'onClose: a leader before a hook outlasts slow work after it': outlastsSlowWork('a leader'),
   'onClose: a cron run before a hook outlasts slow work after it': outlastsSlowWork('a cron run'),
   'onClose: a run takes a lock late, beside a job': cleansUp,

@@ -1,9 +1,10 @@
 import { ModelEngine } from '@coterie/kv/testing';
 import { createKv } from '@coterie/kv';
-import { createCache, createCron } from '../../src/index.js';
+import { createCache, createCron, createRegistry } from '../../src/index.js';
 import { adapterScenarios } from './adapter-scenarios.js';
 import { closingScenarios } from './closing-scenarios.js';
 import { holderScenarios } from './holder-scenarios.js';
+import { outcomeScenarios } from './outcome-scenarios.js';
 import { removalScenarios } from './removal-scenarios.js';
 import { faults, Run, type Scenarios } from './run.js';
 import { viewScenarios } from './view-scenarios.js';
@@ -16,6 +17,7 @@ export const scenarios: Scenarios = {
   ...viewScenarios,
   ...adapterScenarios,
   ...removalScenarios,
+  ...outcomeScenarios,
 };
 
 /** Virtual time would not wait for the libraries that recipes load at their first use. */
@@ -27,6 +29,9 @@ export async function loadLibraries(): Promise<void> {
   const cache = createCache(createKv(engine), { name: 'c' });
   await cache.ready();
   await cache.close();
+  const service = createRegistry(createKv(engine)).service('s');
+  await service.call(() => undefined).catch(() => undefined);
+  await service.close();
   engine.close();
 }
 

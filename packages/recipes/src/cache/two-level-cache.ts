@@ -3,7 +3,7 @@ import { jsonText, type AnyKv, type CallOptions } from '@coterie/kv';
 import { backoffDelay, inRootContext } from '@coterie/system';
 import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
-import { closedError } from '../kernel/errors.js';
+import { afterUserCode, closedError } from '../kernel/errors.js';
 import { report } from '../kernel/report.js';
 import { systemRandom } from '../kernel/system-random.js';
 import { TaskScope } from '../kernel/task-scope.js';
@@ -174,9 +174,9 @@ export class TwoLevelCache {
     return call;
   }
 
-  #assertUsable(): void {
-    if (this.#scope.closed) throw closedError(`the cache '${this.name}'`);
-    if (this.#feed.refusal !== undefined) throw this.#feed.refusal;
+  #assertUsable(mayHaveLoaded = false): void {
+    const error = this.#scope.closed ? closedError(`the cache '${this.name}'`) : this.#feed.refusal;
+    if (error !== undefined) throw mayHaveLoaded ? afterUserCode(error, true) : error;
   }
 
   /** Starts the feed at the first use. Resolves when it is current, or after `firstWaitMs`. */
@@ -224,7 +224,7 @@ export class TwoLevelCache {
   async #miss(key: string, id: string, call = this.#call(undefined)): Promise<unknown> {
     await call.wait(this.#start());
     for (let flights = 1; ; flights++) {
-      this.#assertUsable();
+      this.#assertUsable(flights > 1);
       const entry = this.#l1.get(id);
       if (entry !== undefined && this.#isCurrent && this.#settings.clock.now() < entry.freshUntilMs) return entry.value;
       const joined = this.#flights.get(id);
@@ -316,7 +316,9 @@ export class TwoLevelCache {
     const { load, loadTimeoutMs, negativeTtlMs, clock } = this.#settings;
     if (load === undefined) return { text: undefined, freshMs: 0 };
     const timeout = new AbortController();
-    const loading = (async () => load(key, { signal: timeout.signal }))();
+    const loading = (async () => load(key, { signal: timeout.signal }))().catch((error: unknown) => {
+      throw afterUserCode(error, true);
+    });
     const settled = loading.then(
       () => true,
       () => true,

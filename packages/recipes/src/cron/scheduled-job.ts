@@ -15,6 +15,7 @@ import type { Sessions } from '../kernel/sessions.js';
 import { startTimer } from '../kernel/system-clock.js';
 import { pauseOf } from '../kernel/pacing.js';
 import { isClosing, TaskScope } from '../kernel/task-scope.js';
+import { within } from '../kernel/waiting.js';
 import { removalOps } from '../locks/release.js';
 import type { JobPolicy } from './job-options.js';
 import { placeOfJob, type JobPlace } from './job-place.js';
@@ -75,6 +76,8 @@ export interface JobParts<T extends AnyKv> {
 const sleepMsMax = 60_000;
 /** How often a write is tried while other processes keep changing the job's state. */
 const writeAttempts = 32;
+/** How long `close()` waits for the store. Claims and records then continue in the background. */
+const releaseTimeoutMs = 1_000;
 
 /** An action, and the state on which it was decided. */
 interface Action {
@@ -125,7 +128,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     const [{ kv }, { close }, keeper] = [this.#parts, this.#scope, this.#keeper];
     const first = [await keeper.begin(call)];
     if (isClosing(kv)) void close();
-    else this.#scope.closeWith(kv, 'work');
+    else this.#scope.closeWith(kv, 'work', undefined, () => this.#stopRuns());
     // After a malformed record, it starts again from the current state.
     inRootContext(() => void retry(this.#loop, () => keeper.follow(first.pop())).then(close));
     this.#looping = inRootContext(() => Promise.all([keeper.keep(), repeat(this.#loop, () => this.#step())]));
@@ -220,7 +223,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     if (holding?.held !== true) return;
     if (this.#scope.closed || isClosing(kv)) return this.#handBack(holding, at, before.last);
     holding.phase = 'work';
-    const work = holding.during(this.#run(holding, at)).finally(() => this.#running.delete(holding));
+    const work = this.#run(holding, at).finally(() => this.#running.delete(holding));
     this.#running.set(holding, work);
     sessions.clock.waitFor?.(work);
   }
@@ -239,7 +242,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     let error: string | undefined;
     try {
       const { signal, token } = holding;
-      await run({ id, scheduledAt, signal, token, kv: fencedKv(kv, holding) });
+      await holding.during(Promise.resolve(run({ id, scheduledAt, signal, token, kv: fencedKv(kv, holding) })));
     } catch (reason) {
       // A run that was stopped because this process is closing is repeated elsewhere, as after a crash.
       if (policy.again && holding.held && (holding.signal.aborted || isClosing(kv))) return holding.close();
@@ -292,16 +295,26 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     });
   }
 
-  close(): Promise<void> {
-    return this.#scope.close();
+  /** A run that begins with this call is not listed yet, and so does not wait for itself. A later call waits for it. */
+  async close(): Promise<void> {
+    void this.#scope.close();
+    const stored = Promise.allSettled([...this.#running.values(), this.#looping]);
+    await this.#stopRuns();
+    await within(stored, { timeoutMs: releaseTimeoutMs }, this.#loop.clock).catch(() => undefined);
   }
 
-  /** Leaves the job, and waits for this process's runs. */
+  /** Leaves the job, and waits until this process's runs are recorded or handed back. */
   async #leave(): Promise<void> {
     this.#wake?.();
+    await Promise.allSettled([this.#stopRuns(), this.#looping]);
+    await Promise.allSettled(this.#running.values());
+  }
+
+  /** Resolves when their functions have returned. */
+  #stopRuns(): Promise<unknown> {
     const reason = new CoterieError('ERR_CLOSED', { message: `${this.#place.runs.name} is closed here` });
     for (const holding of this.#running.keys()) holding.stopWork(reason);
-    await Promise.allSettled([...this.#running.values(), this.#looping]);
+    return Promise.all([...this.#running.keys()].map((holding) => holding.stop()));
   }
 
   [Symbol.asyncDispose](): Promise<void> {

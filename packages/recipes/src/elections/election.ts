@@ -62,7 +62,7 @@ export function electionAt<T extends AnyKv, D>(parts: ElectionParts<T>): Electio
     if (value !== undefined) jsonText(value, 'value');
     const ticket = value === undefined ? {} : { data: value };
     const wanted: Wanted = { kv: tickets, sessions, name: queue.name, queues: [queue], ticket, reenters: true };
-    const holding = await acquire(wanted, new Call(call, clock));
+    const holding = await acquire({ ...wanted, isService }, new Call(call, clock));
     return new HeldLead<T, D>(kv, holding, { tickets, queue, sessions });
   };
   return {

@@ -2,6 +2,7 @@ import { CoterieError, invalidWrite } from '@coterie/errors';
 import { onceAborted, type AnyKv, type EndlessOptions } from '@coterie/kv';
 import { checkDuration, checkFunction, endlessOptions } from '../kernel/arguments.js';
 import type { Background } from '../kernel/background.js';
+import { afterUserCode } from '../kernel/errors.js';
 import { ofHandler, report } from '../kernel/report.js';
 import { again, retry } from '../kernel/retry.js';
 import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
@@ -61,7 +62,7 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
   } = endlessOptions(opts, ['value', 'drainMs', 'onError']);
   checkDuration(drainMs, 'drainMs');
   if (onError !== 'reject' && onError !== 'retry') throw invalidWrite('onError', "must be 'reject' or 'retry'");
-  const { kv, name, logger } = parts;
+  const { kv, name, logger, isService = false } = parts;
   const campaigning = new AbortController();
   const stopCampaigning = (): void => campaigning.abort();
   const isFatal = (error: unknown): boolean => !mayCampaignAgain(error);
@@ -73,20 +74,28 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
     isFatal,
   };
   let lead: HeldLead<T, D> | undefined;
+  let work: Promise<End<Awaited<R>> | undefined> | undefined;
   const stop = (): unknown => {
     stopCampaigning();
     lead?.stop(new CoterieError('ERR_CLOSED', { message: `${name}: the store is closing` }));
-    return terms.catch(() => undefined);
+    // The work itself may be closing the store, before `work` is assigned.
+    return Promise.resolve().then(() => work);
   };
-  const scope = new TaskScope(() => (parts.isService === true ? afterWork(kv, parts.clock, stop) : stop()));
+  let stopped: unknown;
+  const scope = new TaskScope((): unknown => {
+    stopped = isService ? afterWork(kv, parts.clock, stop) : stop();
+    return terms.catch(() => undefined);
+  });
   const unlisten = onceAborted(signal, stopCampaigning);
   const terms = retry(loop, async (progress): Promise<End<Awaited<R>> | typeof again | undefined> => {
-    scope.closeWith(kv, parts.isService === true ? 'services' : 'work', stopCampaigning);
+    // A hook may call the service after its leader has closed too, so a candidate stays until its own phase.
+    scope.closeWith(kv, isService ? 'services' : 'work', isService ? undefined : stopCampaigning, () => stopped);
     while (!signal.aborted && !loop.signal.aborted) {
       lead = await parts.campaign({ signal: loop.signal, value });
       if (loop.signal.aborted) return lead.close().then(() => undefined);
-      const end = await runTerm(parts, lead, fn, signal, drainMs);
-      if (end.how === 'over') {
+      const end = await (work = runTerm(parts, lead, fn, signal, drainMs));
+      if (end !== undefined) await lead.end();
+      if (end === undefined || end.how === 'over') {
         progress();
         continue;
       }
@@ -98,22 +107,26 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
     }
     return undefined;
   });
-  const end = await terms.finally(() => {
+  try {
+    const end = await terms;
+    if (end?.how === 'failed') throw end.error;
+    return end?.how === 'done' ? end.value : undefined;
+  } catch (error) {
+    throw work === undefined ? error : afterUserCode(error);
+  } finally {
     unlisten();
     scope.detach();
-  });
-  if (end?.how === 'failed') throw end.error;
-  return end?.how === 'done' ? end.value : undefined;
+  }
 }
 
-/** Runs the work under one leadership, and resigns only after the work has ended. */
+/** Runs the work under one leadership. @returns undefined if the work was abandoned */
 async function runTerm<T extends AnyKv, D, R>(
   parts: WorkParts<T, D>,
   lead: HeldLead<T, D>,
   fn: (lead: Lead<T, D>) => R | PromiseLike<R>,
   signal: AbortSignal,
   drainMs: number,
-): Promise<End<Awaited<R>>> {
+): Promise<End<Awaited<R>> | undefined> {
   const stop = () => lead.stop(signal.reason);
   signal.addEventListener('abort', stop, { once: true });
   if (signal.aborted) stop();
@@ -129,14 +142,11 @@ async function runTerm<T extends AnyKv, D, R>(
     .finally(() => settled.abort());
   try {
     const end = await Promise.race([ended, drainTimeout(signal, drainMs, parts.clock, settled.signal)]);
-    if (end !== undefined) {
-      await lead.end();
-      return end;
-    }
+    if (end !== undefined) return end;
     // Work that ignores the signal keeps the leadership for as long as a dead process would.
     lead.abandon();
     void sleep(parts.ttlMs, parts.clock, settled.signal).then(() => lead.end());
-    return { how: 'over' };
+    return undefined;
   } finally {
     signal.removeEventListener('abort', stop);
   }

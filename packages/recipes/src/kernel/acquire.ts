@@ -24,6 +24,8 @@ export interface Wanted {
   readonly exclusive?: boolean | undefined;
   /** Another process may move it to the end of the queue, where it keeps waiting. */
   readonly reenters?: boolean | undefined;
+  /** It is a service's candidacy, which a closing store keeps for as long as hooks may call the service. */
+  readonly isService?: boolean | undefined;
   /**
    * Receives another entry of the queue and the stored limit.
    * @throws to refuse the wait
@@ -120,6 +122,7 @@ async function occupy(
 ): Promise<Holding | undefined> {
   const { kv, name } = wanted;
   const waiting: Waiting = new SessionWait((why) => (why === undefined ? closing(name) : lockLost(name, why)));
+  if (wanted.isService === true) waiting.phase = 'services';
   session.enter(entries.id, waiting);
   try {
     if (await ready(waiting)) {

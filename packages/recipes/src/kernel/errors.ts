@@ -45,6 +45,19 @@ export function mayBeApplied(error: unknown): boolean {
   return !(error instanceof CoterieError) || error.outcome !== 'not-applied';
 }
 
+/**
+ * The error of a call that has run the application's code, which may have written. It must not claim that nothing
+ * happened, or that a retry is safe. It is copied, because the original is true of its own step, and may be shared.
+ *
+ * @param isIdempotent the code may run again, so a failed read stays retryable
+ */
+export function afterUserCode(error: unknown, isIdempotent = false): unknown {
+  if (!(error instanceof CoterieError)) return error;
+  if (error.outcome !== 'not-applied' && (isIdempotent || !error.retryable)) return error;
+  const { code, message, cause = error, ...fields } = error;
+  return new CoterieError(code, { ...fields, message, cause, outcome: 'unknown' });
+}
+
 /** Whether a write was refused as a whole, although a part of it might fit. */
 export const batchIsRefused = (error: unknown): boolean =>
   hasCode(error, 'ERR_TOO_LARGE', 'ERR_TOO_MANY_OPS', 'ERR_NO_SPACE');

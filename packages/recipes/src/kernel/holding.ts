@@ -7,7 +7,7 @@ import { lockMeterOf } from './meters.js';
 import type { Ticket } from './queue.js';
 import type { Session, SessionDependent } from './session.js';
 import type { RecipeClock } from './system-clock.js';
-import { isClosing } from './task-scope.js';
+import { isClosing, unlessClosing } from './task-scope.js';
 
 /** The entries that one acquisition created, in one revision. */
 export interface Entries {
@@ -134,7 +134,6 @@ export class Holding implements Hold, SessionDependent {
   }
 
   async stop(): Promise<void> {
-    if (this.phase === 'services') return;
     this.stopWork(new CoterieError('ERR_CLOSED', { message: `${this.name}: the store is closing` }));
     await this.#work?.catch(() => undefined);
   }
@@ -196,8 +195,11 @@ export class Holding implements Hold, SessionDependent {
     return this.entries.keys.map((key) => this.#kv.op.delete(key));
   }
 
-  /** Like `release`, but never rejects. Remaining entries are removed in the background. */
+  /**
+   * Like `release`, but never rejects. Remaining entries are removed in the background. In a closing store, the caller
+   * may be work that hooks wait for. That store finally awaits the lease's revocation, which follows this write.
+   */
   async close(): Promise<void> {
-    await this.release().catch(() => undefined);
+    await unlessClosing(this.#kv, this.clock, this.release());
   }
 }

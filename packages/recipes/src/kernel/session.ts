@@ -42,6 +42,7 @@ interface Entered {
 export class SessionWait implements SessionDependent {
   /** Rejects when the session ends the wait. */
   readonly end: Promise<never>;
+  phase: SessionDependent['phase'];
   lostBecause: string | undefined;
   #reject!: (why: string | undefined) => void;
 
@@ -243,7 +244,8 @@ export class Session {
   }
 
   async #stop(ids = [...this.#dependents.keys()]): Promise<void> {
-    await Promise.allSettled(ids.map(async (id) => this.#dependents.get(id)?.dependent.stop?.()));
+    const due = ids.map((id) => this.#dependents.get(id)?.dependent).filter((each) => each?.phase !== 'services');
+    await Promise.allSettled(due.map(async (each) => each?.stop?.()));
   }
 
   #end(): void {

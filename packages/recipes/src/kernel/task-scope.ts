@@ -13,6 +13,16 @@ export const isClosing = (kv: AnyKv): boolean => placeIn(kv).closing?.aborted ==
 export const graceMsOf = (kv: AnyKv): number =>
   Math.min(graceMsMax, (placeIn(kv).lifecycle?.timeoutMs ?? Infinity) / 2);
 
+/** Waits for the store's answer, unless the store is closing or begins to. It never rejects. */
+export async function unlessClosing(kv: AnyKv, clock: RecipeClock, answer: Promise<unknown>): Promise<void> {
+  const settled = answer.catch(() => undefined);
+  if (!isClosing(kv)) await within(settled, { signal: placeIn(kv).closing }, clock).catch(() => undefined);
+}
+
+/** Waits long enough for a healthy store's answer, and leaves the hooks their time if there is none. */
+export const briefly = (kv: AnyKv, clock: RecipeClock, answer: Promise<unknown>): Promise<unknown> =>
+  within(answer, { timeoutMs: graceMsOf(kv) / 4 }, clock).catch(() => undefined);
+
 /** For each closing store, the end of the grace that its running jobs have. */
 const graces = new WeakMap<object, Promise<unknown>>();
 
@@ -58,13 +68,20 @@ export class TaskScope {
    * Makes the store close this scope, and retain it until then. Only the first call counts.
    *
    * @param stopTaking called as soon as the store begins to close, unless it already has
+   * @param userCode is needed if `finish` waits for the store. It resolves when the application's code has ended. Older
+   *   hooks wait only for that, and the last phase for `finish`. Without a quorum, the hooks would have no time left.
    * @throws CoterieError ERR_CLOSED
    */
-  closeWith(kv: AnyKv, phase: ClosePhase, stopTaking?: () => unknown): this {
+  closeWith(kv: AnyKv, phase: ClosePhase, stopTaking?: () => unknown, userCode?: () => unknown): this {
     if (this.#unregister !== undefined || this.closed) return this;
     const { lifecycle, closing } = placeIn(kv);
+    const end = (): Promise<unknown> => {
+      if (userCode === undefined) return this.close();
+      lifecycle?.enlist?.('resources', this.close);
+      return Promise.race([this.close(), userCode()]);
+    };
     // An application's own `Kv` has only the public hooks.
-    const task = lifecycle?.enlist?.(phase, this.close) ?? kv.onClose(this.close);
+    const task = lifecycle?.enlist?.(phase, end) ?? kv.onClose(this.close);
     const unlisten = stopTaking && closing && onceAborted(closing, () => void stopTaking());
     this.#unregister = () => {
       unlisten?.();

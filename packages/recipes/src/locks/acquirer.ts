@@ -3,7 +3,7 @@ import { acquire, tryAcquire, type Wanted } from '../kernel/acquire.js';
 import { callOptions, checkFunction } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { CriticalSection, deadlock } from '../kernel/critical-section.js';
-import { lockLost } from '../kernel/errors.js';
+import { afterUserCode, lockLost } from '../kernel/errors.js';
 import type { Hold } from '../kernel/hold.js';
 import { placeIn } from '../kernel/unfenced.js';
 import type { Degrading } from './degrading.js';
@@ -28,7 +28,8 @@ export interface Acquirer<T extends AnyKv> {
   /**
    * Acquires the lock, runs `fn`, and releases the lock when `fn` returns or throws.
    *
-   * If the lock is lost or `opts.signal` aborts, `lock.signal` aborts. The call still waits for `fn`.
+   * If the lock is lost or `opts.signal` aborts, `lock.signal` aborts. The call still waits for `fn`. Once `fn` has
+   * started, an error has the outcome `'unknown'` instead of `'not-applied'`, and is not retryable.
    *
    * @throws what `fn` throws; ERR_LOCK_LOST if the lock was lost before `fn` returned; the errors of `acquire`
    */
@@ -125,6 +126,8 @@ export class LockAcquirer<T extends AnyKv> {
       const inner = new InnerHold(section.holding);
       try {
         return await this.#within(section.holding, fn, new HeldLock(this.#kv, inner));
+      } catch (error) {
+        throw afterUserCode(error);
       } finally {
         await inner.close();
         leave();
@@ -140,6 +143,8 @@ export class LockAcquirer<T extends AnyKv> {
       const result = await holding.during(this.#within(holding, fn, new HeldLock(this.#kv, holding)));
       if (!holding.released) holding.assertHeld();
       return result;
+    } catch (error) {
+      throw afterUserCode(error);
     } finally {
       unlisten?.();
       await holding.close();

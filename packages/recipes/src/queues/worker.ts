@@ -1,11 +1,11 @@
 import { AsyncResource } from 'node:async_hooks';
-import { isReloadable, onceAborted, placeOf, type CallOptions, type Closable } from '@coterie/kv';
+import { isReloadable, placeOf, type CallOptions, type Closable } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { callOptions } from '../kernel/arguments.js';
 import { closedError, storeIsClosed } from '../kernel/errors.js';
 import { pauseIfBusy } from '../kernel/pacing.js';
 import { report, warn } from '../kernel/report.js';
-import { graceMsOf, holdGrace, TaskScope } from '../kernel/task-scope.js';
+import { briefly, graceMsOf, holdGrace, TaskScope } from '../kernel/task-scope.js';
 import { reloadSafeMap } from '../kernel/unfenced.js';
 import { within } from '../kernel/waiting.js';
 import { attempt, type Handler } from './attempt.js';
@@ -49,22 +49,23 @@ export class Worker implements QueueWorker {
   readonly #claims: JobClaims;
   /** From their delivery until their handler has returned. */
   readonly #running = new Set<Claim>();
+  readonly #attempts = new Set<Promise<void>>();
   #failure: Error | undefined;
 
   constructor(context: ClaimContext, handler: Handler, settings: WorkerSettings, random: () => number) {
-    const { kv, namespace, prefix, logger, name } = context.place;
+    const { kv, namespace, prefix, logger, name, clock } = context.place;
     const [place, queue] = [placeOf(kv), namespace + prefix];
     this.#context = context;
     this.#handler = handler;
     this.#settings = settings;
     this.#store = place.store;
     const scope = new TaskScope(() => {
-      const { signal } = this.#deadline;
-      if (this.#running.size > 0 && !signal.aborted)
-        holdGrace(kv, new Promise<void>((end) => onceAborted(signal, end)));
+      if (this.#running.size > 0) holdGrace(kv, this.#grace());
       return this.close({ timeoutMs: graceMsOf(kv) });
     });
-    scope.closeWith(kv, 'work', scope.close);
+    // An aborted handler gets a moment to return.
+    const returned = (): unknown => briefly(kv, clock, Promise.race([this.closed, Promise.all(this.#attempts)]));
+    scope.closeWith(kv, 'work', scope.close, () => this.#grace().then(returned));
     const workers = workersOf(this.#store);
     run ??= Promise.resolve().then(() => (run = undefined));
     for (const [older, its] of settings.replace && isReloadable(place) ? workers : []) {
@@ -99,6 +100,14 @@ export class Worker implements QueueWorker {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** Resolves when the handlers have returned, or their time is over. */
+  async #grace(): Promise<void> {
+    const [{ signal }, { clock }] = [this.#deadline, this.#context.place];
+    // A handler that closes the store at once is not listed yet.
+    await Promise.resolve();
+    if (!signal.aborted) await within(Promise.all(this.#attempts), { signal }, clock).catch(() => undefined);
   }
 
   async #live(): Promise<void> {
@@ -175,6 +184,8 @@ export class Worker implements QueueWorker {
       attempt(place, claim, this.#handler, timeoutMs),
     );
     place.clock.waitFor?.(work);
-    return work;
+    this.#attempts.add(work);
+    await work;
+    this.#attempts.delete(work);
   }
 }

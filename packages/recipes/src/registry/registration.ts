@@ -18,7 +18,7 @@ import { repeat, type Loop } from '../kernel/retry.js';
 import type { Session, SessionDependent } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { forCalls } from '../kernel/system-clock.js';
-import { TaskScope } from '../kernel/task-scope.js';
+import { briefly, isClosing, TaskScope } from '../kernel/task-scope.js';
 import { until } from '../kernel/until.js';
 import { sleep } from '../kernel/waiting.js';
 import type { ReadyDescription } from './description.js';
@@ -149,8 +149,8 @@ export class StoredRegistration implements Registration, SessionDependent {
   #keepsKeys = false;
 
   constructor({ kv, sessions, logger }: RegistrationParts, what: ReadyDescription, id: string) {
-    // First, because it throws if the store is closed.
-    this.#scope.closeWith(kv, 'work');
+    // First, because it throws if the store is closed. Older hooks wait briefly, since one may close the server.
+    this.#scope.closeWith(kv, 'work', undefined, () => briefly(kv, sessions.clock, this.gone));
     this.id = id;
     this.#kv = kv;
     this.#sessions = sessions;
@@ -193,14 +193,16 @@ export class StoredRegistration implements Registration, SessionDependent {
     const call = new Call(rest, clock);
     if (this.#replaced) throw this.#endError();
     this.#override = 'draining';
-    if (!this.deregistered) await call.wait(this.settled());
+    // A closing store deregisters before it runs the older hooks. Requests in flight still need the grace period.
+    const isLate = this.#scope.closed && isClosing(this.#kv);
+    if (!this.deregistered && !isLate) await call.wait(this.settled());
     const { revision, status } = this.#written!;
     if (awaitPeers && status === 'draining' && !this.deregistered)
       await until(this.#kv, { prefix: readersArea }, allHaveSeen(revision), call, clock);
     const grace = new AbortController();
     const unlisten = onceAborted(this.#over.signal, () => grace.abort());
     try {
-      if (!this.#over.signal.aborted) await call.wait(sleep(graceMs, forCalls(clock), grace.signal));
+      if (!this.#over.signal.aborted || isLate) await call.wait(sleep(graceMs, forCalls(clock), grace.signal));
     } finally {
       // After a timeout or an abort, the timer would keep the process alive.
       grace.abort();

@@ -12,6 +12,7 @@ import type { Lead } from '../elections/lead.js';
 import { follow, type Change } from '../kernel/follow.js';
 import { retry } from '../kernel/retry.js';
 import { TransientContext } from '../kernel/system-context.js';
+import { briefly, unlessClosing } from '../kernel/task-scope.js';
 import { answerOf, argsBytes, type Answer } from './answer.js';
 import { methodOf } from './methods.js';
 import { keysOf, leaderLost, type CallRecord, type Request, type Service } from './service.js';
@@ -48,6 +49,8 @@ export class Server<T extends AnyKv> {
   #queuedBytes = 0;
   #running = 0;
   readonly #work = new Set<Promise<unknown>>();
+  /** The part of the work that is the application's code. */
+  readonly #answering = new Set<Promise<unknown>>();
   #watching = new AbortController();
   #progress: (() => void) | undefined;
 
@@ -69,7 +72,12 @@ export class Server<T extends AnyKv> {
       watching.throwIfAborted();
     });
     unlisten();
-    while (this.#work.size > 0) await Promise.allSettled(this.#work);
+    // The hooks of a closing store wait for this, so writes that find no quorum are left behind.
+    do {
+      await unlessClosing(kv, loop.clock, Promise.allSettled(this.#work));
+      await Promise.allSettled(this.#answering);
+      await briefly(kv, loop.clock, Promise.allSettled(this.#work));
+    } while (this.#answering.size > 0);
   }
 
   #onChange({ isWhole, events, revision }: Change<CallRecord>): void {
@@ -175,6 +183,7 @@ export class Server<T extends AnyKv> {
       );
       if (!begun.succeeded) return;
       const parent = callChannel.hasSubscribers ? await handedOverTrace(kv, key) : undefined;
+      this.#lead.assertHeld();
       const outcome = await this.#answer(method, args, by, gone, parent);
       // A replaced leader must not answer, because its result may be stale.
       await kv.txn(
@@ -200,7 +209,9 @@ export class Server<T extends AnyKv> {
     const call = { kv, token, signal: gone.signal, by };
     const invoke = run && (() => run(args, call));
     const traced = invoke && callChannel.hasSubscribers ? () => this.#traced(method, parent, invoke) : invoke;
-    return inside.run(this, () => answerOf(traced)).finally(unlisten);
+    const answer = inside.run(this, () => answerOf(traced)).finally(unlisten);
+    this.#answering.add(answer);
+    return answer.finally(() => this.#answering.delete(answer));
   }
 
   #traced(method: string, parent: TraceContext | undefined, invoke: () => unknown): Promise<unknown> {

@@ -1,5 +1,6 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { Kv, Logger } from '@coterie/kv';
+import { afterUserCode } from '../kernel/errors.js';
 import type { Sessions } from '../kernel/sessions.js';
 import type { Answer } from './answer.js';
 
@@ -46,8 +47,8 @@ export function leaderLost(service: string, method: string): CoterieError<'ERR_L
   return new CoterieError('ERR_LEADER_LOST', { message, outcome: 'unknown' });
 }
 
-/** After a timeout or an abort, the call's outcome is unknown. */
+/** The error of a call whose method may have started. */
 export function asUnknown(error: unknown): unknown {
-  if (!(error instanceof CoterieError) || (error.code !== 'ERR_TIMEOUT' && error.code !== 'ERR_ABORTED')) return error;
+  if (!hasCode(error, 'ERR_TIMEOUT', 'ERR_ABORTED')) return afterUserCode(error);
   return new CoterieError(error.code, { message: error.message, cause: error.cause, outcome: 'unknown' });
 }

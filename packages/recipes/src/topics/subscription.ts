@@ -34,7 +34,8 @@ export class Subscription implements TopicSubscription<unknown> {
       isFatal,
     };
     this.#source = source(this.#loop);
-    this.#scope.closeWith(kv, 'work');
+    // It calls no code of the application, so hooks have nothing to wait for.
+    this.#scope.closeWith(kv, 'work', undefined, () => undefined);
     if (signal?.aborted === true) void this.close();
     else this.#unlisten = signal && onceAborted(signal, () => void this.close());
     this.ready = inRootContext(() => this.#retry(() => this.#source.start()));

@@ -3,6 +3,7 @@ import { CoterieError, hasCode } from '@coterie/errors';
 import { onceAborted, type CallOptions, type NamedMeters } from '@coterie/kv';
 import { RetryBudget } from '@coterie/system';
 import { Call } from '../../kernel/call.js';
+import { afterUserCode } from '../../kernel/errors.js';
 import { forCalls, type RecipeClock } from '../../kernel/system-clock.js';
 import { sleep } from '../../kernel/waiting.js';
 import type { Instance } from '../instance.js';
@@ -63,6 +64,8 @@ interface Attempts {
   readonly signal: AbortSignal | undefined;
   /** Aborts when the call has timed out (`AttemptTimeout`) or was aborted (`CallAborted`). */
   readonly over: AbortSignal;
+  /** The instances for which the function has run. */
+  readonly tried: string[];
 }
 
 /** The caller stopped waiting. */
@@ -99,13 +102,14 @@ export class Caller<M> {
     const call = new Call(opts, this.#service.clock);
     const gone = new AbortController();
     const { name, clock } = this.#service;
+    const tried: string[] = [];
     const startedMs = clock.now();
     const meter = this.#meters?.of(name);
     try {
       await call.wait(this.#service.known());
       const { bulkhead, backoff } = await this.#load();
       this.#budget.called();
-      const attempts = { backoff, idempotent, hashKey, signal: opts.signal, over: gone.signal };
+      const attempts = { backoff, idempotent, hashKey, signal: opts.signal, over: gone.signal, tried };
       // The bulkhead starts a queued call from the call that just ended, in that call's AsyncLocalStorage context.
       const context = new AsyncResource('coterie.call');
       // The bulkhead gets no signal: after an aborted call it would not start the calls queued behind it.
@@ -117,7 +121,7 @@ export class Caller<M> {
       if (opts.signal?.aborted !== true) meter?.record(false, clock.now() - startedMs);
       // Ends the attempt that may still be running.
       gone.abort(hasCode(error, 'ERR_TIMEOUT') ? new AttemptTimeout() : new CallAborted());
-      const named = this.#named(error);
+      const named = tried.length > 0 ? afterUserCode(this.#named(error), idempotent) : this.#named(error);
       if (fallback === undefined || opts.signal?.aborted === true) throw named;
       return await fallback(named);
     }
@@ -125,9 +129,8 @@ export class Caller<M> {
 
   /** Tries one instance after another until an attempt succeeds or must not be retried. */
   async #tryAll<R>(fn: Work<M, R>, attempts: Attempts): Promise<R> {
-    const { over, idempotent, hashKey, backoff } = attempts;
+    const { over, idempotent, hashKey, backoff, tried } = attempts;
     const { clock } = this.#service;
-    const tried: string[] = [];
     let pause = backoff.next();
     for (let attempt = 1; ; attempt++) {
       if (over.aborted) throw over.reason;
