@@ -1,5 +1,5 @@
 import { MemorySnapshotStore, type KeptSnapshot, type SnapshotMeta } from '@coterie/raft';
-import type { FileSystem } from '@coterie/wal';
+import { storageError, type FileSystem } from '@coterie/wal';
 import { readChecked, writeChecked } from './checked-file.js';
 
 /** Serves snapshots from memory, and keeps the newest one and a received one in a file each. */
@@ -32,11 +32,16 @@ export class FileSnapshots extends MemorySnapshotStore {
   }
 
   #write(name: string, { state, ...head }: KeptSnapshot): void {
+    try {
+      this.disk.files.syncDirectory(this.disk.dir);
+    } catch (error) {
+      throw storageError(`cannot sync ${this.disk.dir}`, error);
+    }
     writeChecked(this.disk.files, `${this.disk.dir}/${name}`, head, state);
   }
 
+  /** An install cannot wait for a file descriptor. A start repeats a lost rename, so only the next write syncs it. */
   #promote(): void {
     this.disk.files.rename(`${this.disk.dir}/received`, `${this.disk.dir}/snapshot`);
-    this.disk.files.syncDirectory(this.disk.dir);
   }
 }

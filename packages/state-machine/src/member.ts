@@ -2,6 +2,7 @@ import { CoterieError, hasCode } from '@coterie/errors';
 import { directoryError, type DataDirPorts } from '@coterie/mvcc';
 import { encodeConfChange, RaftNode, type Entry, type LoadedLog, type NodeParts } from '@coterie/raft';
 import type { SnapshotMeta, SnapshotSink } from '@coterie/raft';
+import { lacksDescriptor } from '@coterie/system';
 import type { Logger } from '@coterie/transport-ws';
 import { storageError, Wal } from '@coterie/wal';
 import { promisify, types } from 'node:util';
@@ -164,7 +165,8 @@ export class Member<Result> implements ReplicatedStateMachine<Result> {
   async #receiveSnapshot(from: number, meta: SnapshotMeta): Promise<SnapshotSink> {
     if (this.#node === undefined) throw new Error('not running');
     const refused = (error: unknown): never => {
-      if (hasCode(error, 'ERR_TOO_LARGE') || hasCode(error, 'ERR_STORAGE')) this.#fail(error);
+      if (hasCode(error, 'ERR_TOO_LARGE') || (hasCode(error, 'ERR_STORAGE') && !lacksDescriptor(error)))
+        this.#fail(error);
       throw error;
     };
     const sink = await this.#node.receiveSnapshot(from, meta).catch(refused);

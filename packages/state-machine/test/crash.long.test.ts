@@ -125,3 +125,27 @@ test.each(['receive receive', 'receive keep receive'])(
     }
   },
 );
+
+test.each([1, 5])('a running member goes on if %i opens fail, from any disk call on', async (length) => {
+  for (let first = 0, calls = 1; first < calls; first++) {
+    const world = await new World(1).startAll();
+    const work = async (commands: number): Promise<void> => {
+      for (let n = 0; n < commands; n++) await world.run(20).then(() => world.load('a'));
+    };
+    world.crash('c');
+    await work(40);
+    await world.start('c');
+    const disk = world.disks.get('c')!;
+    calls = 0;
+    disk.saboteur = (operation, path) => {
+      // A real log holds its directory open.
+      if (operation !== 'open' && (operation !== 'syncDirectory' || path.endsWith('wal'))) return undefined;
+      return ++calls > first && calls <= first + length ? { kind: 'error', code: 'EMFILE' } : undefined;
+    };
+    await work(25);
+    await world.check();
+    disk.saboteur = undefined;
+    for (const name of world.names) world.crash(name, 'crash');
+    await (await world.startAll()).check();
+  }
+});

@@ -1,7 +1,7 @@
 import { invariant, type CoterieError } from '@coterie/errors';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import type { SnapshotMeta, SnapshotSink } from '@coterie/raft';
-import { storageError } from '@coterie/wal';
+import { isOutOfDescriptors, storageError } from '@coterie/wal';
 import { completion } from './completion.js';
 import type { FileWalk } from './ordered/ordered-store.js';
 import { readChanges, type ChangesRead } from './read/change-reads.js';
@@ -14,6 +14,7 @@ import { closedError } from './store-errors.js';
 import { StoreInstance, type InstanceFiles, type StorePorts } from './store-instance.js';
 import type { StoreCounters } from './store-statistics.js';
 import type { Store, StoreHost } from './store.js';
+import { DescriptorWait } from './system-descriptor-wait.js';
 import type {
   KeyedRecord,
   KeyRecord,
@@ -36,6 +37,9 @@ export class LevelStore implements Store {
   readonly #exports: SnapshotExports;
   /** Replaced instances that still have readers, each with the promise of its removal. */
   readonly #retiring = new Map<StoreInstance, Promise<void>>();
+  readonly #descriptors = new DescriptorWait();
+  /** Resolves when `CURRENT` names the current directory, if that had to wait for a descriptor. */
+  #named: Promise<void> | undefined;
   #current: StoreInstance;
   /** The `n` of the current directory `store-<n>`. */
   #number: number;
@@ -129,6 +133,7 @@ export class LevelStore implements Store {
     const { sessions, leases, revision } = checkpoint.state;
     const activity = backlog.tick(layers.memtables.active, sessions.length + leases.length, layers.keys);
     recent.tick();
+    this.#descriptors.tick();
     layers.cache.tick();
     this.#current.history.tick();
     this.#current.beginReclaiming();
@@ -147,7 +152,7 @@ export class LevelStore implements Store {
   }
 
   get noSpace(): CoterieError | undefined {
-    return this.#current.postponed?.reason;
+    return this.#current.postponed?.reason ?? this.#descriptors.reason;
   }
 
   async checkpointNow(): Promise<void> {
@@ -263,6 +268,8 @@ export class LevelStore implements Store {
   }
 
   async #receive(meta: SnapshotMeta): Promise<SnapshotSink> {
+    // Until then, a start takes the newest complete directory, which must be the installed one.
+    if (this.#named !== undefined) await this.#named;
     this.#checkOpen();
     const before = this.#receiving;
     if (before !== undefined) {
@@ -272,15 +279,16 @@ export class LevelStore implements Store {
       this.#receiving = undefined;
       await sink.end();
     }
+    const { retry } = this.#descriptors;
     const number = ++this.#lastNumber;
     const directory = this.#directory.storePath(number);
     try {
-      this.#directory.fs.mkdir(directory);
+      await retry(async () => this.#directory.fs.mkdir(directory));
     } catch (error) {
       throw storageError('cannot make a store for the snapshot', error);
     }
-    const store = await this.#ports.ordered.open(this.#directory.orderedPath(number));
-    const remove = (): Promise<void> => this.#directory.remove(number, this.#ports.ordered);
+    const store = await retry(() => this.#ports.ordered.open(this.#directory.orderedPath(number)));
+    const remove = (): Promise<void> => retry(() => this.#directory.remove(number, this.#ports.ordered));
     const sink = new SnapshotImport(meta, { ...this.#ports, directory, store, remove });
     this.#receiving = { number, sink };
     return sink;
@@ -299,16 +307,20 @@ export class LevelStore implements Store {
     try {
       this.#directory.makeCurrent(number);
     } catch (error) {
-      throw storageError('cannot make the received snapshot current', error);
+      if (!isOutOfDescriptors(error)) throw storageError('cannot make the received snapshot current', error);
+      // The log has the snapshot's mark, so a start finds this directory anyway, as it does after a crash here.
+      this.#named = this.#descriptors.retry(async () => this.#directory.makeCurrent(number));
     }
     this.#receiving = undefined;
     const [old, oldNumber] = [this.#current, this.#number];
     this.#number = number;
     this.#current = this.#newInstance({ directory: sink.target.directory, store: sink.target.store, checkpoint });
-    const removed = old
-      .retire()
-      .then(() => this.#directory.remove(oldNumber, this.#ports.ordered))
-      .catch((error: unknown) => this.#failed(storageError('cannot remove the former store', error)))
+    const steps = [old.retire(), this.#named ?? Promise.resolve()];
+    // Closing waits for both, even if one fails.
+    const removed = Promise.allSettled(steps)
+      .then(() => Promise.all(steps))
+      .then(() => this.#descriptors.retry(() => this.#directory.remove(oldNumber, this.#ports.ordered)))
+      .catch((error: unknown) => this.#failed(storageError('cannot replace the former store', error)))
       .finally(() => this.#retiring.delete(old));
     this.#retiring.set(old, removed);
   }
@@ -320,6 +332,7 @@ export class LevelStore implements Store {
   }
 
   async #close(): Promise<void> {
+    this.#descriptors.close();
     for (const instance of this.#retiring.keys()) instance.views.endAll(closedError());
     await this.#receives;
     await Promise.all([
@@ -340,7 +353,10 @@ export class LevelStore implements Store {
       checkpointed: (state) => this.#host?.checkpointed(state),
       failed: (error) => this.#failed(error),
     };
-    return new StoreInstance(files, this.#ports, host, this.statistics);
+    const instance = new StoreInstance(files, this.#ports, host, this.statistics);
+    instance.history.retry = this.#descriptors.retry;
+    files.store.retryWith?.(this.#descriptors.retry);
+    return instance;
   }
 
   #failed(error: Error): void {

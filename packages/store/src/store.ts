@@ -95,7 +95,7 @@ export interface Store {
   logDurable(index: number): void;
   /** Starts a checkpoint of everything applied, unless one is running. Used when a member needs a newer snapshot. */
   checkpointSoon(): void;
-  /** Set while a checkpoint is postponed because the disk is full. No other one starts until it is written. */
+  /** Set while a checkpoint waits for disk space, or anything for a file descriptor. */
   readonly noSpace: CoterieError | undefined;
   /** Retries the postponed checkpoint, if there is one. */
   retryCheckpoint(): void;

@@ -39,3 +39,4 @@ export {
 } from './system-timers.js';
 export { coterieVersion } from './version.js';
 export { ensureWorkingDirectory } from './system-working-directory.js';
+export { describeShortage, lacksDescriptor } from './shortages.js';

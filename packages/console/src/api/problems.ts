@@ -1,4 +1,5 @@
 import type { PeerStatus } from '@coterie/peer';
+import { describeShortage } from '@coterie/system';
 import type { Member, Problem } from '../protocol.js';
 
 const quotaWarningShare = 0.9;
@@ -54,8 +55,8 @@ export function problemsOf(
     },
     doubt && refusalProblem(doubt),
     noSpace && {
-      title: 'The disk is full',
-      remedy: `${noSpace.message}. Free some space; the member retries by itself.`,
+      title: describeShortage(noSpace).begun.replace('the', 'The'),
+      remedy: `${noSpace.message}. Free some, or raise the limit; the member retries by itself.`,
     },
     ...full.map(({ prefix, bytes, used }) => ({
       title: `The quota of ${prefix === '' ? 'the store' : `'${prefix}'`} is ${Math.floor((100 * used) / bytes)} % full`,

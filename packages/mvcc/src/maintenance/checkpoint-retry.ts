@@ -1,11 +1,12 @@
 import type { Logger } from '@coterie/kv';
+import { describeShortage } from '@coterie/system';
 import type { MvccStateMachine } from '../machine.js';
 
 /** The longest backoff, in ticks: about half a minute. */
 const backoffMax = 32;
 
 /**
- * Retries a checkpoint that failed on a full disk, with exponential backoff, for as long as the store is open.
+ * Retries a checkpoint that lacked space or file descriptors, with exponential backoff, while the store is open.
  *
  * Nothing is lost meanwhile, because the log has every change. Memory stays bounded: once it is full, writes fail with
  * ERR_NO_SPACE.
@@ -15,7 +16,7 @@ export class CheckpointRetry {
   readonly #logger: Logger;
   #backoff = 1;
   #ticks = 0;
-  #logged = false;
+  #logged: ReturnType<typeof describeShortage> | undefined;
 
   constructor(machine: Pick<MvccStateMachine, 'noSpace' | 'retryCheckpoint'>, logger: Logger) {
     this.#machine = machine;
@@ -26,16 +27,16 @@ export class CheckpointRetry {
   tick(): void {
     const { noSpace } = this.#machine;
     if (noSpace === undefined) {
-      if (this.#logged) this.#logger.info({}, 'the disk has free space again: checkpoints resume');
-      this.#logged = false;
+      if (this.#logged) this.#logger.info({}, `${this.#logged.ended}: checkpoints resume`);
+      this.#logged = undefined;
       this.#backoff = 1;
       this.#ticks = 0;
       return;
     }
     if (!this.#logged) {
-      const message = 'the disk is full: checkpoints cannot be written and the log keeps growing; retrying';
+      this.#logged = describeShortage(noSpace);
+      const message = `${this.#logged.begun}: checkpoints cannot be written and the log keeps growing; retrying`;
       this.#logger.error({ warning: 'NO_SPACE', error: noSpace.message }, message);
-      this.#logged = true;
     }
     if (++this.#ticks < this.#backoff) return;
     this.#ticks = 0;

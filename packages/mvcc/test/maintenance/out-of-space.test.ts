@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { openLevelStore, type Store } from '@coterie/store';
 import { CheckpointRetry } from '../../src/maintenance/checkpoint-retry.js';
 import { allChanges, bytes, text, tinyLimits, World, Writer } from '../../../store/test/fixture.js';
@@ -95,46 +95,52 @@ const full = [
   },
 ];
 
-test.each(full)('$what: the checkpoint is given up whole, and written when there is room again', async ({ fill }) => {
-  const member = await new Member().start();
-  await member.write(20);
-  const before = member.store.recovered();
-  const named = member.histories;
-  expect(before.appliedIndex).toBeGreaterThan(0);
-  fill(member);
-  await member.write(60);
-  const { store, writer, world } = member;
-  expect(store.noSpace).toMatchObject({ code: 'ERR_NO_SPACE' });
-  expect(store.recovered()).toBe(before);
-  expect(writer.failures).toEqual([]);
-  expect(store.overloaded).toBe(true);
-  // A full disk is none that stands still: were all of them full, nobody could lead, read or add a member.
-  expect(store.diskWait).toBeUndefined();
-  // What was begun took no room that it did not give back, and what was there is there.
-  expect(member.histories).toEqual(named);
-  const seen = await member.seen();
+test.each(full)(
+  '$what: the checkpoint is given up whole, and written when there is room again',
+  async ({ what, fill }) => {
+    const member = await new Member().start();
+    await member.write(20);
+    const before = member.store.recovered();
+    const named = member.histories;
+    expect(before.appliedIndex).toBeGreaterThan(0);
+    fill(member);
+    await member.write(60);
+    const { store, writer, world } = member;
+    expect(store.noSpace).toMatchObject({ code: 'ERR_NO_SPACE' });
+    const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+    new CheckpointRetry({ noSpace: store.noSpace, retryCheckpoint: () => undefined }, logger).tick();
+    expect(logger.error.mock.calls[0]![1]).toContain(what.includes('descriptor') ? 'file descriptors' : 'disk is full');
+    expect(store.recovered()).toBe(before);
+    expect(writer.failures).toEqual([]);
+    expect(store.overloaded).toBe(true);
+    // A full disk is none that stands still: were all of them full, nobody could lead, read or add a member.
+    expect(store.diskWait).toBeUndefined();
+    // What was begun took no room that it did not give back, and what was there is there.
+    expect(member.histories).toEqual(named);
+    const seen = await member.seen();
 
-  // Not by itself, and in vain while nothing has changed.
-  store.retryCheckpoint();
-  await member.settle();
-  expect(store.noSpace).toBeDefined();
-  expect(writer.failures).toEqual([]);
-  member.relieve();
-  store.retryCheckpoint();
-  await member.settle();
-  expect(store.noSpace).toBeUndefined();
-  await member.write(1);
-  await world.schedule.until(store.checkpointNow());
-  expect(store.overloaded).toBe(false);
-  expect(store.recovered().appliedIndex).toBe(writer.index);
-  expect(writer.failures).toEqual([]);
+    // Not by itself, and in vain while nothing has changed.
+    store.retryCheckpoint();
+    await member.settle();
+    expect(store.noSpace).toBeDefined();
+    expect(writer.failures).toEqual([]);
+    member.relieve();
+    store.retryCheckpoint();
+    await member.settle();
+    expect(store.noSpace).toBeUndefined();
+    await member.write(1);
+    await world.schedule.until(store.checkpointNow());
+    expect(store.overloaded).toBe(false);
+    expect(store.recovered().appliedIndex).toBe(writer.index);
+    expect(writer.failures).toEqual([]);
 
-  const after = await member.seen();
-  expect(after).not.toEqual(seen);
-  await world.crash();
-  await member.start();
-  expect(await member.seen()).toEqual(after);
-});
+    const after = await member.seen();
+    expect(after).not.toEqual(seen);
+    await world.crash();
+    await member.start();
+    expect(await member.seen()).toEqual(after);
+  },
+);
 
 test.each(full)('$what: a crash or a close meanwhile leaves the checkpoint before', async ({ fill }) => {
   for (const end of ['crash', 'close'] as const) {

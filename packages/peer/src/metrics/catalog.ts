@@ -43,7 +43,7 @@ export const catalog = {
   coterie_data_dir_bytes: gauge('The size of the files in the data directory.'),
   coterie_disk_available_bytes: gauge('Free space on the file system of the data directory.'),
   coterie_disk_size_bytes: gauge('The size of the file system of the data directory.'),
-  coterie_disk_full: gauge('1 while a full disk prevents a checkpoint or a new log segment.'),
+  coterie_disk_full: gauge('1 while the member waits for disk space or file descriptors.'),
   coterie_diverged: gauge('1 while writes are refused because no majority agrees on the state.'),
   coterie_other_cluster_peers: gauge('Peers that belong to another cluster with the same id.'),
   coterie_watches: gauge('Open watches on this peer.'),

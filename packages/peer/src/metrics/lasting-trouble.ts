@@ -1,5 +1,5 @@
 import type { Logger } from '@coterie/kv';
-import { clearInterval, setInterval } from '@coterie/system';
+import { clearInterval, describeShortage, setInterval } from '@coterie/system';
 import type { PeerStatus, ProblemReason, StopReason } from '../api/engine.js';
 import type { PeerProblems } from '../network/peer-problems.js';
 
@@ -52,7 +52,7 @@ function* troublesOf(peer: Watched): Generator<Trouble> {
   if (noSpace !== undefined)
     yield {
       afterMs: 0,
-      message: 'the disk is full',
+      message: describeShortage(noSpace).begun,
       fields: { warning: 'NO_SPACE', member: name, error: noSpace.message },
     };
   if (state === 'starting' || state === 'no-quorum') {

@@ -1,5 +1,6 @@
 import type { Logger } from '@coterie/kv';
 import type { Clock } from '@coterie/raft';
+import { describeShortage } from '@coterie/system';
 import type { MemberInfo, PeerStatus } from '../api/engine.js';
 import { isRunning, membersByName } from './gauges.js';
 
@@ -101,8 +102,8 @@ export class StatusLog {
       else this.#log('catching-up', { entries: catchingUp.entries }, 'the peer is catching up');
     }
     if ((noSpace === undefined) !== (before?.noSpace === undefined)) {
-      if (noSpace === undefined) this.#log('disk-available', {}, 'the disk has free space again');
-      else this.#log('disk-full', { error: noSpace.message }, 'the disk is full');
+      if (noSpace === undefined) this.#log('disk-available', {}, describeShortage(before!.noSpace!).ended);
+      else this.#log('disk-full', { error: noSpace.message }, describeShortage(noSpace).begun);
     }
   }
 

@@ -12,6 +12,7 @@ import {
   systemErrorCode,
 } from '@coterie/wal';
 import type { StoreLimits } from '../store-limits.js';
+import type { Retry } from '../system-descriptor-wait.js';
 import type { RevisionEvents } from '../types.js';
 import { OpenList } from '../open-list.js';
 import { ChangeAssembler } from './change-assembler.js';
@@ -35,6 +36,8 @@ interface Place {
  * that. A segment is deleted once a durable checkpoint has dropped it and no reader holds it.
  */
 export class History {
+  /** Repeats the opening of a file for a read. */
+  retry: Retry = (act) => act();
   readonly #segmentFiles: SegmentFiles;
   readonly #writer: HistoryWriter;
   readonly #failed: (error: Error) => void;
@@ -57,7 +60,7 @@ export class History {
     limits: StoreLimits,
     failed: (error: Error) => void,
   ) {
-    this.#segmentFiles = new SegmentFiles(files, directory, limits.sliceBytes);
+    this.#segmentFiles = new SegmentFiles(files, directory, limits.sliceBytes, (act) => this.retry(act));
     this.#checkpointed = manifest;
     this.#manifest = manifest;
     this.#failed = failed;

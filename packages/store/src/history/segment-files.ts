@@ -1,5 +1,6 @@
 import type { BackgroundFiles, FileHandle } from '@coterie/wal';
 import { completion } from '../completion.js';
+import type { Retry } from '../system-descriptor-wait.js';
 import type { ChangeAssembler } from './change-assembler.js';
 import { corruptHistory } from './event-codec.js';
 import { segmentName, type HistorySegment } from './manifest.js';
@@ -17,10 +18,12 @@ export class SegmentFiles {
   readonly #files: BackgroundFiles;
   readonly #directory: string;
   readonly #sliceBytes: number;
+  readonly #retry: Retry;
   readonly #open = new Map<number, OpenFile>();
   #closed = false;
 
-  constructor(files: BackgroundFiles, directory: string, sliceBytes: number) {
+  constructor(files: BackgroundFiles, directory: string, sliceBytes: number, retry: Retry) {
+    this.#retry = retry;
     this.#files = files;
     this.#directory = directory;
     this.#sliceBytes = sliceBytes;
@@ -82,7 +85,7 @@ export class SegmentFiles {
 
   async #withFile<T>({ ordinal }: HistorySegment, keep: boolean, read: (file: FileHandle) => Promise<T>): Promise<T> {
     const shared = this.#open.get(ordinal) ?? {
-      file: completion<FileHandle>((done) => this.#files.open(this.#path(ordinal), 'read', done)),
+      file: this.#retry(() => completion<FileHandle>((done) => this.#files.open(this.#path(ordinal), 'read', done))),
       readers: 0,
     };
     this.#open.set(ordinal, shared);

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { pause } from '@coterie/system';
+import { lacksDescriptor, retryWhileBusy } from '@coterie/system';
 import { existsSync } from 'node:fs';
 
 /**
@@ -56,31 +56,21 @@ export function isTableBusy(error: unknown): boolean {
 
 /** Whether a read could not open a table for a reason that passes: it is busy, or no file descriptor is left. */
 export function cannotOpenYet(error: unknown): boolean {
-  const lacksDescriptor = /: (Too many open files( in system)?|No file descriptors available)$/;
-  return isTableBusy(error) || lacksDescriptor.test((error as Error).message);
+  return isTableBusy(error) || lacksDescriptor(error);
 }
 
-/** Attempts of a read that cannot open its table, and the delay between them: one minute in total. */
-const triesMax = 600;
-const restMs = 100;
+const busyTableWaitMs = 60_000;
 
 /**
- * Retries a read while it {@link cannotOpenYet}. LevelDB opens a table at its first read and does not cache the
- * error, whereas apply could not continue after it.
+ * Retries a read while its table is busy. LevelDB opens a table at its first read and does not cache the error, whereas
+ * apply could not continue after it.
  *
  * @throws CoterieError
  */
-export async function retryRead<T>(read: () => Promise<T>): Promise<T> {
-  for (let tries = 1; ; tries++) {
-    try {
-      return await read();
-    } catch (error) {
-      if (tries >= triesMax || !cannotOpenYet(error)) {
-        throw error instanceof CoterieError ? error : levelReadError(error);
-      }
-      await pause(restMs);
-    }
-  }
+export function retryRead<T>(read: () => Promise<T>): Promise<T> {
+  return retryWhileBusy(read, isTableBusy, busyTableWaitMs).catch((error: unknown) => {
+    throw error instanceof CoterieError ? error : levelReadError(error);
+  });
 }
 
 /**

@@ -1,20 +1,22 @@
 import { CoterieError, invariant } from '@coterie/errors';
-import { existsSync } from 'node:fs';
-import { open, readdir, rm, type FileHandle } from 'node:fs/promises';
+import { open, rm, type FileHandle } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { isBusy, retryWhileBusy, retryWhileBusySync, syncFile } from '@coterie/system';
+import { isBusy, lacksDescriptor, retryWhileBusy, retryWhileBusySync, syncFile } from '@coterie/system';
 import { classicLevel } from '#engines';
 import { nodeBackgroundFiles, noSpaceError, readError } from '@coterie/wal';
-import { isOpenBlocked, isTableBusy, levelError, levelReadError, retryRead } from './classic-error.js';
+import { cannotOpenYet, levelError, levelReadError, retryRead } from './classic-error.js';
 import { completion } from '../completion.js';
 import { ClassicPage, type Level, type LevelSnapshot } from './classic-page.js';
 import { hedgedRead } from './hedged-read.js';
 import { systemSharedPool } from './system-shared-pool.js';
-import { checkLevelFiles, unreferencedBytes } from './files/check-level-files.js';
+import { checkLevelFiles, unreferencedBytes, type CheckedFiles } from './files/check-level-files.js';
 import { LevelFileWalk } from './files/level-file-walk.js';
 import type { LevelVersion } from './files/level-manifest.js';
 import { LevelReopening } from './level-reopening.js';
 import { LevelTables } from './level-tables.js';
+import { openLevel } from './open-level.js';
+import { SpareDescriptor } from './spare-descriptor.js';
+import { DescriptorWait, type Retry } from '../system-descriptor-wait.js';
 import { openTables } from './open-tables.js';
 import { repairSplitKeys } from './split-versions.js';
 import { compactionSpaceOf, compactsOnOpen } from './files/compaction-space.js';
@@ -46,8 +48,6 @@ const writeBufferBytes = 12 * 1024 * 1024;
 const readBytesMax = 128 * 1024 * 1024;
 const readBytesMaxAfterCrash = 1024 * 1024 * 1024;
 
-/** How long opening waits for a busy file. Short, because a store that is really in use looks the same. */
-const openWaitMs = 2000;
 /** How long a removal waits that the next start would repeat. */
 const optionalWaitMs = 1000;
 
@@ -79,7 +79,7 @@ function storesThatRead(bytesMax: number): OrderedStores {
  *   ERR_NO_SPACE; ERR_STORAGE
  */
 async function openClassicOrderedStore(directory: string, bytesMax: number): Promise<OrderedStore> {
-  let version: LevelVersion | undefined;
+  let version: CheckedFiles | undefined;
   try {
     version = await retryWhileBusy(() => checkLevelFiles(directory, bytesMax));
   } catch (error) {
@@ -87,17 +87,12 @@ async function openClassicOrderedStore(directory: string, bytesMax: number): Pro
   }
   if (version !== undefined) await checkFreeSpace(directory, version);
   const { ClassicLevel } = await loadClassicLevel();
-  const level: Level = new ClassicLevel(directory, {
-    keyEncoding: 'utf8',
-    valueEncoding: 'view',
-    writeBufferSize: writeBufferBytes,
-    compression: false,
-  });
-  try {
-    await openLevel(level, directory);
-  } catch (error) {
-    throw levelError('cannot open the store', error, directory);
-  }
+  const options = { keyEncoding: 'utf8', valueEncoding: 'view', writeBufferSize: writeBufferBytes, compression: false };
+  const level = await openLevel(() => new ClassicLevel(directory, options), directory, version).catch(
+    (error: unknown) => {
+      throw levelError('cannot open the store', error, directory);
+    },
+  );
   let directoryHandle: FileHandle | undefined;
   try {
     if (version !== undefined) await repairSplitKeys(level, directory, version);
@@ -114,22 +109,6 @@ async function openClassicOrderedStore(directory: string, bytesMax: number): Pro
     await directoryHandle?.close();
     await level.close();
     throw levelError('cannot open the store', error);
-  }
-}
-
-/**
- * LevelDB skips a log that it cannot open, and then deletes it with the checkpoints in it. On Windows, an open handle
- * keeps other programs from taking the file exclusively meanwhile.
- */
-async function openLevel(level: Level, directory: string): Promise<void> {
-  const names = process.platform === 'win32' && existsSync(directory) ? await readdir(directory) : [];
-  const logs: FileHandle[] = [];
-  try {
-    for (const name of names.filter((each) => each.endsWith('.log')))
-      logs.push(await retryWhileBusy(() => open(`${directory}/${name}`, 'r')));
-    await retryWhileBusy(() => level.open(), isOpenBlocked, openWaitMs);
-  } finally {
-    await Promise.all(logs.map((log) => log.close()));
   }
 }
 
@@ -221,6 +200,8 @@ class ClassicOrderedStore implements OrderedStore {
   readonly #snapshots = new Set<OrderedSnapshot>();
   readonly #tables: LevelTables;
   readonly #reopening: LevelReopening;
+  readonly #spare = new SpareDescriptor();
+  #retryReads = new DescriptorWait().retry;
   #closing: Promise<void> | undefined;
 
   constructor(
@@ -233,8 +214,8 @@ class ClassicOrderedStore implements OrderedStore {
     this.#directoryHandle = directoryHandle;
     this.#directory = directory;
     this.#tables = new LevelTables(level, this.#fence, directory, opened);
-    this.#reopening = new LevelReopening(level, this.#fence, directory, async () => {
-      await openLevel(level, directory);
+    this.#reopening = new LevelReopening(level, this.#fence, directory, async (files) => {
+      await openLevel(() => level, directory, files);
       await syncFile(directoryHandle);
     });
   }
@@ -251,7 +232,12 @@ class ClassicOrderedStore implements OrderedStore {
     return this.#reopening.reopenBeyond(growthBytes, hasSpace);
   }
 
-  readonly #read = <T>(read: () => Promise<T>): Promise<T> => retryRead(() => this.#reopening.whenOpen(read));
+  retryWith(retry: Retry): void {
+    this.#retryReads = this.#reopening.retry = retry;
+    this.#spare.reserve();
+  }
+
+  readonly #read: Retry = (read) => this.#retryReads(() => retryRead(() => this.#reopening.whenOpen(read)));
 
   snapshot(): OrderedSnapshot {
     try {
@@ -263,7 +249,13 @@ class ClassicOrderedStore implements OrderedStore {
 
   getSync(key: string, snapshot: OrderedSnapshot | undefined): Uint8Array | undefined {
     // Apply cannot continue without the answer.
-    return retryWhileBusySync(() => this.#getOnce(key, snapshot), isTableBusy);
+    const mayPass = (error: unknown): boolean => {
+      if (lacksDescriptor(error)) this.#spare.release();
+      return cannotOpenYet(error);
+    };
+    const value = retryWhileBusySync(() => this.#getOnce(key, snapshot), mayPass);
+    this.#spare.reserve();
+    return value;
   }
 
   #getOnce(key: string, snapshot: OrderedSnapshot | undefined): Uint8Array | undefined {
@@ -309,7 +301,7 @@ class ClassicOrderedStore implements OrderedStore {
 
   batch(): OrderedBatch {
     try {
-      return new ClassicBatch(this.#level, this.#fence, this.#directoryHandle, (bytes) => this.#tables.written(bytes));
+      return new ClassicBatch(this.#level, this.#fence, this.#directoryHandle, this.#tables, this.#reopening);
     } catch (error) {
       throw levelError('cannot write', error);
     }
@@ -345,6 +337,7 @@ class ClassicOrderedStore implements OrderedStore {
       await this.#fence.idle();
       await this.#level.close();
     } finally {
+      this.#spare.release();
       await this.#directoryHandle?.close();
     }
   }
@@ -359,7 +352,8 @@ class ClassicBatch implements OrderedBatch {
     level: Level,
     private readonly fence: SnapshotFence,
     private readonly directoryHandle: FileHandle | undefined,
-    private readonly written: (bytes: number) => void,
+    private readonly tables: LevelTables,
+    private readonly reopening: LevelReopening,
   ) {
     this.#batch = level.batch();
   }
@@ -380,8 +374,13 @@ class ClassicBatch implements OrderedBatch {
 
   async #write(options: { readonly sync: boolean }): Promise<void> {
     if (this.#fault !== undefined) throw this.#fault;
-    await this.fence.writing(() => this.#batch.write(options));
-    this.written(this.#bytes);
+    // `write` works only once. In classic-level 3.0.0, the native batch keeps its contents, and belongs to the handle
+    // across a reopening. So a retry needs no second copy of every batch.
+    const again = (): Promise<void> =>
+      (this.#batch as unknown as { _write(of: object): Promise<void> })._write(options);
+    const recover = (error: unknown): Promise<void> => this.reopening.recover(error, again);
+    await this.fence.writing(() => this.#batch.write(options).catch(recover));
+    this.tables.written(this.#bytes);
     if (options.sync) await syncFile(this.directoryHandle);
   }
 

@@ -110,7 +110,9 @@ export interface OrderedStore {
    * @throws CoterieError ERR_STORAGE, ERR_CORRUPT; the store is then unusable
    */
   trimJournals?(growthBytes: number, hasSpace: Garbage['hasSpace']): Promise<void>;
-  /** Set during a part of `trimJournals`. Asynchronous reads wait for it, and callers of `getSync` must. */
+  /** Sets how reads and batches wait for a file descriptor. By default, reads wait a minute and batches fail. */
+  retryWith?(retry: <T>(act: () => Promise<T>) => Promise<T>): void;
+  /** Set while the store is reopened. Asynchronous reads wait for it, and callers of `getSync` must. */
   readonly unavailable?: Promise<void> | undefined;
   /** Rises as the work behind `unavailable` makes progress. */
   readonly reopenSteps?: number;

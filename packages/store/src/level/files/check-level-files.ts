@@ -8,6 +8,9 @@ import { readFully, TableCheck, type LiveTable } from './table-check.js';
 /** How many bytes of the newest tables are verified before opening. Bounded, to keep startup time constant. */
 const checkedBytesMax = 16 * 1024 * 1024;
 
+/** The MANIFEST, and the names of the logs that LevelDB must replay, oldest first. */
+export type CheckedFiles = LevelManifest & { readonly logs: readonly string[] };
+
 /**
  * Checks LevelDB's files before it opens them, because LevelDB silently skips what it cannot read.
  *
@@ -22,11 +25,11 @@ const checkedBytesMax = 16 * 1024 * 1024;
  * @returns the MANIFEST's contents; undefined for a new store
  * @throws CoterieError ERR_CORRUPT; a system error if a file cannot be read
  */
-export async function checkLevelFiles(directory: string, readBytesMax: number): Promise<LevelVersion | undefined> {
+export async function checkLevelFiles(directory: string, readBytesMax: number): Promise<CheckedFiles | undefined> {
   const names = await namesIn(directory);
   const version = await currentVersion(directory, names);
   if (version === undefined) return undefined;
-  await checkLogs(directory, names, version);
+  const logs = await checkLogs(directory, names, version);
   const budget = { checked: Math.min(checkedBytesMax, readBytesMax), read: readBytesMax };
   const piece = new Uint8Array(levelPieceBytes);
   const present = new Set(names);
@@ -42,7 +45,7 @@ export async function checkLevelFiles(directory: string, readBytesMax: number): 
     if (checked < size) await readThrough(path, piece, budget.read);
     budget.read -= size;
   }
-  return version;
+  return Object.assign(version, { logs });
 }
 
 /** Verifies about the first `bytesMax` of a table. @returns the bytes verified */
@@ -91,11 +94,11 @@ export function newestFirst(tables: readonly NumberedTable[]): LiveTable[] {
 }
 
 /** @returns undefined where nothing has been stored yet */
-async function currentVersion(directory: string, names: readonly string[]): Promise<LevelVersion | undefined> {
+async function currentVersion(directory: string, names: readonly string[]): Promise<LevelManifest | undefined> {
   const manifest = await currentManifest(directory, names);
   if (manifest === undefined) return undefined;
-  const version = new LevelManifest();
-  const { validAfterDefect, defectAt } = await readLog(`${directory}/${manifest}`, (edit) => version.apply(edit));
+  const version = new LevelManifest(manifest);
+  const { validAfterDefect, defectAt } = await readLog(`${directory}/${manifest}`, version.apply.bind(version));
   if (validAfterDefect) throw corruptLevel(`${manifest} is damaged at byte ${defectAt}`);
   return version;
 }
@@ -123,7 +126,7 @@ async function currentManifest(directory: string, names: readonly string[]): Pro
   throw corruptLevel(`CURRENT names no MANIFEST: ${JSON.stringify(text.slice(0, 40))}`);
 }
 
-async function checkLogs(directory: string, names: readonly string[], { logNumber }: LevelVersion): Promise<void> {
+async function checkLogs(directory: string, names: readonly string[], { logNumber }: LevelVersion): Promise<string[]> {
   const logs = names
     .map((name) => ({ name, number: Number(/^(\d+)\.log$/.exec(name)?.[1] ?? -1) }))
     .filter(({ number }) => number >= logNumber)
@@ -138,10 +141,11 @@ async function checkLogs(directory: string, names: readonly string[], { logNumbe
       throw corruptLevel(`${torn.name} is damaged at byte ${torn.log.defectAt}, and ${name} follows`);
     if (log.defectAt !== undefined) torn ??= { name, log };
   }
+  return logs.map(({ name }) => name);
 }
 
 /** Reads in pieces, because a log may hold a whole checkpoint, and a MANIFEST months of edits. */
-async function readLog(path: string, take?: (record: Uint8Array) => void): Promise<LevelLog> {
+async function readLog(path: string, take?: (record: Uint8Array, at: number) => void): Promise<LevelLog> {
   const reader = new LevelLogReader(take);
   const file = await open(path, 'r');
   try {

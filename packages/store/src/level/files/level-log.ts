@@ -26,7 +26,7 @@ export const levelPieceBytes = 32 * blockBytes;
 
 /** Continues at the next block after a defect, as LevelDB does, to see whether valid records follow. */
 export class LevelLogReader {
-  readonly #take: ((record: Uint8Array) => void) | undefined;
+  readonly #take: ((record: Uint8Array, at: number) => void) | undefined;
   #bytes: Uint8Array = new Uint8Array(0);
   #view = viewOf(this.#bytes);
   /** Of the piece, in the log. */
@@ -38,8 +38,8 @@ export class LevelLogReader {
   #validAfterDefect = false;
   #count = 0;
 
-  /** @param take gets the records in front of the first defect, valid only during the call */
-  constructor(take?: (record: Uint8Array) => void) {
+  /** @param take gets the records in front of the first defect, with their offsets; they may point into the piece */
+  constructor(take?: (record: Uint8Array, at: number) => void) {
     this.#take = take;
   }
 
@@ -88,7 +88,10 @@ export class LevelLogReader {
       this.#validAfterDefect = true;
     } else {
       this.#count++;
-      this.#take?.(this.#parts.length === 1 ? (this.#parts[0] as Uint8Array) : Buffer.concat(this.#parts));
+      this.#take?.(
+        this.#parts.length === 1 ? (this.#parts[0] as Uint8Array) : Buffer.concat(this.#parts),
+        this.#begin!,
+      );
     }
     this.#parts = [];
     this.#begin = undefined;

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import { corruptLevel, LevelReader } from './level-numbers.js';
 
 /** The files that are live after all edits of a MANIFEST. */
@@ -31,11 +32,22 @@ const tags = {
 export class LevelManifest implements LevelVersion {
   logNumber = 0;
   readonly tables = new Map<number, LevelTable>();
+  /**
+   * The offset of an edit that repeats the flush before it. If LevelDB finds no descriptor to sync an edit during a
+   * compaction, it flushes again although the edit is written. Opening then aborts the process, because two tables of
+   * a level overlap. LevelDB accepts no write and deletes no file after the failure, so the MANIFEST can end here.
+   */
+  repeatedAt: number | undefined;
+  #deletedAt: number | undefined;
+  #added: { readonly number: number; readonly at: number } | undefined;
+
+  /** @param name its file */
+  constructor(readonly name = '') {}
 
   /** @throws CoterieError ERR_CORRUPT */
-  apply(edit: Uint8Array): void {
+  apply(edit: Uint8Array, at = 0): void {
     const from = new LevelReader(edit);
-    while (!from.done) {
+    while (!from.done && this.repeatedAt === undefined) {
       switch (from.uint()) {
         case tags.logNumber:
           this.logNumber = from.uint();
@@ -55,24 +67,27 @@ export class LevelManifest implements LevelVersion {
         case tags.deletedFile:
           from.uint();
           this.tables.delete(from.uint());
+          this.#deletedAt = at;
           break;
         case tags.newFile:
-          readNewFile(from, this.tables);
+          this.#add(from, at);
           break;
         default:
           throw corruptLevel('an edit of the MANIFEST cannot be understood');
       }
     }
   }
-}
 
-/** Level, number, bytes, smallest and largest key. */
-function readNewFile(from: LevelReader, tables: Map<number, LevelTable>): void {
-  const level = from.uint();
-  const number = from.uint();
-  const bytes = from.uint();
-  const [smallest, largest] = [recordKey(from), recordKey(from)];
-  tables.set(number, { level, bytes, smallest, largest });
+  /** Level, number, bytes, smallest and largest key. */
+  #add(from: LevelReader, at: number): void {
+    const [level, number] = [from.uint(), from.uint()];
+    const table = { level, bytes: from.uint(), smallest: recordKey(from), largest: recordKey(from) };
+    const previous = this.#added?.at === at ? undefined : this.tables.get(this.#added?.number ?? -1);
+    // A flush deletes no table, unlike a compaction.
+    if (level > 0 && this.#deletedAt !== at && isDeepStrictEqual(table, previous)) this.repeatedAt = at;
+    else this.tables.set(number, table);
+    this.#added = { number, at };
+  }
 }
 
 /** An internal key ends in 8 bytes with the sequence number and the record type. */

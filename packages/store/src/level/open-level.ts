@@ -1,0 +1,66 @@
+import { readFileSync } from 'node:fs';
+import { open, truncate, type FileHandle } from 'node:fs/promises';
+import { lacksDescriptor, retryWhileBusy } from '@coterie/system';
+import type { BatchOperation } from 'classic-level';
+import { isOpenBlocked } from './classic-error.js';
+import type { Level } from './classic-page.js';
+import type { CheckedFiles } from './files/check-level-files.js';
+import { LevelLogReader } from './files/level-log.js';
+import { LevelReader } from './files/level-numbers.js';
+
+/** How long opening waits for a busy file. Short, because a store that is really in use looks the same. */
+const openWaitMs = 2000;
+/** A batch begins with its sequence number and its count (LevelDB's db/write_batch.cc). */
+const batchHeadBytes = 12;
+
+/**
+ * LevelDB skips a log that it cannot open, and then deletes it with the checkpoints in it. So the logs are held open
+ * meanwhile. On Windows, that keeps other programs from taking one exclusively. Elsewhere, it keeps a log readable for
+ * which LevelDB found no file descriptor.
+ *
+ * @param handle called only once the logs are held, because a new handle opens itself
+ */
+export async function openLevel(handle: () => Level, directory: string, files?: CheckedFiles): Promise<Level> {
+  const [names, logs] = [files?.logs ?? [], [] as FileHandle[]];
+  try {
+    if (files?.repeatedAt !== undefined) await truncate(`${directory}/${files.name}`, files.repeatedAt);
+    for (const name of names) logs.push(await retryWhileBusy(() => open(`${directory}/${name}`, 'r')));
+    const level = handle();
+    await retryWhileBusy(() => level.open(), isOpenBlocked, openWaitMs);
+    if (process.platform !== 'win32' && !wereRead(directory, names)) await closeOnError(level, replay(level, logs));
+    return level;
+  } finally {
+    void Promise.allSettled(logs.map((log) => log.close()));
+  }
+}
+
+/** Synchronous, because `repairSplitKeys` must follow the opening at once. The file is a few lines, just written. */
+function wereRead(directory: string, logs: readonly string[]): boolean {
+  try {
+    const text = readFileSync(`${directory}/LOG`, 'latin1');
+    return logs.every((name) => text.includes(`Recovering log #${parseInt(name)}\n`));
+  } catch {
+    return false;
+  }
+}
+
+/** The logs have the newest writes, so writing all of them in order is right whichever ones LevelDB has read. */
+async function replay(level: Level, logs: readonly FileHandle[]): Promise<void> {
+  const operations: BatchOperation<Level, Uint8Array, Uint8Array>[] = [];
+  const take = (batch: Uint8Array): void => {
+    for (const from = new LevelReader(batch.subarray(batchHeadBytes)); !from.done;) {
+      const [isPut, key] = [from.uint() === 1, from.take(from.uint())];
+      operations.push(isPut ? { type: 'put', key, value: from.take(from.uint()) } : { type: 'del', key });
+    }
+  };
+  for (const log of logs) new LevelLogReader(take).read(await log.readFile());
+  // The first write after opening needs no descriptor, but a compaction may have failed before it.
+  const write = (): Promise<void> => level.batch(operations, { keyEncoding: 'view', sync: true });
+  const attempt = (): Promise<void> => closeOnError(level, level.open().then(write));
+  // No deadline: this may be the only copy.
+  await retryWhileBusy(attempt, (error) => lacksDescriptor((error as Error).cause ?? error), Infinity);
+}
+
+function closeOnError(level: Level, work: Promise<void>): Promise<void> {
+  return work.catch(() => level.close().then(() => work));
+}

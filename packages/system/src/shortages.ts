@@ -1,0 +1,14 @@
+/** LevelDB reports a system error only as text, from the C library of glibc, macOS or musl. */
+const descriptorText = /\bE[MN]FILE\b|: (Too many open files( in system)?|No file descriptors available)$/;
+
+/** Whether an error, or one that its message quotes, means that no file descriptor was left. */
+export function lacksDescriptor(error: unknown): boolean {
+  return descriptorText.test(String(error));
+}
+
+/** What a `noSpace` status is about, and how its end is announced. It crosses threads, so only its text is known. */
+export function describeShortage({ message }: { readonly message: string }): { begun: string; ended: string } {
+  return message.includes('file descriptor')
+    ? { begun: 'the process is out of file descriptors', ended: 'file descriptors are available again' }
+    : { begun: 'the disk is full', ended: 'the disk has free space again' };
+}
