@@ -202,6 +202,25 @@ const candidatesClose =
     return () => run.check(run.fault !== undefined || answers.join() === 'pong,pong', 'both hooks get an answer');
   };
 
+/** The hook is older than the only candidate of its process. A call that another process has started may be slow. */
+const hookCallsLate =
+  (isServed: boolean): Scenario =>
+  async (run) => {
+    const [{ a, b }, order] = [run, [] as unknown[]];
+    const methods = { ping: () => run.sleep(1_200).then(() => 'pong') };
+    const serve = ({ kv }: App) => coterie.createSingletons(kv, session).singleton('s', methods);
+    if (isServed) await b.open(() => serve(b));
+    a.kv.onClose(() => run.sleep(100).then(() => order.push('flushed')));
+    a.kv.onClose(async () => order.push(await service.call('ping').catch(({ code }: coterie.CoterieError) => code)));
+    const service = serve(a);
+    const expected = `${isServed ? 'pong' : 'ERR_CLOSED'},flushed`;
+    return closeDuring(
+      run,
+      () => true,
+      () => run.check(order.join() === expected, `the order: ${order.join()}`),
+    );
+  };
+
 const cronCloses: Scenario = async (run) => {
   const job = await runners['a cron run'](run, (signal) => run.sleep(50, signal));
   await run.sleep(600);
@@ -254,6 +273,8 @@ export const closingScenarios: Scenarios = {
   ),
   'onClose: two candidates close together': candidatesClose(50),
   'onClose: two candidates close together, with hooks older than their sessions': candidatesClose(0),
+  'onClose: an older hook calls a singleton that has no candidate left': hookCallsLate(false),
+  'onClose: an older hook calls a slow singleton elsewhere': hookCallsLate(true),
   'onClose: an older hook drains a registration': hookDrains,
   'createCron: a job closes in time': cronCloses,
   'createCron: a run closes its own job': runClosesItsJob,

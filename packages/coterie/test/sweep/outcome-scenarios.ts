@@ -27,7 +27,7 @@ async function compare(run: Run, call: () => unknown, isStored: () => unknown, i
   };
 }
 
-type Callback = (held?: { kv: Pick<coterie.Kv, 'put'> }) => Promise<string>;
+type Callback = (held?: { kv: { put(key: string, value: string): Promise<unknown> } }) => Promise<string>;
 
 /** The callback writes, makes further calls that can fail, and lasts long enough to lose a lease. */
 const calling =

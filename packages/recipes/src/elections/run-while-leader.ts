@@ -66,13 +66,8 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
   const campaigning = new AbortController();
   const stopCampaigning = (): void => campaigning.abort();
   const isFatal = (error: unknown): boolean => !mayCampaignAgain(error);
-  const loop = {
-    clock: forCalls(parts.clock),
-    signal: campaigning.signal,
-    logger,
-    what: `${name}: a campaign`,
-    isFatal,
-  };
+  const what = `${name}: a campaign`;
+  const loop = { clock: forCalls(parts.clock), signal: campaigning.signal, logger, what, isFatal };
   let lead: HeldLead<T, D> | undefined;
   let work: Promise<End<Awaited<R>> | undefined> | undefined;
   const stop = (): unknown => {

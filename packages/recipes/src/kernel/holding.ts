@@ -200,6 +200,6 @@ export class Holding implements Hold, SessionDependent {
    * may be work that hooks wait for. That store finally awaits the lease's revocation, which follows this write.
    */
   async close(): Promise<void> {
-    await unlessClosing(this.#kv, this.clock, this.release());
+    await unlessClosing(this.#kv, this.clock, Promise.allSettled([this.release()]));
   }
 }

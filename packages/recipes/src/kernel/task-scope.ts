@@ -13,10 +13,9 @@ export const isClosing = (kv: AnyKv): boolean => placeIn(kv).closing?.aborted ==
 export const graceMsOf = (kv: AnyKv): number =>
   Math.min(graceMsMax, (placeIn(kv).lifecycle?.timeoutMs ?? Infinity) / 2);
 
-/** Waits for the store's answer, unless the store is closing or begins to. It never rejects. */
+/** Waits for the store's answer, unless the store is closing or begins to. `answer` must not reject. */
 export async function unlessClosing(kv: AnyKv, clock: RecipeClock, answer: Promise<unknown>): Promise<void> {
-  const settled = answer.catch(() => undefined);
-  if (!isClosing(kv)) await within(settled, { signal: placeIn(kv).closing }, clock).catch(() => undefined);
+  if (!isClosing(kv)) await within(answer, { signal: placeIn(kv).closing }, clock).catch(() => undefined);
 }
 
 /** Waits long enough for a healthy store's answer, and leaves the hooks their time if there is none. */

@@ -1,10 +1,12 @@
 import { CoterieError } from '@coterie/errors';
 import { handOverTrace, type TraceContext } from '@coterie/kv';
+import { startIdleTimer } from '../kernel/background.js';
 import type { Call } from '../kernel/call.js';
 import { leaseIsGone, mayBeApplied } from '../kernel/errors.js';
 import { pauseOf } from '../kernel/pacing.js';
 import { SessionWait, type Session } from '../kernel/session.js';
 import { sessionsMax } from '../kernel/sessions.js';
+import { graceMsOf, isClosing } from '../kernel/task-scope.js';
 import { until, type Entries, type UntilOptions } from '../kernel/until.js';
 import type { Answer } from './answer.js';
 import { asUnknown, keysOf, leaderLost, type CallRecord, type Request, type Service } from './service.js';
@@ -23,7 +25,7 @@ export async function callLeader(
   call: Call,
   trace?: TraceContext,
 ): Promise<Answer> {
-  const { kv, sessions, name } = service;
+  const [{ kv, sessions, name }, { clock }] = [service, service.sessions];
   for (let attempt = 1; ; attempt++) {
     const session = await call.wait(sessions.open());
     await pauseOf(kv);
@@ -42,13 +44,17 @@ export async function callLeader(
       return new CoterieError(code, { message, outcome: 'unknown' });
     });
     session.enter(id, waiting);
+    // All candidates may have closed too. Waiting for a new one would use up the time of the remaining hooks.
+    const timer = isClosing(kv) ? startIdleTimer(clock, () => void waiting.stop(), graceMsOf(kv)) : undefined;
+    const stopTimer = (): unknown => timer !== undefined && clock.clearInterval(timer);
     let sent = false;
     try {
-      const put = await handOverTrace(trace, () =>
+      const put = handOverTrace(trace, () =>
         kv.put(keysOf(service, id).request, request, { ...call.rest(), lease: session.lease }),
       );
+      const { revision: minRevision } = await (timer === undefined ? put : Promise.race([put, waiting.end]));
       sent = true;
-      return await answered(service, id, request.method, { lost: waiting.end, minRevision: put.revision }, call);
+      return await answered(service, id, request.method, { lost: waiting.end, minRevision }, call, stopTimer);
     } catch (error) {
       sent ||= mayBeApplied(error);
       if (leaseIsGone(error) && attempt < sessionsMax) {
@@ -58,6 +64,7 @@ export async function callLeader(
       }
       throw sent ? asUnknown(error) : error;
     } finally {
+      stopTimer();
       leave(session, service, id, sent);
     }
   }
@@ -74,6 +81,7 @@ async function answered(
   method: string,
   following: UntilOptions,
   call: Call,
+  onBegun: () => unknown,
 ): Promise<Answer> {
   const keys = keysOf(service, id);
   const look = (entries: Entries<CallRecord>): { answer: Answer | undefined } | undefined => {
@@ -81,6 +89,7 @@ async function answered(
     if (answer !== undefined) return { answer: answer.value as Answer };
     const request = entries.get(keys.request)?.value as Request | undefined;
     if (request === undefined) return { answer: undefined };
+    if (request.begun !== undefined) onBegun();
     return request.begun !== undefined && !entries.has(keys.serving) ? { answer: undefined } : undefined;
   };
   const { kv, sessions, name } = service;
