@@ -73,6 +73,19 @@ describe('updates of one key in one process', () => {
     }
   });
 
+  test('that share a read yield to the event loop', async () => {
+    const { a } = threeProcesses();
+    let [inIteration, most] = [0, 0];
+    const takeOneMs = () => {
+      if (inIteration === 0) setImmediate(() => (inIteration = 0));
+      most = Math.max(most, ++inIteration);
+      a.clock.ms++;
+      return undefined;
+    };
+    await Promise.all(Array.from({ length: 100 }, () => a.kv.update('n', takeOneMs)));
+    expect(most).toBeLessThanOrEqual(10);
+  });
+
   test('obey a signal that aborts just before their turn', async () => {
     const { a } = threeProcesses();
     const [stop, fn] = [new AbortController(), vi.fn()];

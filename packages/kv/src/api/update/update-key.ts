@@ -66,6 +66,8 @@ export function updateKey(context: UpdateContext, call: UpdateCall, own?: WriteS
   const turn = { ...control, store: codec.store, key, clock: pacer.clock };
   return inSharingTurn(turn, get, (shared, number) => {
     const read = async (): Promise<Seen> => {
+      // Without a request between them, the waiting updates would all decode and run in one event-loop iteration.
+      if (shared.last !== undefined) await pacer.pause();
       // Throws after an abort or the deadline, also if no request is needed.
       left();
       // A read that began after this call is linearizable for it too. Each decodes a copy, which `fn` may modify.
