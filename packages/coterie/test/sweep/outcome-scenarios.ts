@@ -93,14 +93,15 @@ export const outcomeScenarios: Scenarios = {
     const cache = await a.open(() => coterie.createCache(a.kv, { name: 'c', load: () => fn() }));
     return () => cache?.get('k');
   }, true),
-  'outcome: a service call': calling(async ({ a, b }, fn) => {
+  'outcome: a service call': calling(async (run, fn) => {
+    const { a, b } = run;
     await b.open(() =>
       coterie.createRegistry(b.kv, session).register({ name: 's', id: 'i', address: '127.0.0.1', port: 1 }),
     );
-    const service = await a.open(() =>
-      coterie.createRegistry(a.kv, session).service('s', { resilience: coterie.resilience.once }),
-    );
-    return () => service?.call(() => fn(), { timeoutMs: 1_500 });
+    const service = await a.open(() => coterie.createRegistry(a.kv, session).service('s'));
+    let runs = 0;
+    const once = () => (run.check(++runs === 1, 'a call that is not idempotent runs once'), fn());
+    return () => service?.call(once, { timeoutMs: 1_500 });
   }),
   'outcome: an update': writing(
     ({ kv }) => kv,

@@ -143,7 +143,9 @@ export class Caller<M> {
       } catch (error) {
         if (attempt >= this.#settings.attempts || over.aborted) throw error;
         const notSent = instance !== undefined && (await wasNotSent(error, instance, clock));
-        if (!notSent && (!mayTryAgain(error, idempotent) || !this.#budget.retry())) throw error;
+        // An error of `fn` describes only its last step. The request may have been sent before that.
+        const isRepeatable = (idempotent || instance === undefined) && mayTryAgain(error, idempotent);
+        if (!notSent && (!isRepeatable || !this.#budget.retry())) throw error;
       }
       // The jitter multiplies the first pause, which gives NaN for 0 * Infinity.
       await sleep(Number.isNaN(pause.duration) ? Infinity : pause.duration, forCalls(clock), over);
