@@ -53,13 +53,14 @@ export class App {
     store: KvEngine,
     readonly time: VirtualTime,
     readonly fail: (problem: unknown) => void,
+    closeTimeoutMs = storeCloseMs,
   ) {
     const clock = virtualClock(time, this.#open.timers);
     const log = (fields: object, message?: string) => void this.logged.push(`${message} ${JSON.stringify(fields)}`);
     this.connection = new FaultyConnection(store, time);
     this.kv = new KvHandle(this.connection.engine, {
       ...{ clock, recipeClock: clock, scheduler: { defer: (fn) => time.schedule(0, fn) }, random: () => 0.5 },
-      ...{ member: name, limits: {}, closeTimeoutMs: storeCloseMs, keepAlive: () => undefined },
+      ...{ member: name, limits: {}, closeTimeoutMs, keepAlive: () => undefined },
       logger: { debug: log, info: log, warn: log, error: log },
       onHandlerError: (error) => this.#rejected(error),
       closeEngine: () => this.connection.close(),

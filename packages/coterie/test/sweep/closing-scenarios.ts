@@ -1,5 +1,5 @@
 import * as coterie from '../../src/index.js';
-import { session, type App } from './app.js';
+import { App, session } from './app.js';
 import type { Run, Scenario, Scenarios } from './run.js';
 
 type Work = (signal: AbortSignal) => Promise<unknown>;
@@ -221,6 +221,37 @@ const hookCallsLate =
     );
   };
 
+/** The leader closes just after it has claimed a call. A slow store answers that claim after it has resigned. */
+const leaderClosesDuringCall: Scenario = async (run) => {
+  const { a, b } = run;
+  let runs = 0;
+  const serve = ({ kv }: App) => coterie.createSingletons(kv, session).singleton('s', { count: () => ++runs });
+  await a.open(() => serve(a));
+  await run.sleep(100);
+  const service = await b.open(() => serve(b));
+  await run.sleep(100);
+  const answer = b.try(() => service?.call('count', undefined, { timeoutMs: 4_000 }));
+  await run.sleep(50);
+  await a.closeStore(run.fault === undefined);
+  const isAnswered = (await answer) === 1;
+  return () => {
+    run.check(runs <= 1, 'no call runs twice');
+    run.check(isAnswered || (run.fault ?? 'late') !== 'late', 'a slow store fails no call');
+  };
+};
+
+const hookAwaitsSlowStart: Scenario = async (run) => {
+  const patient = new App('c', run.a.connection.engine, run.time, run.a.fail, 30_000);
+  const methods = () => run.sleep(1_500).then(() => ({ ping: () => 'pong' }));
+  const service = coterie.createSingletons(patient.kv, session).singleton('s', methods);
+  let answer: unknown;
+  await run.sleep(100);
+  patient.kv.onClose(async () => (answer = await run.a.try(() => service.call('ping'))));
+  await patient.kv.close();
+  run.a.logged.push(...patient.logged);
+  return () => run.check(run.fault !== undefined || answer === 'pong', 'the hook gets an answer');
+};
+
 const cronCloses: Scenario = async (run) => {
   const job = await runners['a cron run'](run, (signal) => run.sleep(50, signal));
   await run.sleep(600);
@@ -275,6 +306,8 @@ export const closingScenarios: Scenarios = {
   'onClose: two candidates close together, with hooks older than their sessions': candidatesClose(0),
   'onClose: an older hook calls a singleton that has no candidate left': hookCallsLate(false),
   'onClose: an older hook calls a slow singleton elsewhere': hookCallsLate(true),
+  'onClose: a hook with a long deadline calls a singleton that starts slowly': hookAwaitsSlowStart,
+  'onClose: the leader of a singleton closes during a call': leaderClosesDuringCall,
   'onClose: an older hook drains a registration': hookDrains,
   'createCron: a job closes in time': cronCloses,
   'createCron: a run closes its own job': runClosesItsJob,

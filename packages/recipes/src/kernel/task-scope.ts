@@ -13,6 +13,13 @@ export const isClosing = (kv: AnyKv): boolean => placeIn(kv).closing?.aborted ==
 export const graceMsOf = (kv: AnyKv): number =>
   Math.min(graceMsMax, (placeIn(kv).lifecycle?.timeoutMs ?? Infinity) / 2);
 
+/** The share of a closing store's deadline that a call may spend waiting for a singleton's leader. */
+const leaderWaitShare = 0.4;
+
+/** It grows with the deadline, because a leader may be slow to start or to take over. */
+export const leaderWaitMsOf = (kv: AnyKv): number =>
+  Math.max(graceMsOf(kv), (placeIn(kv).lifecycle?.timeoutMs ?? 0) * leaderWaitShare);
+
 /** Waits for the store's answer, unless the store is closing or begins to. `answer` must not reject. */
 export async function unlessClosing(kv: AnyKv, clock: RecipeClock, answer: Promise<unknown>): Promise<void> {
   if (!isClosing(kv)) await within(answer, { signal: placeIn(kv).closing }, clock).catch(() => undefined);

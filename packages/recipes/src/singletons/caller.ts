@@ -6,7 +6,7 @@ import { leaseIsGone, mayBeApplied } from '../kernel/errors.js';
 import { pauseOf } from '../kernel/pacing.js';
 import { SessionWait, type Session } from '../kernel/session.js';
 import { sessionsMax } from '../kernel/sessions.js';
-import { graceMsOf, isClosing } from '../kernel/task-scope.js';
+import { isClosing, leaderWaitMsOf } from '../kernel/task-scope.js';
 import { until, type Entries, type UntilOptions } from '../kernel/until.js';
 import type { Answer } from './answer.js';
 import { asUnknown, keysOf, leaderLost, type CallRecord, type Request, type Service } from './service.js';
@@ -44,9 +44,10 @@ export async function callLeader(
       return new CoterieError(code, { message, outcome: 'unknown' });
     });
     session.enter(id, waiting);
+    const progress = { hasBegun: false };
+    const giveUp = (): unknown => progress.hasBegun || waiting.stop();
     // All candidates may have closed too. Waiting for a new one would use up the time of the remaining hooks.
-    const timer = isClosing(kv) ? startIdleTimer(clock, () => void waiting.stop(), graceMsOf(kv)) : undefined;
-    const stopTimer = (): unknown => timer !== undefined && clock.clearInterval(timer);
+    const timer = isClosing(kv) ? startIdleTimer(clock, giveUp, leaderWaitMsOf(kv)) : undefined;
     let sent = false;
     try {
       const put = handOverTrace(trace, () =>
@@ -54,7 +55,7 @@ export async function callLeader(
       );
       const { revision: minRevision } = await (timer === undefined ? put : Promise.race([put, waiting.end]));
       sent = true;
-      return await answered(service, id, request.method, { lost: waiting.end, minRevision }, call, stopTimer);
+      return await answered(service, id, request.method, { lost: waiting.end, minRevision }, call, progress);
     } catch (error) {
       sent ||= mayBeApplied(error);
       if (leaseIsGone(error) && attempt < sessionsMax) {
@@ -64,7 +65,7 @@ export async function callLeader(
       }
       throw sent ? asUnknown(error) : error;
     } finally {
-      stopTimer();
+      if (timer !== undefined) clock.clearInterval(timer);
       leave(session, service, id, sent);
     }
   }
@@ -81,7 +82,7 @@ async function answered(
   method: string,
   following: UntilOptions,
   call: Call,
-  onBegun: () => unknown,
+  progress: { hasBegun: boolean },
 ): Promise<Answer> {
   const keys = keysOf(service, id);
   const look = (entries: Entries<CallRecord>): { answer: Answer | undefined } | undefined => {
@@ -89,8 +90,9 @@ async function answered(
     if (answer !== undefined) return { answer: answer.value as Answer };
     const request = entries.get(keys.request)?.value as Request | undefined;
     if (request === undefined) return { answer: undefined };
-    if (request.begun !== undefined) onBegun();
-    return request.begun !== undefined && !entries.has(keys.serving) ? { answer: undefined } : undefined;
+    // A closing leader can hand the call back.
+    progress.hasBegun = request.begun !== undefined;
+    return progress.hasBegun && !entries.has(keys.serving) ? { answer: undefined } : undefined;
   };
   const { kv, sessions, name } = service;
   const { answer } = await until(kv, { prefix: keys.all }, look, call, sessions.clock, following);

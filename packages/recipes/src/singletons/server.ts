@@ -2,6 +2,7 @@ import {
   callChannel,
   handedOverTrace,
   onceAborted,
+  op as nested,
   traceCall,
   type AnyKv,
   type CallOptions,
@@ -12,7 +13,7 @@ import type { Lead } from '../elections/lead.js';
 import { follow, type Change } from '../kernel/follow.js';
 import { retry } from '../kernel/retry.js';
 import { TransientContext } from '../kernel/system-context.js';
-import { briefly, unlessClosing } from '../kernel/task-scope.js';
+import { briefly, isClosing, TaskScope, unlessClosing } from '../kernel/task-scope.js';
 import { answerOf, argsBytes, type Answer } from './answer.js';
 import { methodOf } from './methods.js';
 import { keysOf, leaderLost, type CallRecord, type Request, type Service } from './service.js';
@@ -78,6 +79,8 @@ export class Server<T extends AnyKv> {
       await Promise.allSettled(this.#answering);
       await briefly(kv, loop.clock, Promise.allSettled(this.#work));
     } while (this.#answering.size > 0);
+    // A call whose claim is answered later must be handed back before the session ends.
+    if (isClosing(kv)) new TaskScope(() => Promise.allSettled(this.#work)).closeWith(kv, 'resources');
   }
 
   #onChange({ isWhole, events, revision }: Change<CallRecord>): void {
@@ -183,7 +186,7 @@ export class Server<T extends AnyKv> {
       );
       if (!begun.succeeded) return;
       const parent = callChannel.hasSubscribers ? await handedOverTrace(kv, key) : undefined;
-      this.#lead.assertHeld();
+      if (!this.#lead.held) return await this.#handBack(id, { method, args, by }, begun.revision);
       const outcome = await this.#answer(method, args, by, gone, parent);
       // A replaced leader must not answer, because its result may be stale.
       await kv.txn(
@@ -199,6 +202,17 @@ export class Server<T extends AnyKv> {
       sessions.current?.remove(op.delete(serving));
       throw error;
     }
+  }
+
+  /** Leaves a call that was claimed, but not started, to the next leader. Without the mark, its caller has given up. */
+  async #handBack(id: string, request: Request, claimedAt: number): Promise<void> {
+    const [{ kv }, keys] = [this.#service, keysOf(this.#service, id)];
+    const compare = [keys.request, keys.serving].map((key) => kv.cmp.modRevision(key, '==', claimedAt));
+    const success = [kv.op.put(keys.request, request, { lease: 'keep' }), kv.op.delete(keys.serving)];
+    // It may be applied despite an error, and the mark is then the next leader's. So only its own mark is removed.
+    await kv.txn({ compare, success }).catch(() => {
+      this.#service.sessions.current?.remove(nested.txn({ compare, success: [kv.op.delete(keys.serving)] }));
+    });
   }
 
   #answer(method: string, args: unknown, by: string, gone: AbortController, parent?: TraceContext): Promise<Answer> {
