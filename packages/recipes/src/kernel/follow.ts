@@ -63,9 +63,11 @@ export async function* follow<V>(
       }
       break;
     } catch (error) {
+      // Changes during a pause would be lost too. The next watch starts at the current revision, which cannot be gone.
+      const skipsPause = since === 'changes' && at !== undefined && revisionIsGone(error);
       if (since === 'changes' && hasCode(error, 'ERR_DECODING')) at = error.revision;
       else if (!resumes || revisionIsGone(error) || !isPassing(error)) at = undefined;
-      if (!(await retries.failed(error))) break;
+      if (!(await retries.failed(error, skipsPause ? AbortSignal.abort() : signal))) break;
     }
   }
   return undefined;
