@@ -23,6 +23,11 @@ interface Waiter {
   probe(): void;
 }
 
+/** A wait that has ended, with its probe if that is unanswered. */
+interface Waited {
+  readonly probing: Promise<unknown> | undefined;
+}
+
 /** What the updates of one key have in common. */
 interface Lane {
   /** How many updates have been called. Each has its number in this count. */
@@ -59,8 +64,10 @@ export async function inSharingTurn<T>(turn: Turn, read: () => Promise<unknown>,
   const lane: Lane = busy ?? { waiting: new Set(), calls: 0 };
   const number = ++lane.calls;
   if (busy === undefined) lanesByStore.set(turn.store, lanes.set(turn.key, lane));
-  else await waitIn(lane, turn, read);
+  const waited = busy && (await waitIn(lane, turn, read));
   try {
+    // In an outage, a new read would start a second timeout.
+    if (waited?.probing !== undefined) await waited.probing;
     return await update(lane, number);
   } finally {
     lane.hasMoved = true;
@@ -70,7 +77,7 @@ export async function inSharingTurn<T>(turn: Turn, read: () => Promise<unknown>,
   }
 }
 
-function waitIn(lane: Lane, { signal, timeoutMs, clock }: Turn, read: () => Promise<unknown>): Promise<void> {
+function waitIn(lane: Lane, { signal, timeoutMs, clock }: Turn, read: () => Promise<unknown>): Promise<Waited> {
   const refusal = (code: 'ERR_OVERLOADED' | 'ERR_TIMEOUT', why: string): CoterieError =>
     new CoterieError(code, { message: `the update waited for others of its key ${why}`, outcome: 'not-applied' });
   beforeSending(() => throwIfAborted(signal));
@@ -80,15 +87,20 @@ function waitIn(lane: Lane, { signal, timeoutMs, clock }: Turn, read: () => Prom
     lane.hasMoved = false;
   });
   return new Promise((resolve, reject) => {
-    let probing: unknown;
+    let probing: Waited['probing'];
     const end = (error?: Error): void => {
       lane.waiting.delete(waiter);
       stopTimer?.();
       unlisten?.();
-      if (error === undefined) resolve();
+      if (error === undefined) resolve({ probing });
       else reject(error);
     };
-    const waiter = { end, probe: () => (probing ??= read().then(() => (probing = undefined), end)) };
+    const probe = (): void => {
+      if (probing !== undefined) return;
+      probing = read();
+      probing.then(() => (probing = undefined), end);
+    };
+    const waiter = { end, probe };
     const stopTimer = timeoutMs ? every(clock, timeoutMs, () => end(refusal('ERR_TIMEOUT', 'too long'))) : undefined;
     // With an aborted signal, the read fails at once.
     const unlisten = signal && onceAborted(signal, () => void read().catch(end));
