@@ -40,6 +40,7 @@ const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/tes
 const long = '**/*.long.test.ts';
 const released = [
   'packages/coterie/test/released/{data,features,queues,programs,queue-upgrade,state-machine}.long.test.ts',
+  'packages/coterie/test/compare/releases.long.test.ts',
   'scripts/test/exports.long.test.ts',
 ];
 const slow = [long, ...exhaustive];
