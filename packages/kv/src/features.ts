@@ -26,13 +26,15 @@ export const featureLevels = {
    * records distinguish an operator's calls from the member's options.
    */
   jobRecords: 8,
+  /** Checkpoints store the leases in pages, which older builds cannot open. Apply does not change. */
+  leasePages: 9,
 } as const;
 
 /** The level that a new cluster begins at. */
 export const firstFeatureLevel: number = featureLevels.base;
 
 /** The highest level that this build knows. */
-export const newestFeatureLevel: number = featureLevels.jobRecords;
+export const newestFeatureLevel: number = featureLevels.leasePages;
 
 /** The level from which on a request means something. Below it, it is bytes that nobody can read. */
 export function levelOf(request: WriteRequest | Operation): number {

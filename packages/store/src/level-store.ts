@@ -6,6 +6,7 @@ import { completion } from './completion.js';
 import type { FileWalk } from './ordered/ordered-store.js';
 import { readChanges, type ChangesRead } from './read/change-reads.js';
 import { contentHash, type ContentHash } from './read/content-hash.js';
+import { leaseBytes } from './pages/paged-state.js';
 import { SnapshotExports } from './snapshot/exports.js';
 import { largeValueBytes } from './read/prefetch.js';
 import { SnapshotImport } from './snapshot/snapshot-import.js';
@@ -130,8 +131,8 @@ export class LevelStore implements Store {
 
   look(): void {
     const { checkpoint, backlog, layers, recent, running } = this.#current;
-    const { sessions, leases, revision } = checkpoint.state;
-    const activity = backlog.tick(layers.memtables.active, sessions.length + leases.length, layers.keys);
+    const { sessions, revision } = checkpoint.state;
+    const activity = backlog.tick(layers.memtables.active, sessions.length + leaseBytes(checkpoint.state), layers.keys);
     recent.tick();
     this.#descriptors.tick();
     layers.cache.tick();

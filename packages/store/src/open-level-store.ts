@@ -5,6 +5,7 @@ import type { Defer } from './completion.js';
 import { reconcileHistory } from './history/history.js';
 import { LevelStore } from './level-store.js';
 import type { OrderedStore, OrderedStores } from './ordered/ordered-store.js';
+import { StoredPages } from './pages/stored-pages.js';
 import { ignoreBusy, spillPath, StoreDirectory } from './store-directory.js';
 import { resolveStoreLimits, type StoreLimits } from './store-limits.js';
 import type { Store } from './store.js';
@@ -50,7 +51,9 @@ export async function openLevelStore(options: OpenLevelStoreOptions): Promise<St
     options.files.mkdir(options.directory);
     directory.removeLeftovers();
     found = await findStore(directory, opening);
-    const { number, store, checkpoint = initialCheckpoint } = found;
+    const { number, store, checkpoint: { state, history } = initialCheckpoint } = found;
+    const pages = new StoredPages();
+    const checkpoint = { state: await pages.load(store, state), history, pages };
     const path = directory.storePath(number);
     reconcileHistory(options.files, path, checkpoint.history);
     for (const other of directory.numbers()) if (other !== number) await directory.remove(other, options.ordered);

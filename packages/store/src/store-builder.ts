@@ -1,11 +1,11 @@
 import type { FileSystem } from '@coterie/wal';
-import { encodeCheckpoint } from './checkpoint/checkpoint-record.js';
+import { writeFirstCheckpoint } from './checkpoint/first-checkpoint.js';
 import { completion } from './completion.js';
 import { emptyManifest } from './history/manifest.js';
 import type { OrderedStore, OrderedStores } from './ordered/ordered-store.js';
 import { encodeRecord } from './memory/record-codec.js';
 import { StoreDirectory } from './store-directory.js';
-import { checkpointKey, storedKey } from './memory/stored-keys.js';
+import { storedKey } from './memory/stored-keys.js';
 import { SyncedBatches } from './ordered/synced-batches.js';
 import type { KeyedRecord, StoreState } from './types.js';
 
@@ -55,9 +55,7 @@ export class StoreBuilder {
 
   /** Durable when it resolves. */
   async finish(state: StoreState): Promise<void> {
-    await this.#batches.flush();
-    await this.#batches.put(checkpointKey, encodeCheckpoint({ state, history: emptyManifest }));
-    await this.#batches.flush();
+    await writeFirstCheckpoint(this.#batches, { state, history: emptyManifest });
     await this.close();
     if (!this.#place.successor) this.#place.directory.makeCurrent(this.#place.number);
   }

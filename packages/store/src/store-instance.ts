@@ -2,7 +2,7 @@ import { hasCode, invariant, type CoterieError } from '@coterie/errors';
 import { type BackgroundFiles, storageError } from '@coterie/wal';
 import { ApplyThrottle } from './checkpoint/apply-throttle.js';
 import { Backlog } from './checkpoint/backlog.js';
-import type { CheckpointRecord } from './checkpoint/checkpoint-record.js';
+import type { StoredCheckpoint } from './checkpoint/checkpoint-record.js';
 import { DiskCapacity } from './checkpoint/disk-capacity.js';
 import { DurableIndex } from './checkpoint/durable-index.js';
 import { EarlyHistory } from './checkpoint/early-history.js';
@@ -18,6 +18,7 @@ import { RecentChanges } from './memory/recent-changes.js';
 import { RecordCache } from './memory/record-cache.js';
 import { ValueSlabs } from './memory/value-slabs.js';
 import type { OrderedKey, OrderedStore, OrderedStores } from './ordered/ordered-store.js';
+import { leaseBytes } from './pages/paged-state.js';
 import { PastReads } from './read/past-reads.js';
 import { PointReads } from './read/point-reads.js';
 import { Prefetch } from './read/prefetch.js';
@@ -40,7 +41,7 @@ export interface StorePorts {
 export interface InstanceFiles {
   readonly directory: string;
   readonly store: OrderedStore;
-  readonly checkpoint: CheckpointRecord;
+  readonly checkpoint: StoredCheckpoint;
 }
 
 /** The contents of a checkpoint, frozen between two applies. */
@@ -64,7 +65,8 @@ const journalBytesMin = 64 * 1024;
  * Installing a snapshot creates a new instance, so that no part can keep anything of the old state.
  */
 export class StoreInstance {
-  readonly files: InstanceFiles;
+  /** Without the first checkpoint, whose lease pages must not stay in memory. */
+  readonly files: Omit<InstanceFiles, 'checkpoint'>;
   readonly layers: Layers;
   readonly prefetch: Prefetch;
   readonly reads: PointReads;
@@ -77,7 +79,7 @@ export class StoreInstance {
   readonly durable = new DurableIndex();
   readonly slabs = new ValueSlabs();
   /** The last durable checkpoint. */
-  checkpoint: CheckpointRecord;
+  checkpoint: StoredCheckpoint;
   /** The image of {@link checkpoint}. Undefined from the first batch of the next checkpoint until that completes. */
   checkpointImage: DiskImage | undefined;
   /** Resolves when the checkpoint in progress has ended in any way; undefined if there is none. */
@@ -104,7 +106,7 @@ export class StoreInstance {
   constructor(files: InstanceFiles, ports: StorePorts, host: StoreHost, counters: StoreCounters) {
     const { directory, store, checkpoint } = files;
     const { background, ordered, defer, limits } = ports;
-    this.files = files;
+    this.files = { directory, store };
     this.#ports = ports;
     this.#host = host;
     this.#counters = counters;
@@ -235,9 +237,10 @@ export class StoreInstance {
     (this.#capacity.descriptorShortage() ?? (await this.#capacity.spaceShortage(0, this.files.store))) === undefined;
 
   #reclaim(liveBytes: number | undefined, deleted: readonly OrderedKey[]): void {
-    const [{ store }, { leases, sessions }, hasSpace] = [this.files, this.checkpoint.state, this.#hasSpace];
+    const [{ store }, { state }, hasSpace] = [this.files, this.checkpoint, this.#hasSpace];
+    const stateBytes = leaseBytes(state) + state.sessions.length;
     this.#reclaiming = true;
-    store.reclaim?.({ liveBytes: (liveBytes ?? Infinity) + leases.length + sessions.length, deleted, hasSpace });
+    store.reclaim?.({ liveBytes: (liveBytes ?? Infinity) + stateBytes, deleted, hasSpace });
   }
 
   /** Completes the deletions that the last checkpoint covers, and starts a checkpoint if one would cover more. */
@@ -278,6 +281,7 @@ export class StoreInstance {
       frozen,
       state,
       previous,
+      pages: this.checkpoint.pages,
       changes: this.recent.between(Math.max(previous, this.#early.revision), state.revision),
       history: this.history,
       limits,

@@ -1,4 +1,5 @@
 import type { BinaryKey, DeleteReason, KeyRange } from '@coterie/kv/commands';
+import type { Page } from './pages/paged-bytes.js';
 
 /** The newest version of a live key. */
 export interface KeyRecord {
@@ -63,6 +64,8 @@ export interface FrozenPart {
   step(): boolean;
   /** Encodes the rest, and returns all bytes. */
   finish(): Uint8Array;
+  /** Like `finish`, without a copy. Pages that have not changed since an earlier freeze have the same buffers. */
+  pages?(): readonly Page[];
   /** Releases a part whose bytes are no longer needed. */
   abandon?(): void;
 }

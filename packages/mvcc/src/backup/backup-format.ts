@@ -69,15 +69,21 @@ export interface BackupBlock {
   readonly bytes: number;
 }
 
+/** The length of the content, from a block's head. @throws CoterieError ERR_CORRUPT */
+export function checkedLength(bytes: Uint8Array, at: number): number {
+  const view = new DataView(bytes.buffer, bytes.byteOffset + at, headBytes);
+  const length = view.getUint32(0, true);
+  const max = view.getUint8(8) === backupKinds.state ? stateBytesMax : blockBytesMax;
+  if (length > max) throw corruptBackup(`a block claims ${length} bytes`);
+  return length;
+}
+
 /** @returns the block at a position, or how many bytes it needs. @throws CoterieError ERR_CORRUPT */
 export function decodeBackupBlock(bytes: Uint8Array, at: number): BackupBlock | { readonly need: number } {
   const there = bytes.length - at;
   if (there < headBytes) return { need: headBytes };
   const view = new DataView(bytes.buffer, bytes.byteOffset + at, there);
-  const length = view.getUint32(0, true);
-  const max = view.getUint8(8) === backupKinds.state ? stateBytesMax : blockBytesMax;
-  if (length > max) throw corruptBackup(`a block claims ${length} bytes`);
-  const end = headBytes + length;
+  const end = headBytes + checkedLength(bytes, at);
   if (there < end) return { need: end };
   if (crc32c(bytes, 0, at + 8, at + end) !== view.getUint32(4, true)) {
     throw corruptBackup('the checksum of a block does not match');

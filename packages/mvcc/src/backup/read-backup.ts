@@ -1,7 +1,15 @@
 import { crc32c } from '@coterie/wal';
-import { ContentSum, decodeCheckpoint, decodeItems, type KeyedRecord, type StoreState } from '@coterie/store';
+import {
+  blockHeadBytes,
+  ContentSum,
+  decodeItems,
+  StateBlockReader,
+  type KeyedRecord,
+  type StoreState,
+} from '@coterie/store';
 import {
   backupKinds,
+  checkedLength,
   checkPrefix,
   corruptBackup,
   decodeBackupBlock,
@@ -40,6 +48,8 @@ class BackupReader {
   #sum = 0;
   #header: BackupHeader | undefined;
   #state: StoreState | undefined;
+  /** Set while the state's block is arriving. */
+  #stateBlock: StateBlockReader | undefined;
   #ended = false;
   #lastKey: string | undefined;
   readonly #content = new ContentSum();
@@ -62,6 +72,10 @@ class BackupReader {
       at = prefixBytes;
     }
     while (!this.#ended) {
+      if (this.#header !== undefined && this.#state === undefined) {
+        at = yield* this.#takeState(this.#header, bytes, at);
+        if (this.#stateBlock !== undefined) break;
+      }
       const block = decodeBackupBlock(bytes, at);
       if ('need' in block) {
         this.#need = block.need;
@@ -103,20 +117,33 @@ class BackupReader {
       return undefined;
     }
     if (this.#header === undefined) throw corruptBackup(`its first block is of kind ${kind}`);
-    if (kind === backupKinds.state && this.#state === undefined) return this.#takeState(this.#header, content);
     if (this.#state === undefined) throw corruptBackup(`a block of kind ${kind} comes before its state`);
     if (kind === backupKinds.keys) return { kind: 'keys', items: this.#takeKeys(content) };
     if (kind === backupKinds.end) return this.#takeEnd(this.#state, content);
     throw corruptBackup(`it has an unexpected block of kind ${kind}`);
   }
 
-  #takeState(header: BackupHeader, content: Uint8Array): BackupPart {
-    const { state } = decodeCheckpoint(content);
+  /** Reads the state's block as it arrives, if it is next. @returns the position after the bytes that it has used */
+  *#takeState(header: BackupHeader, bytes: Uint8Array, from: number): Generator<BackupPart, number, undefined> {
+    let at = from;
+    if (this.#stateBlock === undefined) {
+      if (bytes[at + 8] !== backupKinds.state) return at;
+      checkedLength(bytes, at);
+      this.#stateBlock = new StateBlockReader(bytes.subarray(at));
+      this.#need = 1;
+      at += blockHeadBytes;
+    }
+    at += this.#stateBlock.take(bytes.subarray(at));
+    this.#count(bytes, from, at);
+    const state = this.#stateBlock.state(corruptBackup);
+    if (state === undefined) return at;
     if (state.revision !== header.revision) {
       throw corruptBackup(`its header names revision ${header.revision}, its state ${state.revision}`);
     }
     this.#state = state;
-    return { kind: 'state', header, state };
+    this.#stateBlock = undefined;
+    yield { kind: 'state', header, state };
+    return at;
   }
 
   #takeKeys(content: Uint8Array): readonly KeyedRecord[] {

@@ -6,7 +6,7 @@ import { storageError, type Wal } from '@coterie/wal';
 import { throwIfAborted } from '@coterie/kv';
 import { encodeCluster } from '../apply/state/cluster-codec.js';
 import { drawGenerationGap, forNewHistory } from '../apply/state/new-history.js';
-import type { StoreState } from '@coterie/store';
+import { leasePages, type StoreState, withLeasePages } from '@coterie/store';
 import type { BackupHeader } from './backup-format.js';
 import { readBackup, type BackupPart } from './read-backup.js';
 import { checkedBump, revisionJump } from './revision-jump.js';
@@ -151,15 +151,15 @@ function restoredState(
   random: Random,
   cluster: ClusterState | undefined,
 ): StoreState {
-  return {
-    ...state,
+  const { sessions, leases } = forNewHistory(leasePages(state), drawGenerationGap(random));
+  return withLeasePages(state, leases, {
     appliedIndex: at.index,
     appliedTerm: at.term,
     revision,
     compactRevision: revision,
     cluster: cluster === undefined ? new Uint8Array(0) : encodeCluster(cluster),
-    ...forNewHistory(state.leases, drawGenerationGap(random)),
-  };
+    sessions,
+  });
 }
 
 const emptyConf = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };

@@ -3,8 +3,8 @@ import { crc32c } from '@coterie/wal';
 import {
   encodeBlock,
   encodeItem,
-  stateBlock,
-  type FrozenPart,
+  encodedState,
+  streamStateBlock,
   type FrozenState,
   type KeyedRecord,
   type StoreView,
@@ -84,21 +84,14 @@ async function* backupChunks(source: BackupSource): AsyncGenerator<Uint8Array, v
   const block = (kind: BackupKind, content: Uint8Array): Uint8Array => counted(encodeBlock(kind, content));
   yield counted(encodePrefix());
   yield block(backupKinds.header, encodeHeader({ ...origin, revision: state.revision }));
-  const leases = state.leases instanceof Uint8Array ? state.leases : await encoded(state.leases, defer);
-  for (const piece of await stateBlock(backupKinds.state, { ...state, sessions: noSessions, leases }, defer)) {
-    yield counted(piece);
-  }
+  const saved = await encodedState({ ...state, sessions: noSessions }, defer);
+  for await (const piece of streamStateBlock(backupKinds.state, saved, defer)) yield counted(piece);
   let keys = 0;
   for await (const page of view.scan({ range: { start: '' }, reverse: false, pageBytes: backupBlockBytes })) {
     keys += page.length;
     yield block(backupKinds.keys, encodePage(page));
   }
   yield encodeBlock(backupKinds.end, encodeEnd({ keys, bytes, crc32c: sum }));
-}
-
-async function encoded(part: FrozenPart, defer: BackupSource['defer']): Promise<Uint8Array> {
-  while (!part.step()) await new Promise<void>((resolve) => defer(resolve));
-  return part.finish();
 }
 
 function encodePage(page: readonly KeyedRecord[]): Uint8Array {

@@ -2,7 +2,7 @@ import { CoterieError, hasCode, invariant } from '@coterie/errors';
 import { drawGenerationGap, readBackup, revisionJump, type MvccStateMachine } from '@coterie/mvcc';
 import { decodeEntryBatch, everybodyIn, forcedBatch, type AppendBatch, type Random } from '@coterie/raft';
 import { drawRestoredUid } from '@coterie/session';
-import type { StoreBuilder, StoreState } from '@coterie/store';
+import { leasePages, type StoreBuilder, type StoreState, withLeasePages } from '@coterie/store';
 import { logName, type Identity } from '../data-dir/identity.js';
 import { append, withLog } from '../data-dir/member-log.js';
 import type { PeerStorage } from '../data-dir/storage.js';
@@ -133,7 +133,7 @@ async function writeStore(builder: StoreBuilder, machine: MvccStateMachine): Pro
     if (part.kind === 'state') state = part.state;
     else if (part.kind === 'keys') await builder.add(part.items);
   }
-  await builder.finish({ ...state!, compactRevision: machine.revision });
+  await builder.finish(withLeasePages(state!, leasePages(state!), { compactRevision: machine.revision }));
 }
 
 /** The log starts after the recovered state, so joining peers receive that as a snapshot, at any feature level. */

@@ -2,12 +2,20 @@ import { CoterieError } from '@coterie/errors';
 import { firstFeatureLevel } from '@coterie/kv/commands';
 import { crc32c } from '@coterie/wal';
 import { emptyManifest, type HistoryManifest, type HistorySegment } from '../history/manifest.js';
+import { joinPages, lengthOf, type Page, piecesOf, slicePages, toPages, wholePage } from '../pages/paged-bytes.js';
+import { leaseBytes, leasePages, withLeasePages } from '../pages/paged-state.js';
+import type { StoredPages } from '../pages/stored-pages.js';
 import type { StoreState } from '../types.js';
 
 /** A checkpoint's metadata, written in the same batch as its keys. */
 export interface CheckpointRecord {
   readonly state: StoreState;
   readonly history: HistoryManifest;
+}
+
+/** A durable checkpoint, with the blocks that hold its leases. */
+export interface StoredCheckpoint extends CheckpointRecord {
+  readonly pages: StoredPages;
 }
 
 /**
@@ -40,45 +48,51 @@ const lengthsAt = 4 + numbersCount * 8;
 const headBytes = lengthsAt + 5 * 4;
 const segmentInfoBytes = 4 * 8;
 const checksumBytes = 4;
+/** About a millisecond of copying and checksums. */
+const sliceBytes = 512 * 1024;
 
 /**
  * Little-endian: version uint32; the state's numbers and the next ordinal as float64; five lengths; bytes; segments;
  * CRC32C of it all.
  */
 export function encodeCheckpoint(record: CheckpointRecord): Uint8Array {
-  const sealing = new IncrementalChecksum(record);
-  while (!sealing.step(Number.POSITIVE_INFINITY));
-  return sealing.bytes;
+  const bytes = new Uint8Array(recordLength(record));
+  let at = 0;
+  for (const slice of recordSlices(record)) {
+    bytes.set(slice, at);
+    at += slice.length;
+  }
+  return bytes;
 }
 
-/** An encoded checkpoint record whose checksum is computed in slices. */
-export class IncrementalChecksum {
-  readonly bytes: Uint8Array;
-  #at = 0;
-  #crc = 0;
-
-  constructor(record: CheckpointRecord) {
-    this.bytes = layOut(record);
-  }
-
-  /** Adds `slice` more bytes to the checksum. @returns whether it is complete */
-  step(slice: number): boolean {
-    const { bytes } = this;
-    const end = bytes.length - checksumBytes;
-    const to = Math.min(end, this.#at + slice);
-    this.#crc = crc32c(bytes, this.#crc, this.#at, to);
-    this.#at = to;
-    if (to < end) return false;
-    new DataView(bytes.buffer).setUint32(end, this.#crc, true);
-    return true;
-  }
+/** The size of the encoded record. */
+export function recordLength({ state, history }: CheckpointRecord): number {
+  const partBytes = state.cluster.length + state.sessions.length + leaseBytes(state) + state.quotas.length;
+  return headBytes + partBytes + history.segments.length * segmentInfoBytes + checksumBytes;
 }
 
-function layOut({ state, history }: CheckpointRecord): Uint8Array {
-  const parts = [state.cluster, state.sessions, state.leases, state.quotas];
-  const partBytes = parts.reduce((sum, part) => sum + part.length, 0);
-  const size = headBytes + partBytes + history.segments.length * segmentInfoBytes + checksumBytes;
-  const bytes = new Uint8Array(size);
+/** The encoded record in slices, each computed on demand. */
+export function* recordSlices(record: CheckpointRecord): Generator<Uint8Array, undefined> {
+  const { state, history } = record;
+  const before = [encodeHead(record), state.cluster, state.sessions].flatMap(toPages);
+  const after = [state.quotas, encodeSegments(history)].flatMap(toPages);
+  let [pending, crc] = [[] as Page[], 0];
+  let pendingBytes = 0;
+  for (const page of [...before, ...leasePages(state), ...after]) {
+    pending.push(page);
+    pendingBytes += page.length;
+    if (pendingBytes < sliceBytes) continue;
+    const slice = joinPages(pending);
+    [pending, pendingBytes, crc] = [[], 0, crc32c(slice, crc)];
+    yield slice;
+  }
+  const last = joinPages([...pending, wholePage(new Uint8Array(checksumBytes))]);
+  new DataView(last.buffer).setUint32(pendingBytes, crc32c(last, crc, 0, pendingBytes), true);
+  yield last;
+}
+
+function encodeHead({ state, history }: CheckpointRecord): Uint8Array {
+  const bytes = new Uint8Array(headBytes);
   const view = new DataView(bytes.buffer);
   view.setUint32(0, formatVersion, true);
   const numbers = [
@@ -94,13 +108,16 @@ function layOut({ state, history }: CheckpointRecord): Uint8Array {
     history.nextOrdinal,
   ];
   numbers.forEach((number, position) => view.setFloat64(4 + position * 8, number, true));
-  let at = headBytes;
-  parts.forEach((part, position) => {
-    view.setUint32(lengthsAt + position * 4, part.length, true);
-    bytes.set(part, at);
-    at += part.length;
-  });
-  view.setUint32(lengthsAt + parts.length * 4, history.segments.length, true);
+  const { cluster, sessions, quotas } = state;
+  const lengths = [cluster.length, sessions.length, leaseBytes(state), quotas.length, history.segments.length];
+  lengths.forEach((length, position) => view.setUint32(lengthsAt + position * 4, length, true));
+  return bytes;
+}
+
+function encodeSegments(history: HistoryManifest): Uint8Array {
+  const bytes = new Uint8Array(history.segments.length * segmentInfoBytes);
+  const view = new DataView(bytes.buffer);
+  let at = 0;
   for (const { ordinal, firstRevision, lastRevision, bytes: length } of history.segments) {
     [ordinal, firstRevision, lastRevision, length].forEach((number, position) => {
       view.setFloat64(at + position * 8, number, true);
@@ -112,12 +129,18 @@ function layOut({ state, history }: CheckpointRecord): Uint8Array {
 
 /** Reads what `encodeCheckpoint` wrote. @throws CoterieError ERR_CORRUPT */
 export function decodeCheckpoint(given: Uint8Array): CheckpointRecord {
-  // Copied, because the parts live as long as the store and would keep the whole buffer in memory.
-  const bytes = new Uint8Array(given);
-  const view = new DataView(bytes.buffer);
-  const end = bytes.length - checksumBytes;
-  if (end < headBytes || view.getUint32(end, true) !== crc32c(bytes, 0, 0, end))
+  return decodePagedCheckpoint(toPages(given));
+}
+
+/** Like {@link decodeCheckpoint}. The leases stay in the given pages. */
+export function decodePagedCheckpoint(pages: readonly Page[]): CheckpointRecord {
+  const part = (from: number, to: number): Uint8Array => joinPages(slicePages(pages, from, to));
+  const end = lengthOf(pages) - checksumBytes;
+  let crc = 0;
+  for (const { bytes } of piecesOf(slicePages(pages, 0, end))) crc = crc32c(bytes, crc);
+  if (end < headBytes || new DataView(part(end, Infinity).buffer).getUint32(0, true) !== crc)
     throw damaged('its checksum does not match');
+  const view = new DataView(part(0, headBytes).buffer);
   const version = view.getUint32(0, true);
   if (version !== formatVersion) throw damaged(`it has format ${version}, this build reads ${formatVersion}`);
   const length = (position: number): number => view.getUint32(lengthsAt + position * 4, true);
@@ -128,7 +151,7 @@ export function decodeCheckpoint(given: Uint8Array): CheckpointRecord {
   const count = length(4);
   if (quotasEnd + count * segmentInfoBytes !== end) throw damaged('its lengths disagree');
   const number = (position: number): number => view.getFloat64(4 + position * 8, true);
-  const state: StoreState = {
+  const others = {
     appliedIndex: number(0),
     appliedTerm: number(1),
     revision: number(2),
@@ -138,13 +161,18 @@ export function decodeCheckpoint(given: Uint8Array): CheckpointRecord {
     contentSum: number(6),
     keys: number(7),
     featureLevel: number(8),
-    quotas: bytes.subarray(leasesEnd, quotasEnd),
-    cluster: bytes.subarray(headBytes, clusterEnd),
-    sessions: bytes.subarray(clusterEnd, sessionsEnd),
-    leases: bytes.subarray(sessionsEnd, leasesEnd),
+    quotas: part(leasesEnd, quotasEnd),
+    cluster: part(headBytes, clusterEnd),
+    sessions: part(clusterEnd, sessionsEnd),
   };
+  const state = withLeasePages(others, slicePages(pages, sessionsEnd, leasesEnd));
+  return { state, history: { nextOrdinal: number(9), segments: decodeSegments(part(quotasEnd, end)) } };
+}
+
+function decodeSegments(bytes: Uint8Array): HistorySegment[] {
+  const view = new DataView(bytes.buffer);
   const segments: HistorySegment[] = [];
-  for (let at = quotasEnd; at < end; at += segmentInfoBytes) {
+  for (let at = 0; at < bytes.length; at += segmentInfoBytes) {
     segments.push({
       ordinal: view.getFloat64(at, true),
       firstRevision: view.getFloat64(at + 8, true),
@@ -152,7 +180,7 @@ export function decodeCheckpoint(given: Uint8Array): CheckpointRecord {
       bytes: view.getFloat64(at + 24, true),
     });
   }
-  return { state, history: { nextOrdinal: number(9), segments } };
+  return segments;
 }
 
 function damaged(why: string): Error {

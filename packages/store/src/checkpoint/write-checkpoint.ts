@@ -1,4 +1,4 @@
-import { IncrementalChecksum, type CheckpointRecord } from './checkpoint-record.js';
+import { recordLength, recordSlices, type CheckpointRecord, type StoredCheckpoint } from './checkpoint-record.js';
 import type { BinaryKey } from '@coterie/kv/commands';
 import { noSpaceError } from '@coterie/wal';
 import { completion, nextTurn, type Defer } from '../completion.js';
@@ -14,10 +14,10 @@ import { encodeRecord } from '../memory/record-codec.js';
 import type { StoreLimits } from '../store-limits.js';
 import type { StoreCounters } from '../store-statistics.js';
 import { checkpointKey, storedKey, unfinishedKey } from '../memory/stored-keys.js';
-import type { FrozenPart, FrozenState } from '../types.js';
-
-/** About a millisecond of checksums. */
-const sealSliceBytes = 1024 * 1024;
+import { SyncedBatches } from '../ordered/synced-batches.js';
+import { encodedState } from '../pages/paged-state.js';
+import type { SavedPages, StoredPages } from '../pages/stored-pages.js';
+import type { FrozenState, StoreState } from '../types.js';
 
 /** What sorting a key costs, as a share of writing its record. */
 const sortShare = 1 / 4;
@@ -44,6 +44,8 @@ export interface CheckpointJob {
   readonly state: FrozenState;
   /** The revision of the last checkpoint. */
   readonly previous: number;
+  /** Its lease pages. */
+  readonly pages: StoredPages;
   /** The changes since then that were not written early, in runs. */
   readonly changes: readonly RunPart[];
   readonly history: History;
@@ -63,8 +65,8 @@ export interface CheckpointJob {
 }
 
 /**
- * Writes a checkpoint: history first, then keys and state in one atomic, synced batch, or in several if one would be
- * too large.
+ * Writes a checkpoint: history and new lease pages first, then keys and state in one atomic, synced batch, or in
+ * several if one would be too large.
  *
  * A crash at any point leaves the last checkpoint or this one. History that no checkpoint references is deleted at the
  * next start. With several batches, each is durable before the next is written. The first one includes the checkpoint
@@ -81,15 +83,14 @@ export interface CheckpointJob {
  * @returns the checkpoint record; undefined if it was cancelled, which has the effect of a crash
  * @throws CoterieError ERR_STORAGE, ERR_NO_SPACE
  */
-export async function writeCheckpoint(job: CheckpointJob): Promise<CheckpointRecord | undefined> {
+export async function writeCheckpoint(job: CheckpointJob): Promise<StoredCheckpoint | undefined> {
   const { history, cancelled } = job;
-  const { leases } = job.state;
-  const state = { ...job.state, leases: leases instanceof Uint8Array ? leases : await encoded(leases, job) };
+  const state = await encodedState(job.state, job.defer);
   if (cancelled()) return undefined;
   const inSteps = job.frozen.bytes > job.limits.checkpointBatchBytes;
   // Compacted changes need no history, except with several batches: recovery then replays them from it.
   const keepFrom = inSteps ? Math.min(state.compactRevision, job.previous + 1) : state.compactRevision;
-  const recordBytes = job.frozen.recordBytes + state.leases.length + state.sessions.length;
+  const recordBytes = job.frozen.recordBytes + job.pages.newBytes(state) + state.sessions.length;
   const written = await history.append(job.changes, keepFrom, job.slices);
   if (!cancelled()) await job.logDurable(state.appliedIndex);
   if (cancelled()) return undefined;
@@ -99,8 +100,9 @@ export async function writeCheckpoint(job: CheckpointJob): Promise<CheckpointRec
     await history.rollBack();
     throw noSpaceError(shortage);
   }
-  const record = { state, history: withoutCompacted(written, state.compactRevision) };
-  const unfinished = inSteps ? await inSlices({ state, history: written }, job) : undefined;
+  const { recorded, obsolete, stored } = await savePages(job, state);
+  const record = { state: recorded, history: withoutCompacted(written, state.compactRevision) };
+  const unfinished = inSteps ? await inSlices({ state: recorded, history: written }, job) : undefined;
   const same = record.history.segments.length === written.segments.length;
   const sealed = same && unfinished !== undefined ? unfinished : await inSlices(record, job);
   const changed = inSteps ? await sortedKeys(job) : job.frozen.changedKeys();
@@ -108,11 +110,11 @@ export async function writeCheckpoint(job: CheckpointJob): Promise<CheckpointRec
   const write = batchWriter(job, recordBytes);
   const last = await fill(job, changed, unfinished, write);
   if (last === undefined) return undefined;
-  last.batch.delete(unfinishedKey);
+  for (const key of [unfinishedKey, ...obsolete]) last.batch.delete(key);
   // A record may have many megabytes. It goes last, because a batch that grows further copies it again.
   last.batch.put(checkpointKey, sealed);
   await write(last);
-  return record;
+  return { state, history: record.history, pages: stored };
 }
 
 /** Writes matter more than long reads: the before-images give way, so that the next attempt has their space. */
@@ -151,18 +153,33 @@ function batchWriter(job: CheckpointJob, recordBytes: number): WriteBatch {
   };
 }
 
-/** Encodes a part in slices. The result is the state at the freeze, however long this takes. */
-async function encoded(part: FrozenPart, { defer, cancelled }: CheckpointJob): Promise<Uint8Array> {
-  while (!part.step() && !cancelled()) await nextTurn(defer);
-  // The result of a cancelled checkpoint is not used.
-  return cancelled() ? new Uint8Array(0) : part.finish();
+/** These batches change no key, so readers need no before-images of them. */
+async function savePages(job: CheckpointJob, state: StoreState): Promise<SavedPages> {
+  const { limits, cancelled } = job;
+  const batches = new SyncedBatches(job.store, limits.checkpointBatchBytes);
+  let work = 0;
+  const saved = await job.pages.save(state, async (key, bytes) => {
+    if (!cancelled()) await batches.put(key, bytes);
+    work += 1 / limits.sliceRecords + bytes.length / limits.sliceBytes;
+    if (work < job.slices()) return;
+    work = 0;
+    await nextTurn(job.defer);
+  });
+  if (cancelled()) batches.discard();
+  await batches.flush();
+  return saved;
 }
 
 /** The checksum of a record of many megabytes would block the event loop for too long. */
 async function inSlices(record: CheckpointRecord, { defer }: CheckpointJob): Promise<Uint8Array> {
-  const sealing = new IncrementalChecksum(record);
-  while (!sealing.step(sealSliceBytes)) await nextTurn(defer);
-  return sealing.bytes;
+  const bytes = new Uint8Array(recordLength(record));
+  let at = 0;
+  for (const slice of recordSlices(record)) {
+    if (at > 0) await nextTurn(defer);
+    bytes.set(slice, at);
+    at += slice.length;
+  }
+  return bytes;
 }
 
 /**

@@ -16,6 +16,13 @@ export const checkpointKey: OrderedKey = `${ownPrefix}checkpoint`;
 /** Where a checkpoint stands that takes more than one batch, from its first batch to its last. */
 export const unfinishedKey: OrderedKey = `${ownPrefix}unfinished`;
 
+/** The range of the blocks of lease pages. */
+export const blockKeys = { start: `${ownPrefix}lease/`, end: `${ownPrefix}lease0` } as const;
+
+export function blockKey(id: number): OrderedKey {
+  return blockKeys.start + id.toString(16).padStart(8, '0');
+}
+
 export function storedKey(key: BinaryKey): OrderedKey {
   return userPrefix + key;
 }

@@ -1,8 +1,8 @@
 import { completion } from '../completion.js';
 import type { OrderedBatch, OrderedStore } from './ordered-store.js';
 
-/** Bytes of records in one batch. */
-const batchBytes = 4 * 1024 * 1024;
+/** Bytes of records in one batch, by default. */
+const defaultBatchBytes = 4 * 1024 * 1024;
 
 /**
  * Writes more data than fits in one batch. Each batch is synced before the next is written, so a crash leaves a prefix
@@ -10,10 +10,12 @@ const batchBytes = 4 * 1024 * 1024;
  */
 export class SyncedBatches {
   readonly #store: OrderedStore;
+  readonly #batchBytes: number;
   #batch: OrderedBatch | undefined;
   #bytes = 0;
 
-  constructor(store: OrderedStore) {
+  constructor(store: OrderedStore, batchBytes = defaultBatchBytes) {
+    this.#batchBytes = batchBytes;
     this.#store = store;
   }
 
@@ -44,7 +46,7 @@ export class SyncedBatches {
 
   async #counted(bytes: number): Promise<void> {
     this.#bytes += bytes;
-    if (this.#bytes >= batchBytes) await this.flush();
+    if (this.#bytes >= this.#batchBytes) await this.flush();
   }
 
   /** Discards what is not flushed. */

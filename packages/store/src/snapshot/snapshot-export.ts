@@ -16,7 +16,7 @@ import {
   type BlockKind,
   type SnapshotTotals,
 } from './snapshot-format.js';
-import { stateBlock } from './state-block.js';
+import { streamStateBlock } from './state-block.js';
 
 /** The last durable checkpoint, to be exported. */
 export interface ExportSource {
@@ -41,7 +41,7 @@ type HeldSource = ExportSource & { readonly manifest: HistoryManifest };
  */
 export async function writeExport(files: BackgroundFiles, file: FileHandle, source: HeldSource): Promise<number> {
   const writer = new BlockWriter(files, file);
-  for (const piece of await stateBlock(blockKinds.state, source.state, source.defer)) await writer.append(piece);
+  for await (const piece of streamStateBlock(blockKinds.state, source.state, source.defer)) await writer.append(piece);
   const keys = await exportKeys(writer, source);
   const events = await exportEvents(writer, source);
   const totals: SnapshotTotals = { keys, events };

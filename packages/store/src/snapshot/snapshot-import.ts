@@ -1,7 +1,8 @@
 import type { SnapshotMeta, SnapshotSink } from '@coterie/raft';
 import { CoterieError } from '@coterie/errors';
 import type { BackgroundFiles } from '@coterie/wal';
-import { decodeCheckpoint, encodeCheckpoint, type CheckpointRecord } from '../checkpoint/checkpoint-record.js';
+import { writeFirstCheckpoint } from '../checkpoint/first-checkpoint.js';
+import type { StoredCheckpoint } from '../checkpoint/checkpoint-record.js';
 import { completion, nextTurn, type Defer } from '../completion.js';
 import { ChangeAssembler } from '../history/change-assembler.js';
 import { ListedRun } from '../history/change-run.js';
@@ -9,7 +10,7 @@ import { emptyManifest, type HistoryManifest } from '../history/manifest.js';
 import { HistoryWriter } from '../history/history-writer.js';
 import type { OrderedStore } from '../ordered/ordered-store.js';
 import { encodeRecord } from '../memory/record-codec.js';
-import { checkpointKey, storedKey } from '../memory/stored-keys.js';
+import { storedKey } from '../memory/stored-keys.js';
 import { SyncedBatches } from '../ordered/synced-batches.js';
 import type { StoreState } from '../types.js';
 import { SnapshotContents } from './snapshot-contents.js';
@@ -24,6 +25,7 @@ import {
   type Block,
   type SnapshotTotals,
 } from './snapshot-format.js';
+import { StateBlockReader } from './state-block.js';
 
 export interface ImportTarget {
   readonly directory: string;
@@ -47,16 +49,17 @@ export class SnapshotImport implements SnapshotSink {
   readonly #writer: HistoryWriter;
   readonly #batches: SyncedBatches;
   readonly #assembler = new ChangeAssembler(0);
-  /** The start of an incomplete block. Joined only when it is complete, because a state may span hundreds of chunks. */
+  /** The start of an incomplete block. Joined only when it is complete, because it may span many chunks. */
   #unread: Uint8Array[] = [];
   #missing = 0;
   #offset = 0;
   #state: StoreState | undefined;
+  #stateBlock: StateBlockReader | undefined;
   #totals: SnapshotTotals | undefined;
   readonly #contents = new SnapshotContents();
-  #lastKind = 0;
+  #lastKind: number = blockKinds.state;
   #history: HistoryManifest = emptyManifest;
-  #checkpoint: CheckpointRecord | undefined;
+  #checkpoint: StoredCheckpoint | undefined;
   #fault: Error | undefined;
   #ending: Promise<void> | undefined;
   /** The step that is under way. */
@@ -74,7 +77,7 @@ export class SnapshotImport implements SnapshotSink {
   }
 
   /** The received checkpoint, once it is durable. */
-  get checkpoint(): CheckpointRecord | undefined {
+  get checkpoint(): StoredCheckpoint | undefined {
     return this.#checkpoint;
   }
 
@@ -95,6 +98,7 @@ export class SnapshotImport implements SnapshotSink {
         return;
       }
       let bytes: Uint8Array = this.#unread.length === 0 ? chunk : Buffer.concat([...this.#unread, chunk]);
+      if (this.#state === undefined) bytes = this.#takeState(bytes);
       for (let block = decodeBlock(bytes); block !== undefined; block = decodeBlock(bytes)) {
         await this.#take(block);
         await nextTurn(this.target.defer);
@@ -113,11 +117,7 @@ export class SnapshotImport implements SnapshotSink {
     await this.#guard(async () => {
       const state = this.#complete();
       await this.#writer.close();
-      const checkpoint = { state, history: this.#history };
-      await this.#batches.flush();
-      await this.#batches.put(checkpointKey, encodeCheckpoint(checkpoint));
-      await this.#batches.flush();
-      this.#checkpoint = checkpoint;
+      this.#checkpoint = await writeFirstCheckpoint(this.#batches, { state, history: this.#history });
     });
   }
 
@@ -171,14 +171,26 @@ export class SnapshotImport implements SnapshotSink {
     return this.#state;
   }
 
+  /** Reads the first block as it arrives. @returns the bytes that it has not used */
+  #takeState(bytes: Uint8Array): Uint8Array {
+    let at = 0;
+    if (this.#stateBlock === undefined) {
+      if (bytes.length < blockHeadBytes) return bytes;
+      if (bytes[8] !== blockKinds.state) throw corruptSnapshot(`its first block is of kind ${bytes[8]}`);
+      this.#stateBlock = new StateBlockReader(bytes);
+      at = blockHeadBytes;
+    }
+    at += this.#stateBlock.take(bytes.subarray(at));
+    this.#state = this.#stateBlock.state(corruptSnapshot);
+    return bytes.subarray(at);
+  }
+
   async #take({ kind, content }: Block): Promise<void> {
-    const first = this.#state === undefined;
-    if (kind < this.#lastKind || first !== (kind === blockKinds.state) || this.#totals !== undefined) {
+    if (kind < this.#lastKind || kind === blockKinds.state || this.#totals !== undefined) {
       throw corruptSnapshot(`a block of kind ${kind} follows one of kind ${this.#lastKind}`);
     }
     this.#lastKind = kind;
-    if (kind === blockKinds.state) this.#state = decodeCheckpoint(content).state;
-    else if (kind === blockKinds.keys) await this.#takeKeys(content);
+    if (kind === blockKinds.keys) await this.#takeKeys(content);
     else if (kind === blockKinds.events) await this.#takeEvents(content);
     else this.#totals = decodeTotals(content);
   }

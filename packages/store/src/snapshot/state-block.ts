@@ -1,34 +1,72 @@
 import { crc32c } from '@coterie/wal';
-import { IncrementalChecksum } from '../checkpoint/checkpoint-record.js';
+import { decodePagedCheckpoint, recordSlices } from '../checkpoint/checkpoint-record.js';
 import { nextTurn, type Defer } from '../completion.js';
 import { emptyManifest } from '../history/manifest.js';
+import { PageWriter } from '../pages/paged-bytes.js';
 import type { StoreState } from '../types.js';
 import { blockHeadBytes } from './snapshot-format.js';
 
-/** About a millisecond of checksums. */
-const pieceBytes = 1024 * 1024;
-
 /**
  * The block of a snapshot or a backup that holds the state, in pieces. A state with a million leases has tens of
- * megabytes, so its checksums are computed over many event-loop iterations.
+ * megabytes, so it is encoded twice instead of being kept: first for the length and checksum that precede it.
  *
  * @param kind the block kind in the caller's format
  */
-export async function stateBlock(kind: number, state: StoreState, defer: Defer): Promise<Uint8Array[]> {
-  const sealing = new IncrementalChecksum({ state, history: emptyManifest });
-  while (!sealing.step(pieceBytes)) await nextTurn(defer);
-  const { bytes } = sealing;
+export async function* streamStateBlock(kind: number, state: StoreState, defer: Defer): AsyncGenerator<Uint8Array> {
+  const record = { state, history: emptyManifest };
   const head = Buffer.alloc(blockHeadBytes);
-  head.writeUInt32LE(bytes.length, 0);
   head[8] = kind;
-  let sum = crc32c(head, 0, 8);
-  const pieces: Uint8Array[] = [];
-  for (let at = 0; at < bytes.length; at += pieceBytes) {
-    if (at > 0) await nextTurn(defer);
-    const piece = bytes.subarray(at, at + pieceBytes);
-    sum = crc32c(piece, sum);
-    pieces.push(piece);
+  let [length, sum] = [0, crc32c(head, 0, 8)];
+  for (const slice of recordSlices(record)) {
+    if (length > 0) await nextTurn(defer);
+    length += slice.length;
+    sum = crc32c(slice, sum);
   }
+  head.writeUInt32LE(length, 0);
   head.writeUInt32LE(sum, 4);
-  return [Buffer.concat([head, pieces[0]!]), ...pieces.slice(1)];
+  const slices = recordSlices(record);
+  yield Buffer.concat([head, slices.next().value!]);
+  for (const slice of slices) {
+    await nextTurn(defer);
+    yield slice;
+  }
+}
+
+/** All pieces of {@link streamStateBlock} at once. */
+export async function stateBlock(kind: number, state: StoreState, defer: Defer): Promise<Uint8Array[]> {
+  const pieces: Uint8Array[] = [];
+  for await (const piece of streamStateBlock(kind, state, defer)) pieces.push(piece);
+  return pieces;
+}
+
+/** Reads such a block from chunks, straight into the pages that the state keeps. */
+export class StateBlockReader {
+  readonly #content = new PageWriter();
+  readonly #expectedSum: number;
+  #missing: number;
+  #sum: number;
+
+  /** @param head begins with the block's head */
+  constructor(head: Uint8Array) {
+    const view = new DataView(head.buffer, head.byteOffset, blockHeadBytes);
+    this.#missing = view.getUint32(0, true);
+    this.#expectedSum = view.getUint32(4, true);
+    this.#sum = crc32c(head, 0, 8, blockHeadBytes);
+  }
+
+  /** @returns how many of the bytes belong to the block */
+  take(bytes: Uint8Array): number {
+    const own = bytes.subarray(0, this.#missing);
+    this.#content.add(own);
+    this.#sum = crc32c(own, this.#sum);
+    this.#missing -= own.length;
+    return own.length;
+  }
+
+  /** @returns undefined until the block is complete. @throws CoterieError ERR_CORRUPT */
+  state(damaged: (why: string) => Error): StoreState | undefined {
+    if (this.#missing > 0) return undefined;
+    if (this.#sum !== this.#expectedSum) throw damaged('the checksum of a block does not match');
+    return decodePagedCheckpoint(this.#content.finish()).state;
+  }
 }

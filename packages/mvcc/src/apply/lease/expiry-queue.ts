@@ -1,4 +1,5 @@
 import { DeadlineHeap } from './deadline-heap.js';
+import type { LeaseIndex } from './lease-index.js';
 import { keyCount, type LeaseRecord } from './lease-record.js';
 
 /** The most leases that one call of `take` examines, so that it cannot block the event loop. */
@@ -11,7 +12,7 @@ const proposeAgainMs = 1_000;
  * The order in which a leader proposes the ends of leases. It is derived from the leases and is not replicated.
  *
  * A renewal does not touch it. Deadlines only advance, so a position is a lower bound and is corrected when it comes
- * up.
+ * up. The leases of keys with a TTL wait in their pages, and enter it one at a time when they are due.
  */
 export class ExpiryQueue {
   /** Granted leases go first, so that a crashed process's locks do not wait behind a million expired keys. */
@@ -19,11 +20,16 @@ export class ExpiryQueue {
   readonly #own = new DeadlineHeap<LeaseRecord>();
   /** Ordered by the time of the next attempt. */
   readonly #proposed = new DeadlineHeap<LeaseRecord>();
+  readonly #pages: LeaseIndex;
+
+  constructor(pages: LeaseIndex) {
+    this.#pages = pages;
+  }
 
   /** The approximate time at which the next lease ends. */
   get nextEndMs(): number {
     const endOf = ({ first }: DeadlineHeap<LeaseRecord>): number => first?.deadlineMs ?? Infinity;
-    return Math.min(endOf(this.#granted), endOf(this.#own), endOf(this.#proposed));
+    return Math.min(endOf(this.#granted), endOf(this.#own), endOf(this.#proposed), this.#pages.dueMs);
   }
 
   add(lease: LeaseRecord): void {
@@ -42,6 +48,8 @@ export class ExpiryQueue {
     const due: LeaseRecord[] = [];
     let keys = 0;
     for (let examined = 0; examined < examinedMax && due.length < max; examined++) {
+      const { dueMs } = this.#pages;
+      if (dueMs <= nowMs && dueMs < (this.#own.first?.heapMs ?? Infinity)) this.add(this.#pages.takeEarliest());
       const heap = (this.#granted.first?.heapMs ?? Infinity) <= nowMs ? this.#granted : this.#own;
       const lease = heap.first;
       if (lease === undefined || lease.heapMs > nowMs) break;

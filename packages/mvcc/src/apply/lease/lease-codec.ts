@@ -1,11 +1,9 @@
-import { ByteReader, ByteWriter, corrupt, replicatedLimits, returnedKey } from '@coterie/kv/commands';
+import { type ByteReader, ByteWriter, corrupt, replicatedLimits, returnedKey } from '@coterie/kv/commands';
 import { hasKey, withKey } from './key-set.js';
 import { attachedKeys, emptyLease, keyCount, type LeaseRecord } from './lease-record.js';
 
 /** In the second format, each key is followed by whether it is a job. In the first, its name decides. */
 const formats = { jobsByName: 1, jobsRecorded: 2 } as const;
-/** The approximate size of a lease without its keys. */
-const recordBytes = 40;
 
 /** What a table stores besides its leases. */
 export interface LeasesHead {
@@ -18,20 +16,26 @@ export interface LeasesHead {
 /** Encodes the leases for checkpoints and snapshots. Their keys are included, so opening a store reads no keys. */
 export function writeLeases(head: LeasesHead, count: number, leases: Iterable<LeaseRecord>): Uint8Array {
   const out = writeLeasesHead(head, count);
-  for (const lease of leases) writeLease(out, lease, head);
+  for (const lease of leases) writeLease(out, lease, head.recordsJobs);
   return out.finish();
 }
 
-/** The bytes before the leases. @param keyBytes about the total size of their keys, to size the buffer */
-export function writeLeasesHead({ generation, recordsJobs }: LeasesHead, count: number, keyBytes = 0): ByteWriter {
-  const out = new ByteWriter(64 + count * recordBytes + keyBytes);
+/** The bytes before the leases. */
+export function writeLeasesHead({ generation, recordsJobs }: LeasesHead, count: number): ByteWriter {
+  const out = new ByteWriter(64);
   out.u8(recordsJobs ? formats.jobsRecorded : formats.jobsByName);
   out.uint(generation);
   out.uint(count);
   return out;
 }
 
-export function writeLease(out: ByteWriter, lease: LeaseRecord, { recordsJobs }: LeasesHead): void {
+export function encodeLease(lease: LeaseRecord, recordsJobs: boolean): Uint8Array {
+  const out = new ByteWriter(128);
+  writeLease(out, lease, recordsJobs);
+  return out.finish();
+}
+
+function writeLease(out: ByteWriter, lease: LeaseRecord, recordsJobs: boolean): void {
   out.uint(lease.id);
   out.uint(lease.generation);
   out.uint(lease.ttlMs);
@@ -45,29 +49,21 @@ export function writeLease(out: ByteWriter, lease: LeaseRecord, { recordsJobs }:
   }
 }
 
+/** @throws CoterieError ERR_CORRUPT */
+export function readLeasesHead(from: ByteReader): LeasesHead & { readonly count: number } {
+  const found = from.u8();
+  const recordsJobs = found === formats.jobsRecorded;
+  if (!recordsJobs && found !== formats.jobsByName) throw corrupt(`format ${found} of the leases`);
+  return { recordsJobs, generation: from.uint(), count: from.uint() };
+}
+
 /**
  * It enforces no limit on counts or sizes. `LeaseUse` decides those, and a second opinion could only keep a member from
  * starting.
  *
  * @throws CoterieError ERR_CORRUPT
  */
-export function readLeases(bytes: Uint8Array): LeasesHead & { readonly leases: LeaseRecord[] } {
-  const from = new ByteReader(bytes);
-  const found = from.u8();
-  const recordsJobs = found === formats.jobsRecorded;
-  if (!recordsJobs && found !== formats.jobsByName) throw corrupt(`format ${found} of the leases`);
-  const generation = from.uint();
-  const leases: LeaseRecord[] = [];
-  for (let count = from.uint(); count > 0; count--) {
-    const lease = readLease(from, recordsJobs);
-    if (lease.generation <= (leases.at(-1)?.generation ?? -1)) throw corrupt('the leases are not in order');
-    leases.push(lease);
-  }
-  from.end();
-  return { generation, recordsJobs, leases };
-}
-
-function readLease(from: ByteReader, recordsJobs: boolean): LeaseRecord {
+export function readLease(from: ByteReader, recordsJobs: boolean): LeaseRecord {
   const id = from.uint();
   const generation = from.uint();
   const ttlMs = from.uint();

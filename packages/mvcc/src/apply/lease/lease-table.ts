@@ -1,20 +1,29 @@
 import { invariant } from '@coterie/errors';
 import { type BinaryKey, compareKeys, corrupt, returnedKey } from '@coterie/kv/commands';
-import type { FrozenPart, RevisionEvents } from '@coterie/store';
+import { type FrozenPart, type Page, PageWriter, type RevisionEvents, toPages } from '@coterie/store';
 import type { LeaseGrant, LeaseUsage, LeaseView } from '../txn/execution.js';
 import { entryBytes } from '../txn/record.js';
 import { ExpiryQueue } from './expiry-queue.js';
 import { FrozenLeases } from './frozen-leases.js';
 import { hasKey, withKey, withoutKey } from './key-set.js';
-import { type LeasesHead, readLeases, writeLeases } from './lease-codec.js';
+import {
+  encodeLease,
+  type LeasesHead,
+  readLease,
+  readLeasesHead,
+  writeLeases,
+  writeLeasesHead,
+} from './lease-codec.js';
 import { LeaseIndex } from './lease-index.js';
 import { attachedKeys, emptyLease, keyCount, type LeaseRecord, type LeaseStatus } from './lease-record.js';
+import { PageReader, type StoredAt } from './page-reader.js';
 
 /** Generated ids are above this, so that they do not collide with small ids that an application chooses. */
 export const pickedIdsAbove = 2 ** 32;
 
-/** Up to this many leases are encoded at once, which takes half a millisecond. */
+/** Up to this many leases and bytes of keys are encoded at once, which takes about a millisecond. */
 const encodedAtOnceMax = 1_000;
+const encodedKeyBytesMax = 128 * 1024;
 
 /** An expired lease, whose end the leader proposes. */
 export interface DueLease {
@@ -31,26 +40,32 @@ export interface DueLease {
  */
 export class LeaseTable implements LeaseView {
   readonly #leases = new LeaseIndex();
-  readonly #queue = new ExpiryQueue();
+  readonly #queue = new ExpiryQueue(this.#leases);
   #generation = pickedIdsAbove;
-  #recordsJobs = false;
   #ownCount = 0;
   #keyBytes = 0;
-  /** Encodings in progress: of a checkpoint, and of backups. */
-  #frozen: readonly FrozenLeases[] = [];
 
   /** @throws CoterieError ERR_CORRUPT */
   static decode(bytes: Uint8Array): LeaseTable {
-    const table = new LeaseTable();
-    if (bytes.length === 0) return table;
-    const { generation, recordsJobs, leases } = readLeases(bytes);
-    table.#recordsJobs = recordsJobs;
+    return LeaseTable.load(toPages(bytes));
+  }
+
+  /** Decodes a table that shares the pages' buffers. @throws CoterieError ERR_CORRUPT */
+  static load(pages: readonly Page[]): LeaseTable {
+    const [table, reader] = [new LeaseTable(), new PageReader(pages)];
+    if (pages.length === 0) return table;
+    const { generation, recordsJobs, count } = reader.read(readLeasesHead);
+    table.#leases.marks.recorded = recordsJobs;
     table.#generation = generation;
-    for (const lease of leases) {
-      if (table.#leases.get(lease.id) !== undefined) throw corrupt(`lease ${lease.id} stands here twice`);
-      table.#add(lease);
+    for (let last = -1; table.count < count;) {
+      const lease = reader.read((from) => readLease(from, recordsJobs));
+      if (lease.generation <= last) throw corrupt('the leases are not in order');
+      if (table.#leases.get(lease.id) !== undefined) throw corrupt(`lease ${lease.id} is listed twice`);
+      last = lease.generation;
+      table.#add(lease, reader.stored);
       for (const key of attachedKeys(lease)) table.#keyBytes += key.length;
     }
+    if (!reader.done) throw corrupt('there are bytes after the last lease');
     return table;
   }
 
@@ -58,30 +73,36 @@ export class LeaseTable implements LeaseView {
     return writeLeases(this.#head(), this.#leases.size, this.#leases.values());
   }
 
-  /** As `encode`, with every generation raised by `gap`, those of future leases included. */
-  encodeShifted(gap: number): Uint8Array {
-    const leases = [...this.#leases.values()].map((lease) => ({ ...lease, generation: lease.generation + gap }));
-    return writeLeases(this.#head(gap), leases.length, leases);
+  /** The bytes of `encode`, in the table's own buffers. */
+  pages(): readonly Page[] {
+    return this.#frozen().pages();
+  }
+
+  /** Like `pages`, with every generation raised by `gap`, those of future leases included. */
+  shifted(gap: number): readonly Page[] {
+    const [out, head] = [new PageWriter(), this.#head(gap)];
+    out.add(writeLeasesHead(head, this.count).finish());
+    for (const lease of this.#leases.values())
+      out.add(encodeLease({ ...lease, generation: lease.generation + gap }, head.recordsJobs));
+    return out.finish();
   }
 
   /** Like `encode`, but in slices for a large table, which may change meanwhile. */
   freeze(): Uint8Array | FrozenPart {
-    if (this.#leases.size <= encodedAtOnceMax) return this.encode();
-    const frozen = new FrozenLeases(this.#head(), this.#leases.copy(), this.#keyBytes);
-    this.#frozen = [...this.#frozen.filter(({ done }) => !done), frozen];
-    return frozen;
+    return this.count <= encodedAtOnceMax && this.#keyBytes <= encodedKeyBytesMax ? this.encode() : this.#frozen();
+  }
+
+  #frozen(): FrozenLeases {
+    return new FrozenLeases(writeLeasesHead(this.#head(), this.count).finish(), this.#leases.freeze());
   }
 
   #head(gap = 0): LeasesHead {
-    return { generation: this.#generation + gap, recordsJobs: this.#recordsJobs };
+    return { generation: this.#generation + gap, recordsJobs: this.#leases.marks.recorded };
   }
 
-  /** Must be called before every change of a lease. */
-  #changing(lease: LeaseRecord): void {
-    for (const frozen of this.#frozen) {
-      if (frozen.done) this.#frozen = this.#frozen.filter((other) => other !== frozen);
-      else frozen.changing(lease);
-    }
+  /** The memory of the packed leases and their index, which is outside the JavaScript heap. */
+  get packedBytes(): number {
+    return this.#leases.bytes;
   }
 
   /** The approximate log time at which the next lease ends. */
@@ -143,8 +164,8 @@ export class LeaseTable implements LeaseView {
    */
   beginRecordingJobs(hadJobs: boolean): void {
     // Encodings in progress have the first format, which omits the marks.
-    if (!hadJobs) for (const lease of this.#leases.values()) lease.jobs = undefined;
-    this.#recordsJobs = true;
+    if (!hadJobs) this.#leases.forgetJobs();
+    this.#leases.marks.recorded = true;
   }
 
   grant(grant: LeaseGrant, nowMs: number): void {
@@ -158,8 +179,9 @@ export class LeaseTable implements LeaseView {
   renew(id: number, nowMs: number): void {
     const lease = this.#leases.get(id);
     invariant(lease !== undefined, 'a lease that is renewed is there', { id });
-    this.#changing(lease);
-    lease.deadlineMs = Math.max(lease.deadlineMs, nowMs + lease.ttlMs);
+    this.#leases.change(lease, () => {
+      lease.deadlineMs = Math.max(lease.deadlineMs, nowMs + lease.ttlMs);
+    });
   }
 
   /** Whether a proposed expiry is valid: the generation matches, and the deadline has passed. */
@@ -205,32 +227,34 @@ export class LeaseTable implements LeaseView {
     return this.#queue.take(nowMs, max, keysMax).map(({ id, generation }) => ({ id, generation }));
   }
 
-  #add(lease: LeaseRecord): void {
-    this.#leases.add(lease);
-    this.#queue.add(lease);
+  #add(lease: LeaseRecord, stored?: StoredAt): void {
+    this.#leases.add(lease, stored);
     if (lease.own) this.#ownCount++;
+    else this.#queue.add(lease);
   }
 
   #attach(id: number, key: BinaryKey, bytes: number, jobs: ReadonlySet<BinaryKey> | undefined): void {
     const lease = this.#leases.get(id);
     invariant(lease !== undefined, 'a key comes to a lease that is there', { id });
-    this.#changing(lease);
-    lease.attached = withKey(lease.attached, key);
-    const isJob = this.#recordsJobs ? jobs?.has(key) === true : returnedKey(key) !== undefined;
-    if (isJob) lease.jobs = withKey(lease.jobs, key);
+    const isJob = this.#leases.marks.recorded ? jobs?.has(key) === true : returnedKey(key) !== undefined;
+    this.#leases.change(lease, () => {
+      lease.attached = withKey(lease.attached, key);
+      if (isJob) lease.jobs = withKey(lease.jobs, key);
+      lease.bytes += bytes;
+    });
     this.#keyBytes += key.length;
-    lease.bytes += bytes;
   }
 
   #detach(id: number, key: BinaryKey, bytes: number): void {
     const lease = this.#leases.get(id);
     invariant(lease !== undefined, 'a key leaves a lease that exists', { id });
-    this.#changing(lease);
     invariant(hasKey(lease.attached, key), 'a key leaves a lease that has it', { id });
-    lease.attached = withoutKey(lease.attached, key);
-    lease.jobs = withoutKey(lease.jobs, key);
+    this.#leases.change(lease, () => {
+      lease.attached = withoutKey(lease.attached, key);
+      lease.jobs = withoutKey(lease.jobs, key);
+      lease.bytes -= bytes;
+    });
     this.#keyBytes -= key.length;
-    lease.bytes -= bytes;
   }
 
   #endIfEmpty(id: number): void {

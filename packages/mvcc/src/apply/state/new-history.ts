@@ -1,5 +1,5 @@
 import type { Random } from '@coterie/raft';
-import type { StoreState } from '@coterie/store';
+import type { Page } from '@coterie/store';
 import { LeaseTable } from '../lease/lease-table.js';
 
 /** More leases than the old history can have granted after the state was saved. */
@@ -20,6 +20,9 @@ export function drawGenerationGap(random: Random): number {
  * but get new generations, so an old handle can neither renew nor revoke any lease. Otherwise a client could keep alive
  * a lock entry that it had released after the state was saved.
  */
-export function forNewHistory(leases: Uint8Array, generationGap: number): Pick<StoreState, 'sessions' | 'leases'> {
-  return { sessions: new Uint8Array(0), leases: LeaseTable.decode(leases).encodeShifted(generationGap) };
+export function forNewHistory(
+  leases: readonly Page[],
+  generationGap: number,
+): { readonly sessions: Uint8Array; readonly leases: readonly Page[] } {
+  return { sessions: new Uint8Array(0), leases: LeaseTable.load(leases).shifted(generationGap) };
 }

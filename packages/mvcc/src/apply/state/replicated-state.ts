@@ -6,6 +6,7 @@ import { type Growth, Quotas } from '../quota/quotas.js';
 import { SessionTable } from '../session/session-table.js';
 import {
   ContentSum,
+  leasePages,
   type FrozenState,
   type KeyedRecord,
   type KeyRecord,
@@ -154,7 +155,7 @@ export class ReplicatedState implements TxnState {
     const { times, sessions } = withoutTimes(state.sessions);
     this.#times = times;
     this.#sessions = SessionTable.decode(sessions);
-    this.#leases = LeaseTable.decode(state.leases);
+    this.#leases = LeaseTable.load(leasePages(state));
     this.#chain = new HashChain(state.chain);
     this.#content = new ContentSum(state.contentSum, state.keys);
     this.#appliedIndex = state.appliedIndex;
@@ -170,9 +171,9 @@ export class ReplicatedState implements TxnState {
   /** See {@link forNewHistory}. Not part of apply: only for an offline member whose log no other member will replay. */
   beginHistory(generationGap: number, jump: number): void {
     if (jump > 0) this.raiseRevision(this.#revision + jump);
-    const { sessions, leases } = forNewHistory(this.#leases.encode(), generationGap);
+    const { sessions, leases } = forNewHistory(this.#leases.pages(), generationGap);
     this.#sessions = SessionTable.decode(sessions);
-    this.#leases = LeaseTable.decode(leases);
+    this.#leases = LeaseTable.load(leases);
   }
 
   /** Freezes the state for a checkpoint or a backup. The leases are encoded while apply continues. */

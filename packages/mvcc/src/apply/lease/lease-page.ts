@@ -1,0 +1,253 @@
+import { ByteReader } from '@coterie/kv/commands';
+import { type Page, pageBytes, PatchWriter } from '@coterie/store';
+import type { HeapItem } from './deadline-heap.js';
+import { encodeLease, readLease } from './lease-codec.js';
+import { keyCount, type LeaseRecord } from './lease-record.js';
+import { LeaseSlots, slotBytes } from './lease-slots.js';
+import { lengthAt, PackedLeases, type Place } from './packed-leases.js';
+import type { StoredAt } from './page-reader.js';
+
+/** Local, and without effect on any result. Generated tests lower them, so that a few leases fill several pages. */
+export const pageLimits = {
+  bytes: pageBytes,
+  /** A page is encoded in one step, and each of its objects may have thousands of keys. */
+  objects: 64,
+  /** Unused bytes that a page may keep, besides those for each lease. */
+  garbageBytes: 512,
+};
+
+/** With 28 bytes of fields and a slot, a key then takes at most its name plus 100 bytes. */
+const garbagePerLease = 32;
+/** Each change of a packed lease copies all its keys. */
+const packedKeysMax = 4;
+/** The places of leases that are not packed. */
+const [ended, unpacked] = [0, Infinity];
+
+/** How a table knows its jobs. Pages change their format on first use, so that a rise of the level does not stall. */
+export interface JobMarks {
+  /** True from feature level 8. */
+  recorded: boolean;
+  /** Whether a key with a job's name is one, in a page of the earlier format. */
+  byName: boolean;
+}
+
+/**
+ * Leases of consecutive generations.
+ *
+ * The lease of a key with a TTL is packed, in the encoding of checkpoints, and a read decodes a copy. Granted leases
+ * are renewed all the time and may have many keys, so they stay objects, as do the others in the `ExpiryQueue`.
+ */
+export class LeasePage implements HeapItem {
+  /** No lease of the page has a lower one. */
+  readonly generation: number;
+  heapMs = Infinity;
+  heapAt = -1;
+  size = 0;
+  /** The earliest deadline of its leases that are not in the `ExpiryQueue`. */
+  dueMs = Infinity;
+  readonly #marks: JobMarks;
+  readonly #objects = new Map<number, LeaseRecord>();
+  #slots = new LeaseSlots();
+  #packed = new PackedLeases();
+  #recordsJobs: boolean;
+  #liveBytes = 0;
+  #garbage = 0;
+  /** The last result of `freeze`, until the page changes. */
+  #frozen: { readonly recordsJobs: boolean; readonly page: () => Page } | undefined;
+
+  constructor(generation: number, marks: JobMarks) {
+    this.generation = generation;
+    this.#marks = marks;
+    this.#recordsJobs = marks.recorded;
+  }
+
+  /** 1 or more if it is full. */
+  get fill(): number {
+    return Math.max(this.#liveBytes / pageLimits.bytes, this.#objects.size / pageLimits.objects);
+  }
+
+  get isWasteful(): boolean {
+    return this.#garbage > pageLimits.garbageBytes + this.size * garbagePerLease;
+  }
+
+  /** The size of its buffers. */
+  get bytes(): number {
+    return this.#packed.bytes + this.#slots.count * slotBytes;
+  }
+
+  /** The leases that are objects. */
+  objects(): Iterable<LeaseRecord> {
+    return this.#objects.values();
+  }
+
+  get(generation: number): LeaseRecord | undefined {
+    const slot = this.#slots.seek(generation);
+    return this.#slots.generation(slot) === generation ? this.#read(slot) : undefined;
+  }
+
+  /** The first lease with a higher generation. */
+  after(generation: number): LeaseRecord | undefined {
+    for (let slot = this.#slots.seek(generation + 1); slot < this.#slots.count; slot++)
+      if (this.#slots.place(slot) !== ended) return this.#read(slot);
+    return undefined;
+  }
+
+  /** Whether the next lease belongs here. A loaded page stays whole, so that no checkpoint writes its base again. */
+  accepts(lease: LeaseRecord, stored: StoredAt | undefined): boolean {
+    if (stored?.base === undefined || !isPackable(lease)) return this.fill < 1;
+    return this.#packed.canShare(stored.base);
+  }
+
+  /** Adds a lease with the highest generation. */
+  add(lease: LeaseRecord, stored: StoredAt | undefined): void {
+    this.changing();
+    const dueMs = lease.own ? lease.deadlineMs : Infinity;
+    this.#store(this.#slots.push(lease.generation, dueMs, ended), lease, stored);
+    this.dueMs = Math.min(this.dueMs, dueMs);
+    this.size++;
+  }
+
+  /** Call this before a lease changes. */
+  changing(): void {
+    this.#frozen?.page();
+    this.#frozen = undefined;
+    if (this.#recordsJobs !== this.#marks.recorded) this.repack();
+  }
+
+  /** Stores a lease that has changed. */
+  changed(lease: LeaseRecord): void {
+    const slot = this.#slots.seek(lease.generation);
+    if (this.#slots.dueMs(slot) === Infinity) return;
+    this.#clear(slot);
+    this.#store(slot, lease);
+    this.#postpone(slot, lease.deadlineMs);
+  }
+
+  delete({ generation }: LeaseRecord): void {
+    this.changing();
+    const slot = this.#slots.seek(generation);
+    this.#clear(slot);
+    this.#postpone(slot, Infinity);
+    this.#garbage += slotBytes;
+    this.size--;
+  }
+
+  /** Unpacks the lease that is due at `dueMs`, for the `ExpiryQueue`. */
+  takeEarliest(): LeaseRecord {
+    this.changing();
+    const slot = this.#slots.earliest();
+    const lease = this.#read(slot)!;
+    this.#clear(slot);
+    this.#postpone(slot, Infinity);
+    this.#store(slot, lease);
+    return lease;
+  }
+
+  /** Frees the spare capacity of a page that will get no more leases. */
+  seal(): void {
+    this.#garbage = this.bytes - this.#liveBytes - this.size * slotBytes;
+    if (this.isWasteful) this.repack();
+    else this.#slots.resize(this.#slots.count);
+  }
+
+  /** Copies the leases into a new base, with those of the next page if it is given. That page must then be dropped. */
+  repack(next?: LeasePage): void {
+    const live = [...this.#live(), ...(next === undefined ? [] : next.#live())];
+    const base = new Uint8Array(live.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), 0));
+    [this.#slots, this.#packed] = [new LeaseSlots(), new PackedLeases()];
+    this.#slots.resize(live.length);
+    this.#liveBytes = 0;
+    for (const { generation, dueMs, bytes } of live) {
+      this.#slots.push(generation, dueMs, bytes ? this.#packed.share(base, this.#liveBytes, bytes.length) : unpacked);
+      if (bytes !== undefined) base.set(bytes, this.#liveBytes);
+      this.#liveBytes += bytes?.length ?? 0;
+    }
+    for (const lease of next?.objects() ?? []) this.#objects.set(lease.generation, lease);
+    this.dueMs = Math.min(this.dueMs, next?.dueMs ?? Infinity);
+    this.size = live.length;
+    this.#recordsJobs = this.#marks.recorded;
+    this.#garbage = 0;
+  }
+
+  /** The page as it is now. It is encoded at the first call of the result, or before the next change. */
+  freeze(): () => Page {
+    const [earlier, recordsJobs] = [this.#frozen, this.#marks.recorded];
+    if (earlier?.recordsJobs === recordsJobs) return earlier.page;
+    const page = once(() => {
+      earlier?.page();
+      if (this.#recordsJobs !== recordsJobs) this.repack();
+      return this.#encode();
+    });
+    this.#frozen = { recordsJobs, page };
+    return page;
+  }
+
+  #encode(): Page {
+    const patch = new PatchWriter(this.#packed.base);
+    for (let slot = 0; slot < this.#slots.count; slot++) {
+      const place = this.#slots.place(slot);
+      if (place === unpacked) patch.insert(encodeLease(this.#read(slot)!, this.#recordsJobs));
+      else if (place !== ended) this.#packed.writeTo(patch, place);
+    }
+    return patch.finish();
+  }
+
+  /** The slots of its leases, with the packed ones in the table's current format. */
+  *#live(): Generator<{ generation: number; dueMs: number; bytes: Uint8Array | undefined }> {
+    const [slots, { recorded }] = [this.#slots, this.#marks];
+    for (let slot = 0; slot < slots.count; slot++) {
+      const place = slots.place(slot);
+      if (place === ended) continue;
+      let bytes = place === unpacked ? undefined : this.#packed.at(place);
+      if (bytes !== undefined && this.#recordsJobs !== recorded) bytes = encodeLease(this.#read(slot)!, recorded);
+      yield { generation: slots.generation(slot), dueMs: slots.dueMs(slot), bytes };
+    }
+  }
+
+  #read(slot: number): LeaseRecord | undefined {
+    const place = this.#slots.place(slot);
+    if (place === ended) return undefined;
+    if (place === unpacked) return this.#objects.get(this.#slots.generation(slot));
+    const lease = readLease(new ByteReader(this.#packed.at(place)), this.#recordsJobs);
+    if (!this.#recordsJobs && !this.#marks.byName) lease.jobs = undefined;
+    return lease;
+  }
+
+  #store(slot: number, lease: LeaseRecord, stored?: StoredAt): void {
+    let place: Place = unpacked;
+    if (this.#slots.dueMs(slot) === Infinity || !isPackable(lease)) this.#objects.set(lease.generation, lease);
+    else if (stored?.base !== undefined) place = this.#packed.share(stored.base, stored.offset, stored.length);
+    else place = this.#packed.add(encodeLease(lease, this.#recordsJobs));
+    if (place !== unpacked) this.#liveBytes += lengthAt(place);
+    this.#slots.setPlace(slot, place);
+  }
+
+  #clear(slot: number): void {
+    const place = this.#slots.place(slot);
+    this.#slots.setPlace(slot, ended);
+    if (place === unpacked) return void this.#objects.delete(this.#slots.generation(slot));
+    this.#liveBytes -= lengthAt(place);
+    // Its next version may take as much again in spare capacity and in a patch.
+    this.#garbage += 2 * lengthAt(place);
+  }
+
+  #postpone(slot: number, dueMs: number): void {
+    const before = this.#slots.dueMs(slot);
+    this.#slots.setDueMs(slot, dueMs);
+    if (before === this.dueMs && before !== dueMs) this.dueMs = this.#slots.dueMs(this.#slots.earliest());
+  }
+}
+
+/** A lease without a key is about to get one, or to end. */
+const isPackable = (lease: LeaseRecord): boolean =>
+  lease.own && keyCount(lease) > 0 && keyCount(lease) <= packedKeysMax;
+
+/** Releases the function after its call, and with it all that it refers to. */
+function once<T extends object>(compute: (() => T) | undefined): () => T {
+  let result: T | undefined;
+  return () => {
+    result ??= compute!();
+    compute = undefined;
+    return result;
+  };
+}
