@@ -122,7 +122,9 @@ test('cached spans return the same keys as the image, and cover every recorded r
   for (let seed = 1; seed <= 300; seed++) {
     const { random } = new World(seed);
     const n = (bound: number): number => random.nextInt(bound);
-    const image = universe.filter(() => n(1 + (seed % 12)) === 0);
+    // Long keys make spans split.
+    const padding = '\0'.repeat(seed % 4 === 1 ? 3 * seed : 0);
+    const image = [...new Set(universe.filter(() => n(1 + (seed % 12)) === 0).map((key) => key + padding))].sort();
     const scanned = new ScannedKeys(seed % 2 === 0 ? 2_000 : 1 << 20);
     for (let step = 0; step < 60; step++) {
       const [range, reverse, count] = [randomRange(n), n(2) === 0, 1 + n(6)];

@@ -42,7 +42,7 @@ test('records that grow count with their new size', () => {
   const cache = new RecordCache(30_000);
   for (const at of upTo(50)) cache.put(`key-${at}`, record(at));
   for (const at of upTo(50)) cache.put(`key-${at}`, record(at, new Uint8Array(4_000)));
-  expect(cached(cache, upTo(50))).toEqual([43, 44, 45, 46, 47, 48, 49]);
+  expect(cached(cache, upTo(50))).toEqual([44, 45, 46, 47, 48, 49]);
   cache.put('larger than the cache', record(1, new Uint8Array(31_000)));
   expect(cache.bytes).toBeLessThan(30_000);
 });
@@ -117,7 +117,7 @@ test('an entry is the newest version of its key or is gone, live keys are counte
     if (found !== 'unknown') expect(same(found, newest.get(key))).toBe(true);
     if (i % 500 !== 0) continue;
     expect(cache.live).toBe([...newest].filter(([one, put]) => put !== undefined && cache.has(one)).length);
-    expect(cache.bytes).toBeLessThan(2.2 * limit);
+    expect(cache.bytes).toBeLessThan(1.35 * limit);
   }
   cache.clear();
   expect([cache.live, [...newest.keys()].some((key) => cache.has(key))]).toEqual([0, false]);

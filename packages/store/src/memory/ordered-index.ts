@@ -81,7 +81,7 @@ export class OrderedIndex {
 }
 
 /** The first position whose key is not before `key`. */
-function lowerBound(block: readonly string[], key: string): number {
+export function lowerBound(block: readonly string[], key: string): number {
   let from = 0;
   let to = block.length;
   while (from < to) {

@@ -14,8 +14,10 @@ const deleted = 4;
 const roomShare = 3 / 4;
 /** Less waste than this is not worth reclaiming. */
 const wasteBytesMin = 512 * 1024;
+/** By how much waste may take the cache over its limit. */
+const wasteShare = 1 / 4;
 /** A put reclaims from entries of this multiple of its own size, so reclaiming outruns the writes. */
-const reclaimFactor = 4;
+const reclaimFactor = 6;
 /** The least that a put reclaims from while the cache is over its limit: about a millisecond at most. */
 const fullReclaimBytes = 64 * 1024;
 /** What a tick reclaims from: a few milliseconds. */
@@ -32,8 +34,8 @@ const stepBytes = 128;
  * A put appends to a log unless it can overwrite in place, and memory is reclaimed from the log's start. While the
  * cache is over its limit, the oldest entry is evicted, or appended again if it was read (the CLOCK policy). Replaced
  * entries and deleted keys are waste. While waste exceeds content, the oldest entries are appended again, so that their
- * segments can be freed. Memory therefore stays at about twice the content, and the cost of reclaiming is proportional
- * to the writes.
+ * segments can be freed. Memory therefore stays at about twice the content, and at most a quarter above the limit. The
+ * cost of reclaiming is proportional to the writes.
  */
 export class RecordCache {
   readonly #limitBytes: number;
@@ -120,7 +122,7 @@ export class RecordCache {
   get #wasteful(): boolean {
     const { liveBytes, discardedBytes } = this.#log;
     const tolerated = Math.max(liveBytes - this.#deletedBytes, Math.min(wasteBytesMin, this.#limitBytes));
-    return discardedBytes + this.#deletedBytes > tolerated;
+    return discardedBytes + this.#deletedBytes > tolerated || this.bytes > (1 + wasteShare) * this.#limitBytes;
   }
 
   #read(key: BinaryKey): Address {

@@ -19,6 +19,8 @@ const segmentsMax = 2 ** (31 - offsetBits);
 /** The offsets of an entry's fields. The key follows them, and then the value unless it is large. */
 const field = { keyLength: 0, valueLength: 4, flags: 8, link: 12, head: 16 } as const;
 const keyOffset = field.head + recordHeadBytes;
+/** What a large value's own buffer takes besides its bytes: two objects, a map entry and native memory. */
+const largeOverheadBytes = 300;
 /** The value length of a key that does not exist. */
 const absent = -1;
 /** The lowest flag is the log's own. */
@@ -97,7 +99,7 @@ export class RecordLog {
       // A value from the disk shares its buffer only with its head.
       const alone = record.value.buffer.byteLength === recordHeadBytes + valueLength;
       this.#large.set(address, alone ? record.value : ownedValue(record.value));
-      this.liveBytes += valueLength;
+      this.liveBytes += valueLength + largeOverheadBytes;
     } else {
       bytes.set(record.value, at + keyOffset + key.length);
     }
@@ -138,7 +140,7 @@ export class RecordLog {
     this.discardedBytes += size;
     if (valueLength <= slabValueBytes) return;
     this.#large.delete(address);
-    this.liveBytes -= valueLength;
+    this.liveBytes -= valueLength + largeOverheadBytes;
   }
 
   hasKey(address: Address, key: BinaryKey): boolean {

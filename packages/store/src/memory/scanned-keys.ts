@@ -1,11 +1,21 @@
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
-import { OrderedIndex } from './ordered-index.js';
+import { lowerBound, OrderedIndex } from './ordered-index.js';
 
-/** About what a span and a key take in memory, besides their characters. */
-const spanBytes = 256;
-const keyBytes = 64;
+/** What a span's objects take in memory, besides the characters of its bounds and its keys. */
+const spanBytes = 384;
+/** A span is split beyond this many bytes of keys, because every use decodes all of them. */
+const packedBytesMax = 2048;
+const lengthBytes = 2;
 /** After every key, because keys have no characters above U+00FF. */
 const unbounded = '\u0100';
+
+/** A range and all keys in it. */
+interface Span {
+  readonly start: BinaryKey;
+  readonly end: BinaryKey;
+  /** Each key after its length. As strings, they would take several times as much, and that on the heap. */
+  readonly packed: Buffer;
+}
 
 /**
  * The spans of one disk image that scans have covered, and all keys in them. With the records in memory, a scan within
@@ -15,10 +25,9 @@ const unbounded = '\u0100';
  * When the limit is reached, all spans are dropped.
  */
 export class ScannedKeys {
-  #keys = new OrderedIndex();
-  /** Spans neither overlap nor touch. */
+  /** Spans may touch, but do not overlap. */
   #starts = new OrderedIndex();
-  readonly #ends = new Map<BinaryKey, BinaryKey>();
+  readonly #spans = new Map<BinaryKey, Span>();
   readonly #limitBytes: number;
   #bytes = 0;
 
@@ -26,41 +35,84 @@ export class ScannedKeys {
     this.#limitBytes = limitBytes;
   }
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   /** Some of the first `count` keys in scan order, without a gap. Empty only if the image has no key in the range. */
   get({ start, end = unbounded }: KeyRange, reverse: boolean, count: number): readonly BinaryKey[] | undefined {
-    const from = this.#starts.before(reverse ? end : `${start}\0`);
-    if (from === undefined) return undefined;
-    const to = this.#ends.get(from)!;
-    if (reverse && to < end) return undefined;
     const keys: BinaryKey[] = [];
-    for (const key of reverse ? this.#keys.descending(start, end) : this.#keys.ascending(start, end))
-      if (key < from || key >= to || keys.push(key) >= count) break;
-    return keys.length > 0 || (from <= start && to >= end) ? keys : undefined;
+    while (start < end && keys.length < count) {
+      const span = this.#before(reverse ? end : `${start}\0`);
+      if (span === undefined || (reverse ? span.end < end : span.end <= start)) break;
+      const within = unpack(span, start, end);
+      keys.push(...(reverse ? within.reverse() : within).slice(0, count - keys.length));
+      if (reverse) end = span.start;
+      else start = span.end;
+    }
+    return keys.length > 0 || start >= end ? keys : undefined;
   }
 
   /** Records the first keys of a range in scan order. An empty list means that the range has none. */
-  set({ start, end = unbounded }: KeyRange, reverse: boolean, keys: readonly BinaryKey[]): void {
-    const last = keys.at(-1);
+  set({ start, end = unbounded }: KeyRange, reverse: boolean, found: readonly BinaryKey[]): void {
+    const last = found.at(-1);
     if (last !== undefined) [start, end] = reverse ? [last, end] : [start, `${last}\0`];
-    const bytes = keys.reduce((sum, key) => sum + keyBytes + key.length, spanBytes + start.length + end.length);
+    const bytes = spanBytes + start.length + end.length + packedBytes(found);
     if (start >= end || bytes > this.#limitBytes) return;
-    if (this.#bytes + bytes > this.#limitBytes) this.clear();
-    for (const key of keys) if (this.#keys.add(key)) this.#bytes += keyBytes + key.length;
-    for (let from; (from = this.#starts.before(`${end}\0`)) !== undefined && this.#ends.get(from)! >= start;) {
-      const to = this.#ends.get(from)!;
-      this.#starts.delete(from);
-      this.#ends.delete(from);
-      this.#bytes -= spanBytes + from.length + to.length;
-      [start, end] = [from < start ? from : start, to > end ? to : end];
+    let keys = reverse ? found.toReversed() : found;
+    const [from, to] = [start, end];
+    for (let span; (span = this.#before(`${to}\0`)) !== undefined && span.end >= from;) {
+      this.#starts.delete(span.start);
+      this.#spans.delete(span.start);
+      this.#bytes -= bytesOf(span);
+      if (span.end > to) [keys, end] = [keys.concat(unpack(span, to, span.end)), span.end];
+      if (span.start < from) [keys, start] = [unpack(span, span.start, from).concat(keys), span.start];
     }
-    this.#starts.add(start);
-    this.#ends.set(start, end);
-    this.#bytes += spanBytes + start.length + end.length;
+    const spans = split(start, end, keys);
+    const added = spans.reduce((sum, span) => sum + bytesOf(span), 0);
+    if (this.#bytes + added > this.#limitBytes) this.clear();
+    for (const span of spans) {
+      this.#starts.add(span.start);
+      this.#spans.set(span.start, span);
+    }
+    this.#bytes += added;
   }
 
   clear(): void {
-    [this.#keys, this.#starts] = [new OrderedIndex(), new OrderedIndex()];
-    this.#ends.clear();
+    this.#starts = new OrderedIndex();
+    this.#spans.clear();
     this.#bytes = 0;
   }
+
+  /** The last span that starts before a key. */
+  #before(key: BinaryKey): Span | undefined {
+    const start = this.#starts.before(key);
+    return start === undefined ? undefined : this.#spans.get(start);
+  }
+}
+
+const packedBytes = (keys: readonly BinaryKey[]): number =>
+  keys.reduce((sum, key) => sum + lengthBytes + key.length, 0);
+const bytesOf = ({ start, end, packed }: Span): number => spanBytes + start.length + end.length + packed.length;
+/** A substring would keep the string that it was cut from in memory. */
+const copied = (key: BinaryKey): BinaryKey => (key === unbounded ? key : Buffer.from(key, 'latin1').toString('latin1'));
+
+function split(start: BinaryKey, end: BinaryKey, keys: readonly BinaryKey[]): Span[] {
+  const [bytes, half] = [packedBytes(keys), keys.length >> 1];
+  if (bytes > packedBytesMax && half > 0)
+    return [...split(start, keys[half]!, keys.slice(0, half)), ...split(keys[half]!, end, keys.slice(half))];
+  const packed = Buffer.allocUnsafeSlow(bytes);
+  packed.write(keys.map((key) => String.fromCharCode(key.length & 0xff, key.length >> 8) + key).join(''), 'latin1');
+  return [{ start: copied(start), end: copied(end), packed }];
+}
+
+/** The keys of a span that are in a range. */
+function unpack(span: Span, start: BinaryKey, end: BinaryKey): BinaryKey[] {
+  const [text, keys] = [span.packed.toString('latin1'), [] as BinaryKey[]];
+  for (let at = 0; at < text.length;) {
+    const from = at + lengthBytes;
+    at = from + span.packed.readUInt16LE(at);
+    keys.push(text.slice(from, at));
+  }
+  return keys.slice(lowerBound(keys, start), lowerBound(keys, end));
 }
