@@ -39,7 +39,7 @@ import { commandBytes, EntryCommands } from './apply/state/entry-commands.js';
 import { EntryPrefetch } from './apply/state/entry-prefetch.js';
 import { ReplicatedState } from './apply/state/replicated-state.js';
 import type { StateHash } from './apply/state/hash-chain.js';
-import type { Store, StoreStatistics } from '@coterie/store';
+import type { MemoryUse, Store, StoreStatistics } from '@coterie/store';
 import { WatchHub } from './apply/watch/watch-hub.js';
 import type { ProgressWatch } from './watch/watch.js';
 
@@ -347,6 +347,15 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
 
   get counts(): { readonly watches: number; readonly leases: number } {
     return { watches: this.#hub.size, leases: this.#state.leases.count };
+  }
+
+  /** The memory of the keys with a TTL. */
+  get ttlKeyBytes(): number {
+    return this.#state.leases.packedBytes;
+  }
+
+  get memoryUse(): MemoryUse | undefined {
+    return this.#store.memoryUse?.();
   }
 
   get storeStatistics(): StoreStatistics {

@@ -77,7 +77,8 @@ async function openHere(
   recipes: RecipeReader,
 ): Promise<RunningEngine> {
   const { options, limits, logger } = prepared;
-  const ports = held && { ...sharedPorts(options.dataDir!, limits.checkpointBytes), lock: held };
+  const { checkpointBytes, memory } = limits;
+  const ports = held && { ...sharedPorts(options.dataDir!, checkpointBytes, memory.memoryBytes), lock: held };
   const open = await (ports === undefined ? startHere(prepared) : startEngine(prepared, new PortStorage(ports)));
   if (held !== undefined) await serveLocally(open.engine, options, logger, recipes);
   return { ...open, gateway: new PeerGatewayEngine(open.engine), status: open.engine.status };
@@ -85,7 +86,9 @@ async function openHere(
 
 function startHere(prepared: PreparedPeer): Promise<OpenEngine> {
   const { dataDir } = prepared.options;
-  const storage = dataDir === undefined ? memoryStorage() : diskStorage(dataDir, prepared.limits.checkpointBytes);
+  const [{ checkpointBytes }, { memoryBytes }] = [prepared.limits, prepared.limits.memory];
+  const storage =
+    dataDir === undefined ? memoryStorage(memoryBytes) : diskStorage(dataDir, checkpointBytes, memoryBytes);
   return startEngine(prepared, storage);
 }
 

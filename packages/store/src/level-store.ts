@@ -3,6 +3,7 @@ import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import type { SnapshotMeta, SnapshotSink } from '@coterie/raft';
 import { isOutOfDescriptors, storageError } from '@coterie/wal';
 import { completion } from './completion.js';
+import type { MemoryUse } from './memory-budget.js';
 import type { FileWalk } from './ordered/ordered-store.js';
 import { readChanges, type ChangesRead } from './read/change-reads.js';
 import { contentHash, type ContentHash } from './read/content-hash.js';
@@ -107,7 +108,7 @@ export class LevelStore implements Store {
     const { backlog, layers, compactedBytes } = this.#current;
     backlog.applied(bytes);
     // The second condition bounds compacted history files in a store with few writes.
-    const due = backlog.reaches(layers.memtables.active) || compactedBytes >= 2 * this.#ports.limits.checkpointBytes;
+    const due = backlog.reaches(layers.memtables.active) || compactedBytes >= 2 * backlog.thresholdBytes;
     if (due) this.checkpointSoon();
     else this.#current.writeHistoryIfDue();
   }
@@ -115,7 +116,19 @@ export class LevelStore implements Store {
   get overloaded(): boolean {
     const { broken, layers, backlog } = this.#current;
     if (broken || layers.memtables.frozen === undefined) return broken;
-    return Math.max(layers.memtables.bytes, backlog.bytes) >= 2 * this.#ports.limits.checkpointBytes;
+    return Math.max(layers.memtables.bytes, backlog.bytes) >= 2 * backlog.thresholdBytes;
+  }
+
+  memoryUse(): MemoryUse {
+    const { layers, past, prefetch, files } = this.#current;
+    return {
+      cache: layers.cache.bytes,
+      memtables: layers.memtables.bytes,
+      ranges: layers.scanned.bytes,
+      history: past.bytes,
+      prefetch: prefetch.bytes,
+      leveldb: files.store.memoryBytes?.() ?? 0,
+    };
   }
 
   get diskWait(): number | undefined {
@@ -288,8 +301,9 @@ export class LevelStore implements Store {
     } catch (error) {
       throw storageError('cannot make a store for the snapshot', error);
     }
-    const store = await retry(() => this.#ports.ordered.open(this.#directory.orderedPath(number)));
-    const remove = (): Promise<void> => retry(() => this.#directory.remove(number, this.#ports.ordered));
+    const { ordered, limits } = this.#ports;
+    const store = await retry(() => ordered.open(this.#directory.orderedPath(number), limits.writeBufferBytes));
+    const remove = (): Promise<void> => retry(() => this.#directory.remove(number, ordered));
     const sink = new SnapshotImport(meta, { ...this.#ports, directory, store, remove });
     this.#receiving = { number, sink };
     return sink;

@@ -116,7 +116,7 @@ async function createStore(directory: StoreDirectory, options: Opening): Promise
 
 async function openStore(directory: StoreDirectory, options: Opening, number: number): Promise<Found> {
   options.files.mkdir(directory.storePath(number));
-  const store = await options.ordered.open(directory.orderedPath(number));
+  const store = await options.ordered.open(directory.orderedPath(number), options.limits.writeBufferBytes);
   try {
     return { number, store, checkpoint: await recoverCheckpoint(store, directory.storePath(number), options) };
   } catch (error) {

@@ -56,7 +56,7 @@ interface Frozen {
 
 /** A multiple of `checkpointBytes`. It exceeds the overload threshold, so that what a leader accepted is applied. */
 const throttleFactor = 3;
-/** How much the ordered store's journals may grow, as a share of `checkpointBytes`. Both bound the work of a start. */
+/** How much the ordered store's journals may grow, as a share of `checkpointBytesMax`. Both bound the work of a start. */
 const journalShare = 1 / 8;
 const journalBytesMin = 64 * 1024;
 
@@ -111,13 +111,14 @@ export class StoreInstance {
     this.#host = host;
     this.#counters = counters;
     this.backlog = new Backlog(limits);
-    this.throttle = new ApplyThrottle(throttleFactor * limits.checkpointBytes);
+    this.backlog.checkpointed(checkpoint.state);
+    this.throttle = new ApplyThrottle(() => throttleFactor * this.backlog.thresholdBytes);
     this.checkpoint = checkpoint;
     this.compactRevision = checkpoint.state.compactRevision;
     // Damage fails the store as well as the read. A member with a damaged state must not continue, least of all as
     // leader: it could neither serve that record nor send its state to another member.
-    this.#images = new DiskImages({ directory, store, ordered, counters, damaged: this.fail });
-    const [cache, scanned] = [new RecordCache(limits.cacheBytes), new ScannedKeys(limits.cacheBytes / 4)];
+    this.#images = new DiskImages({ directory, store, ordered, limits, counters, damaged: this.fail });
+    const [cache, scanned] = [new RecordCache(limits.cacheBytes), new ScannedKeys(limits.scannedBytes)];
     this.layers = new Layers(this.#nextCheckpointImage(), cache, scanned, checkpoint.state.keys);
     this.prefetch = new Prefetch(this.layers, limits, this.fail);
     this.reads = new PointReads(this.layers, limits.pendingReads, defer);
@@ -296,6 +297,7 @@ export class StoreInstance {
     });
     if (written === undefined || this.#closed) return;
     this.checkpoint = written;
+    this.backlog.checkpointed(written.state);
     this.#counters.checkpoints++;
     this.layers.dropFrozen(this.#nextCheckpointImage());
     this.recent.trim(state.revision, limits.recentBytes);
@@ -306,7 +308,7 @@ export class StoreInstance {
     this.views.retired(frozen);
     this.#host.checkpointed(written.state);
     const { store } = this.files;
-    const journalBytes = Math.max(journalBytesMin, limits.checkpointBytes * journalShare);
+    const journalBytes = Math.max(journalBytesMin, limits.checkpointBytesMax * journalShare);
     if (this.#canPauseApply && store.trimJournals) await store.trimJournals(journalBytes, this.#hasSpace);
     this.#reclaim(liveBytes, deleted);
   }

@@ -1,15 +1,20 @@
 import { invalid } from '@coterie/errors';
+import { budgetBytes, memoryShares } from './memory-budget.js';
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
 
 /** What bounds the memory, the files and the turns of one store. All of it is local: members may differ. */
 export interface StoreLimits {
-  /**
-   * Bytes of changes in memory, or of entries in the log, that begin a checkpoint; default 64 MiB. At twice this many
-   * the store is overloaded.
-   */
+  /** The budget from which {@link memoryShares} derives the sizes that have no default here; default 512 MiB. */
+  readonly memoryBytes: number;
+  /** Bytes of changes in memory, or of entries in the log, that begin a checkpoint. Twice as many overload the store. */
   readonly checkpointBytes: number;
+  /**
+   * How far that threshold may rise below feature level 9, and the measure for reopening LevelDB; default: a given
+   * `checkpointBytes`, or 64 MiB.
+   */
+  readonly checkpointBytesMax: number;
   /** Changes and entries that begin a checkpoint: about 2 s of replay after a restart; default 200,000. */
   readonly checkpointOperations: number;
   /**
@@ -21,9 +26,13 @@ export interface StoreLimits {
   readonly sliceRecords: number;
   /** Bytes that one turn handles, and that one read or write of a file moves; default 512 KiB. */
   readonly sliceBytes: number;
-  /** Bytes of cached records; default 64 MiB. The keys that range reads found may take a quarter more. */
+  /** Bytes of cached records. */
   readonly cacheBytes: number;
-  /** Bytes of ranges loaded for entries that will be applied; default 32 MiB. One range is always taken. */
+  /** Bytes of the keys that range reads found; a quarter of `cacheBytes` if only that is given. */
+  readonly scannedBytes: number;
+  /** Bytes of one of LevelDB's two write buffers. */
+  readonly writeBufferBytes: number;
+  /** Bytes of ranges loaded for entries that will be applied. One range is always taken. */
   readonly prefetchBytes: number;
   /** Bytes of history kept in memory behind a checkpoint, for watches; default 2 MiB. */
   readonly recentBytes: number;
@@ -36,32 +45,31 @@ export interface StoreLimits {
    * Views of compacted revisions may keep as many bytes of files, and end with ERR_COMPACTED beyond that.
    */
   readonly viewBytes: number;
-  /** Bytes of indexes and cached records for reads of earlier revisions; default 64 MiB. Beyond it they are slower. */
+  /** Bytes of indexes and cached records for reads of earlier revisions. Beyond it they are slower. */
   readonly undoBytes: number;
   /** Reads that wait for the disk; default 100,000, beyond it ERR_OVERLOADED. */
   readonly pendingReads: number;
 }
 
-const defaultStoreLimits: StoreLimits = {
-  checkpointBytes: 64 * MiB,
+const fixedDefaults = {
   checkpointOperations: 200_000,
   checkpointBatchBytes: 2 * MiB,
   sliceRecords: 512,
   sliceBytes: 512 * KiB,
-  cacheBytes: 64 * MiB,
-  prefetchBytes: 32 * MiB,
   recentBytes: 2 * MiB,
   segmentBytes: 4 * MiB,
   views: 10_000,
   viewBytes: 256 * MiB,
-  undoBytes: 64 * MiB,
   pendingReads: 100_000,
 };
 
 /** The defaults with what the caller sets. @throws CoterieError ERR_INVALID_ARGUMENT for what is no positive integer */
 export function resolveStoreLimits(given: Partial<StoreLimits> = {}): StoreLimits {
-  const limits: Record<string, number> = { ...defaultStoreLimits };
-  for (const name of Object.keys(defaultStoreLimits) as (keyof StoreLimits)[]) {
+  const { memoryBytes = budgetBytes.full, checkpointBytes, cacheBytes } = given;
+  const checkpointBytesMax = memoryShares(budgetBytes.full, checkpointBytes).checkpointBytes;
+  const limits = { ...fixedDefaults, ...memoryShares(memoryBytes), memoryBytes, checkpointBytesMax };
+  if (cacheBytes !== undefined) limits.scannedBytes = cacheBytes / 4;
+  for (const name of Object.keys(limits) as (keyof StoreLimits)[]) {
     const value = given[name];
     if (value === undefined) continue;
     if (!Number.isSafeInteger(value) || value < 1) {
@@ -69,5 +77,5 @@ export function resolveStoreLimits(given: Partial<StoreLimits> = {}): StoreLimit
     }
     limits[name] = value;
   }
-  return limits as unknown as StoreLimits;
+  return limits;
 }

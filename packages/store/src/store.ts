@@ -1,5 +1,6 @@
 import type { CoterieError } from '@coterie/errors';
 import type { SnapshotMeta, SnapshotSink, SnapshotSource } from '@coterie/raft';
+import type { MemoryUse } from './memory-budget.js';
 import type { FileWalk } from './ordered/ordered-store.js';
 import type { StoreStatistics } from './store-statistics.js';
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
@@ -62,6 +63,8 @@ export interface Store {
    * many times) or the store is idle. An idle store also frees its spare buffers.
    */
   look?(): void;
+  /** What the parts of the memory budget occupy. */
+  memoryUse?(): MemoryUse;
   /** Checkpoints everything applied so far. Also resolves if the store closes or fails first. */
   checkpointNow(): Promise<void>;
   /**

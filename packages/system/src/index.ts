@@ -24,7 +24,14 @@ export { answerAfterHalfClose, discardBody, limitPipelining, piecesMax } from '.
 export { inRootContext } from './root-context.js';
 export { syncFile } from './sync-file.js';
 export { isBusy, retryWhileBusy, retryWhileBusySync } from './system-busy-files.js';
-export { heapLimitBytes, SystemClock, systemRandom, systemTurns, systemWall } from './system-ports.js';
+export {
+  heapLimitBytes,
+  memoryLimitBytes,
+  SystemClock,
+  systemRandom,
+  systemTurns,
+  systemWall,
+} from './system-ports.js';
 export { onStopRequest, stopSignals } from './system-stop-requests.js';
 export {
   clearInterval,

@@ -1,9 +1,14 @@
 import { randomInt } from 'node:crypto';
+import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import { clearInterval, monotonicNow, setImmediate, setInterval, wallNow } from './system-timers.js';
 
 /** The size at which this thread's heap is exhausted. */
 export const heapLimitBytes = (): number => getHeapStatistics().heap_size_limit;
+
+/** The container's limit, or the machine's memory. Without a limit, Node reports 0, undefined or 2⁶⁴. */
+export const memoryLimitBytes = (): number =>
+  Math.min(totalmem() || Infinity, (process as Partial<typeof process>).constrainedMemory?.() || Infinity);
 
 /**
  * The machine's monotonic time and its timers. One for each node, so that `unref` lets the process end over this node's

@@ -23,6 +23,7 @@ const settingsOfOption: Readonly<Record<string, readonly [SettingName, ...Settin
   electionTimeoutMs: ['election-timeout'],
   heartbeatMs: ['heartbeat-interval'],
   leaderPriority: ['leader-priority'],
+  memoryBytes: ['memory-bytes'],
   featureLevelMax: ['feature-level-max'],
 };
 

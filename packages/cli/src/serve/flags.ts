@@ -40,6 +40,10 @@ export const serveFlags = {
   'election-timeout': { takes: 'TIME', about: 'time without a leader before an election (default: 1s)' },
   'heartbeat-interval': { takes: 'TIME', about: 'default: a tenth of the election timeout' },
   'leader-priority': { takes: 'N', about: '0 to 100; the member with the highest is preferred as leader' },
+  'memory-bytes': {
+    takes: 'N',
+    about: 'memory for caches and buffers (default: an eighth of the limit, 64 to 512 MiB)',
+  },
   'feature-level-max': { takes: 'N', about: 'hold the feature level, so that an upgrade can be rolled back' },
   thread: { about: 'run the engine in a worker thread, apart from the HTTP and etcd listeners' },
   'split-deletes': { about: 'let the etcd API delete a large range in several revisions, not atomically' },

@@ -29,6 +29,7 @@ export async function peerOptionsOf(settings: Settings, placement: Placement): P
     autopilot: autopilotOf(settings),
     clients: await clientsOf(settings),
     limits: settings.raw('limits'),
+    memoryBytes: settings.number('memory-bytes'),
     electionTimeoutMs: settings.duration('election-timeout', 'ms'),
     heartbeatMs: settings.duration('heartbeat-interval', 'ms'),
     requestTimeoutMs: settings.duration('request-timeout-ms', 'ms'),

@@ -8,6 +8,7 @@ const remedies = {
   MEMBER: 'The cluster still has a leader, but tolerates fewer failures',
   REFUSED: 'Compare the secrets and certificates of both ends',
   NO_SPACE: 'Free disk space, or for a quota raise it or delete keys. Writes then resume',
+  MEMORY: 'Shorten their TTLs or names, or give every member more memory',
   STOPPED: 'Fix the cause, and restart this process',
   HANDLER: 'Fix the handler, or catch the error in it',
   CONFIG:

@@ -12,7 +12,14 @@ import {
   type WalRunner,
 } from '@coterie/wal';
 import { systemScheduler } from '@coterie/kv';
-import { classicOrderedStores, ModelOrderedStores, type OrderedStores, type StoreLimits } from '@coterie/store';
+import {
+  classicOrderedStores,
+  ModelOrderedStores,
+  type OrderedStores,
+  resolveMemoryBytes,
+  type StoreLimits,
+} from '@coterie/store';
+import { memoryLimitBytes } from '@coterie/system';
 import { checkUnlocked, lockDataDir, untilLeft, type DataDirLock } from './directory-lock.js';
 
 /** The storage that a data directory uses. */
@@ -39,8 +46,9 @@ export interface DataDirPorts {
 /**
  * A directory on a real disk.
  * @param checkpointBytes default: the store's own
+ * @param memoryBytes default: as for the option
  */
-export function diskPorts(dir: string, checkpointBytes: number | undefined): DataDirPorts {
+export function diskPorts(dir: string, checkpointBytes: number | undefined, memoryBytes?: number): DataDirPorts {
   return {
     dir: absolute(dir),
     files: nodeFileSystem,
@@ -49,7 +57,10 @@ export function diskPorts(dir: string, checkpointBytes: number | undefined): Dat
     newRunner: () => new ThreadWalRunner(),
     defer: (fn) => systemScheduler.defer(fn),
     lock: { check: checkUnlocked, take: lockDataDir, untilLeft: (dir) => untilLeft(dir) },
-    ...(checkpointBytes === undefined ? {} : { storeLimits: { checkpointBytes } }),
+    storeLimits: {
+      memoryBytes: resolveMemoryBytes(memoryBytes, memoryLimitBytes()),
+      ...(checkpointBytes === undefined ? {} : { checkpointBytes }),
+    },
   };
 }
 

@@ -18,7 +18,8 @@ import type { Durability } from './local-log.js';
 import { resolveStoreLimits } from './local-limits.js';
 import { LocalStore, type KvStore } from './local-store.js';
 import { StoreEngine } from './store-engine.js';
-import { inRootContext, SystemClock, systemRandom, systemWall } from '@coterie/system';
+import { resolveMemoryBytes } from '@coterie/store';
+import { inRootContext, memoryLimitBytes, SystemClock, systemRandom, systemWall } from '@coterie/system';
 
 /** Options of {@link openStore}. `undefined` selects the default. */
 export interface OpenStoreOptions {
@@ -47,6 +48,11 @@ export interface OpenStoreOptions {
    * lowered. Default: the newest level that this build supports.
    */
   readonly featureLevelMax?: number | undefined;
+  /**
+   * The memory for caches and buffers, at least 64 MiB (`docs/production.md`). Default: an eighth of the container's
+   * limit or the machine's memory, from 64 to 512 MiB.
+   */
+  readonly memoryBytes?: number | undefined;
   /** Without one, what needs a person becomes a process warning. `false` turns those off. */
   readonly logger?: Logger | undefined;
   /** Monotonic time, in ms. Default: `performance.now` and timers. */
@@ -61,6 +67,7 @@ const known: Readonly<Record<keyof OpenStoreOptions, true>> = {
   requestTimeoutMs: true,
   closeTimeoutMs: true,
   featureLevelMax: true,
+  memoryBytes: true,
   logger: true,
   clock: true,
   limits: true,
@@ -91,10 +98,17 @@ export interface OpenStoreEngine {
 export async function openStoreEngine(options: OpenStoreOptions = {}): Promise<OpenStoreEngine> {
   checkOptions(options);
   const limits = resolveStoreLimits(options.limits);
+  const limitBytes = memoryLimitBytes();
+  const memoryBytes = resolveMemoryBytes(options.memoryBytes, limitBytes);
+  const ports =
+    options.dir === undefined
+      ? { ...memoryPorts(), storeLimits: { memoryBytes } }
+      : diskPorts(options.dir, limits.checkpointBytes, memoryBytes);
   const ownClock = new SystemClock();
   const logger = loggerFor(options.logger);
   const engine = await StoreEngine.open({
-    dir: new DataDir(options.dir === undefined ? memoryPorts() : diskPorts(options.dir, limits.checkpointBytes)),
+    dir: new DataDir(ports),
+    memory: { memoryBytes, limitBytes },
     clock: options.clock ?? ownClock,
     wall: systemWall,
     turns: systemScheduler,

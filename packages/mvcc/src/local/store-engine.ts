@@ -36,6 +36,7 @@ import { closedError, Deadlines, ownerOf, Proposer, WriteQueue } from '@coterie/
 import { whyNoSpace, whyRefuseWrite } from '../session/write-admission.js';
 import { awaitPhysicalCompaction } from '../session/physical-compaction.js';
 import type { HistoryLimits } from '../maintenance/auto-compaction.js';
+import type { MemorySizes } from '@coterie/store';
 import { Maintenance, type MaintenanceHost } from '../maintenance/maintenance.js';
 import type { LocalDiagnostics, LocalEngine, LocalStop } from './engine.js';
 import { LocalLog, type Durability, type LocalLogLimits } from './local-log.js';
@@ -55,6 +56,7 @@ export interface StoreEngineParts {
   readonly durability: Durability;
   /** The highest feature level that this store raises itself to. Default: the newest. */
   readonly featureLevelMax?: number;
+  readonly memory?: MemorySizes;
   readonly requestTimeoutMs: number;
   /** See the option of {@link WriteQueue}. */
   readonly patient?: boolean;
@@ -104,7 +106,7 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
       whyRefuse: (request) => this.#whyLevelCapped(request) ?? this.#log.whyRefuse() ?? whyRefuseWrite(this, request),
       take: (request, control) => this.proposer.write(request, control),
     });
-    const maintenance = (this.#maintenance = new Maintenance(this, parts.history, parts.logger));
+    const maintenance = (this.#maintenance = new Maintenance(this, parts.history, parts.logger, parts.memory));
     this.#timers = maintenance.duties.map(({ everyMs, run }) => clock.setInterval(() => this.#guard(run), everyMs));
     replica.attach(failed, () => this.logTimeMs());
     // No other member has to support the level.

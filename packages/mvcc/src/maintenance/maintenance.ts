@@ -1,8 +1,10 @@
 import { encodeEndSession } from '@coterie/kv/commands';
 import type { Logger } from '@coterie/kv';
+import type { MemorySizes } from '@coterie/store';
 import type { MvccStateMachine } from '../machine.js';
 import { CheckpointRetry } from './checkpoint-retry.js';
 import { LeaseExpiry, type ExpiryHost } from './lease-expiry.js';
+import { MemoryWarning } from './memory-warning.js';
 import { compactionDue, type History, type HistoryLimits } from './auto-compaction.js';
 
 /** How often sessions and history are checked. */
@@ -15,7 +17,9 @@ type Used = 'takeDueLeases' | 'expiredSessions' | 'quotaCounts' | 'historyFrom' 
 
 /** What maintenance reads and proposes through: a cluster member or a single-process store. */
 export interface MaintenanceHost extends ExpiryHost {
-  readonly machine: Pick<MvccStateMachine, Used> & Partial<Pick<MvccStateMachine, 'look' | 'featureLevel'>> & History;
+  readonly machine: Pick<MvccStateMachine, Used> &
+    Partial<Pick<MvccStateMachine, 'look' | 'featureLevel' | 'ttlKeyBytes'>> &
+    History;
   /** Called several times a second on a follower, to keep up with the leader's log time. */
   follow?(): void;
   /** Called several times a second to save log time, so that it survives a killed process. */
@@ -32,6 +36,7 @@ export class Maintenance {
   readonly #logger: Logger;
   readonly #checkpointRetry: CheckpointRetry;
   readonly #expiry: LeaseExpiry;
+  readonly #memoryWarning: MemoryWarning | undefined;
   #counting = false;
   #raising = false;
   /** The tasks that the owner must run, and their intervals. */
@@ -40,11 +45,12 @@ export class Maintenance {
     { everyMs: expiryMs, run: () => this.endLeases() },
   ];
 
-  constructor(host: MaintenanceHost, history: HistoryLimits, logger: Logger) {
+  constructor(host: MaintenanceHost, history: HistoryLimits, logger: Logger, memory?: MemorySizes) {
     this.#host = host;
     this.#history = history;
     this.#checkpointRetry = new CheckpointRetry(host.machine, logger);
     this.#expiry = new LeaseExpiry(host);
+    this.#memoryWarning = memory && new MemoryWarning(memory, logger);
     this.#logger = logger;
   }
 
@@ -64,6 +70,7 @@ export class Maintenance {
     const { machine, proposer } = this.#host;
     machine.look?.();
     this.#checkpointRetry.tick();
+    this.#memoryWarning?.check(machine);
     const logTimeMs = this.#host.logTimeMs();
     if (logTimeMs === undefined) return;
     const expired = machine.expiredSessions(logTimeMs);

@@ -107,21 +107,25 @@ export class PortStorage implements PeerStorage {
 }
 
 /** A data directory on a real disk. @param checkpointBytes default: the store's own */
-export function diskStorage(dataDir: string, checkpointBytes?: number): PeerStorage {
-  return new PortStorage(diskPorts(dataDir, checkpointBytes));
+export function diskStorage(dataDir: string, checkpointBytes?: number, memoryBytes?: number): PeerStorage {
+  return new PortStorage(diskPorts(dataDir, checkpointBytes, memoryBytes));
 }
 
 /** A data directory in memory. A restart is then equivalent to a wiped disk. */
-export function memoryStorage(): PeerStorage {
-  return new PortStorage(memoryPorts(), true);
+export function memoryStorage(memoryBytes?: number): PeerStorage {
+  return new PortStorage({ ...memoryPorts(), storeLimits: memoryBytes === undefined ? {} : { memoryBytes } }, true);
 }
 
 /**
  * The disk of a shared peer, whose lock is already held. Once the directory is replaced, a checkpoint would damage the
  * new host's store. It writes the history first, so these two calls stop it.
  */
-export function sharedPorts(dir: string, checkpointBytes: number | undefined): DataDirPorts & { anchor: TimeAnchor } {
-  const [ports, locked] = [diskPorts(dir, checkpointBytes), sameLock(dir)];
+export function sharedPorts(
+  dir: string,
+  checkpointBytes: number | undefined,
+  memoryBytes?: number,
+): DataDirPorts & { anchor: TimeAnchor } {
+  const [ports, locked] = [diskPorts(dir, checkpointBytes, memoryBytes), sameLock(dir)];
   const gone = (): Error => new Error(`${dir} was deleted or replaced`);
   const background: DataDirPorts['background'] = {
     ...ports.background,

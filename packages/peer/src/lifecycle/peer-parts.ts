@@ -2,6 +2,7 @@ import type { Logger } from '@coterie/kv';
 import type { MvccLimits } from '@coterie/kv/commands';
 import type { HistoryLimits } from '@coterie/mvcc';
 import type { CoreConfig, NodeOptions, Observer, RaftNotice, Transport } from '@coterie/raft';
+import type { MemorySizes } from '@coterie/store';
 import type { PeerStorage } from '../data-dir/storage.js';
 import type { DiscoveryParts } from '../discovery/discovery.js';
 import type { IntegrityOptions } from '../integrity/integrity-monitor.js';
@@ -51,6 +52,8 @@ export interface PeerParts {
   readonly featureLevel: number;
   /** The level that the cluster does not rise above while this member is in it. Default: `featureLevel`. */
   readonly featureLevelMax?: number;
+  /** Without it, the member does not warn of a memory shortage. */
+  readonly memory?: MemorySizes;
   readonly requestTimeoutMs: number;
   /** Whether a queued write without its own timeout keeps waiting while earlier writes complete. Default false. */
   readonly patient?: boolean;

@@ -116,7 +116,7 @@ export class Running {
     const { cluster } = replica.node;
     if (replica.machine.cluster() !== undefined && cluster !== undefined)
       view.directory.apply(cluster.members, cluster.conf);
-    const maintenance = new Maintenance(replica, parts.history, parts.logger);
+    const maintenance = new Maintenance(replica, parts.history, parts.logger, parts.memory);
     const integrity = this.#integrityOf(replica);
     const every = (ms: number, work: () => void): unknown =>
       parts.ports.clock.setInterval(() => host.runIfCurrent(this, work), ms);

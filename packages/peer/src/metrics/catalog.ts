@@ -40,6 +40,8 @@ export const catalog = {
   coterie_quota_used_bytes: gauge('The live bytes under a quota. The empty prefix is the whole store.'),
   coterie_checkpoints_total: counter('Checkpoints written to disk.'),
   coterie_checkpoint_lag_entries: gauge('Applied entries that are not in a checkpoint yet.'),
+  coterie_memory_budget_bytes: gauge('The option memoryBytes, or its default.'),
+  coterie_memory_used_bytes: gauge('The memory of each part of the budget, and of the keys with a TTL.'),
   coterie_data_dir_bytes: gauge('The size of the files in the data directory.'),
   coterie_disk_available_bytes: gauge('Free space on the file system of the data directory.'),
   coterie_disk_size_bytes: gauge('The size of the file system of the data directory.'),

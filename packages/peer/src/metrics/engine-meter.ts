@@ -1,10 +1,11 @@
 import type { Logger } from '@coterie/kv';
 import type { Clock, Transport } from '@coterie/raft';
+import type { MemorySizes } from '@coterie/store';
 import type { PeerStatus } from '../api/engine.js';
 import type { PeerMetrics } from '../api/metrics.js';
 import type { Replica } from '../replica/replica.js';
 import { CallMeter } from './call-meter.js';
-import { describe, type Readings } from './catalog.js';
+import { describe, sample, type Readings } from './catalog.js';
 import { isRunning, replicaGauges, stateGauges, transportGauges } from './gauges.js';
 import { RaftMeter } from './raft-meter.js';
 import { StatusLog } from './status-log.js';
@@ -54,10 +55,15 @@ export class EngineMeter {
 
 /** Collects an engine's metrics. It never waits for other members or for a replica. */
 export async function collectMetrics(
-  { clusterId, meter }: { readonly clusterId: string; readonly meter?: EngineMeter },
+  {
+    clusterId,
+    meter,
+    memory,
+  }: { readonly clusterId: string; readonly meter?: EngineMeter; readonly memory?: MemorySizes },
   status: PeerStatus,
   replica: Replica | undefined,
 ): Promise<PeerMetrics> {
   const gauges = { ...stateGauges(status), ...(replica && isRunning(status) ? replicaGauges(status, replica) : {}) };
-  return { clusterId, peer: status.name, metrics: describe({ ...gauges, ...(await meter?.read()) }) };
+  const budget = memory && { coterie_memory_budget_bytes: [sample(memory.memoryBytes)] };
+  return { clusterId, peer: status.name, metrics: describe({ ...gauges, ...budget, ...(await meter?.read()) }) };
 }

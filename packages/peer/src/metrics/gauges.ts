@@ -45,6 +45,7 @@ export function replicaGauges(status: PeerStatus, { node, machine, log, proposer
   const voters = members.filter(({ voter }) => voter).length;
   const others = members.filter(({ name }) => name !== status.name);
   const { watches, leases } = machine.counts;
+  const memory = { ...machine.memoryUse, unapplied: node.unappliedBytes, ttl_keys: machine.ttlKeyBytes };
   return {
     coterie_term: [sample(status.term)],
     coterie_feature_level: [sample(status.featureLevel)],
@@ -64,6 +65,7 @@ export function replicaGauges(status: PeerStatus, { node, machine, log, proposer
     coterie_quota_used_bytes: status.quotas.map(({ prefix, used }) => sample(used, { prefix })),
     coterie_checkpoints_total: [sample(machine.storeStatistics.checkpoints)],
     coterie_checkpoint_lag_entries: [sample(Math.max(0, status.appliedIndex - machine.checkpointIndex))],
+    coterie_memory_used_bytes: Object.entries(memory).map(([part, bytes]) => sample(bytes, { part })),
     coterie_watches: [sample(watches)],
     coterie_leases: [sample(leases)],
     coterie_sessions: [sample(machine.sessions.size)],

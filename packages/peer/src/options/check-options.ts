@@ -30,6 +30,7 @@ const knownOptions: Readonly<Record<keyof PeerOptions, true>> = {
   leaseDriftPercent: true,
   leaderPriority: true,
   limits: true,
+  memoryBytes: true,
   autopilot: true,
   featureLevelMax: true,
   autoCompact: true,

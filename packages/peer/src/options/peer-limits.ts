@@ -2,6 +2,8 @@ import { CoterieError, invalid } from '@coterie/errors';
 import { defaultKvLimits, resolveKvLimits, type KvLimits } from '@coterie/kv';
 import { historyLimitsOf, type HistoryLimits } from '@coterie/mvcc';
 import { completeNodeOptions, type CoreConfig, type NodeOptions } from '@coterie/raft';
+import { memoryShares, type MemorySizes, resolveMemoryBytes } from '@coterie/store';
+import { memoryLimitBytes } from '@coterie/system';
 import type { PeerOptions } from './peer-options.js';
 import { checkBoolean } from './value-checks.js';
 
@@ -24,9 +26,10 @@ export interface PeerLimits {
   readonly node: NodeOptions;
   readonly kv: Partial<KvLimits>;
   readonly history: HistoryLimits;
-  readonly checkpointBytes?: number;
-  /** The core's limits that derive from `checkpointBytes`. */
-  readonly core?: Partial<CoreConfig>;
+  readonly checkpointBytes: number | undefined;
+  readonly memory: MemorySizes;
+  /** The core's share of the memory. */
+  readonly core: Partial<CoreConfig>;
   readonly scrub: ScrubOptions;
 }
 
@@ -49,7 +52,7 @@ const ownNames = [
  */
 export function resolvePeerLimits(
   given: Readonly<Record<string, number | undefined>> | undefined,
-  choices: Pick<PeerOptions, (typeof choiceNames)[number]>,
+  choices: Pick<PeerOptions, (typeof choiceNames)[number] | 'memoryBytes'>,
 ): PeerLimits {
   const limits = given ?? {};
   const kvNames = Object.keys(defaultKvLimits);
@@ -62,6 +65,8 @@ export function resolvePeerLimits(
   }
   const chosen = (names: readonly string[]): Record<string, number> =>
     Object.fromEntries(names.flatMap((name) => (limits[name] === undefined ? [] : [[name, limits[name]]])));
+  const [{ checkpointBytes }, limitBytes] = [limits, memoryLimitBytes()];
+  const memoryBytes = resolveMemoryBytes(choices.memoryBytes, limitBytes);
   return {
     node: completeNodeOptions({
       ...Object.fromEntries(choiceNames.map((name) => [name, choices[name]])),
@@ -74,13 +79,10 @@ export function resolvePeerLimits(
       periodMs: limits['scrubPeriodMs'] ?? defaultScrubOptions.periodMs,
       bytesPerSecond: limits['scrubBytesPerSecond'] ?? defaultScrubOptions.bytesPerSecond,
     },
-    ...(limits['checkpointBytes'] === undefined ? {} : derivedFrom(limits['checkpointBytes'])),
+    checkpointBytes,
+    memory: { memoryBytes, limitBytes },
+    core: { maxUnappliedBytes: memoryShares(memoryBytes, checkpointBytes).unappliedBytes },
   };
-}
-
-/** Unapplied entries get the same allowance as changes that wait for a checkpoint before apply is throttled. */
-function derivedFrom(checkpointBytes: number): Pick<PeerLimits, 'checkpointBytes' | 'core'> {
-  return { checkpointBytes, core: { maxUnappliedBytes: Math.min(3 * checkpointBytes, Number.MAX_SAFE_INTEGER) } };
 }
 
 const unlimited: HistoryLimits = { revisions: Infinity, ms: Infinity, bytes: Infinity };

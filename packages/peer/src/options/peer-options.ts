@@ -145,6 +145,11 @@ export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStrea
    * Default false. See `docs/engine-thread.md`.
    */
   thread?: boolean | ThreadOptions | undefined;
+  /**
+   * The memory for caches and buffers, at least 64 MiB (`docs/production.md`). Default: an eighth of the container's
+   * limit or the machine's memory, from 64 to 512 MiB.
+   */
+  memoryBytes?: number | undefined;
   /** Without one, what needs a person becomes a process warning. `false` turns those off. */
   logger?: Logger | undefined;
   clock?: Clock | undefined;

@@ -111,9 +111,9 @@ class EngineWorker implements WorkerControl {
 
   /** The application's thread has checked the directory's lock. It also holds and releases it. */
   #storage(dataDir: string | undefined, { shared, limits }: EngineSetup): PeerStorage {
-    if (dataDir === undefined) return memoryStorage();
+    if (dataDir === undefined) return memoryStorage(limits.memory.memoryBytes);
     const take = async () => ({ afterCrash: await this.#host.lock(null, {}), release: async () => undefined });
-    const ports = (shared ? sharedPorts : diskPorts)(dataDir, limits.checkpointBytes);
+    const ports = (shared ? sharedPorts : diskPorts)(dataDir, limits.checkpointBytes, limits.memory.memoryBytes);
     return new PortStorage({ ...ports, lock: { check: () => undefined, take } });
   }
 

@@ -93,6 +93,11 @@ export class RaftCore {
     return this.state.log.commit;
   }
 
+  /** The memory of the committed entries that are not applied. */
+  get unappliedBytes(): number {
+    return this.state.log.unapplied;
+  }
+
   /** The highest index known to be committed, even if the local log does not have it. */
   get heardCommit(): Index {
     return Math.max(this.state.heardCommit, this.state.log.commit);

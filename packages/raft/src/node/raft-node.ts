@@ -196,6 +196,11 @@ export class RaftNode {
     return count === 0 ? 0 : (behind * bytes) / count;
   }
 
+  /** The memory of those that have arrived. */
+  get unappliedBytes(): number {
+    return this.#loop.core.unappliedBytes;
+  }
+
   /** The last entry that is known to be committed. */
   get commitIndex(): Index {
     return this.#loop.core.commit;

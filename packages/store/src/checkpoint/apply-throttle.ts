@@ -6,11 +6,11 @@
  * entry.
  */
 export class ApplyThrottle {
-  readonly #bytesMax: number;
+  readonly #bytesMax: () => number;
   readonly #held: (() => void)[] = [];
   #writing = false;
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: () => number) {
     this.#bytesMax = bytesMax;
   }
 
@@ -27,7 +27,7 @@ export class ApplyThrottle {
 
   /** @returns whether an entry may be applied now; otherwise `ready` is called once, later */
   admits(bytes: number, ready: () => void): boolean {
-    if (!this.#writing || bytes < this.#bytesMax) return true;
+    if (!this.#writing || bytes < this.#bytesMax()) return true;
     this.#held.push(ready);
     return false;
   }

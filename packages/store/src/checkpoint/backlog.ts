@@ -1,5 +1,8 @@
 import type { Memtable } from '../memory/memtable.js';
+import { leaseBytes } from '../pages/paged-state.js';
+import { hasPages } from '../pages/stored-pages.js';
 import type { StoreLimits } from '../store-limits.js';
+import type { StoreState } from '../types.js';
 
 /** Ticks without an entry after which a store is idle: about three seconds. */
 const idleAfter = 3;
@@ -41,6 +44,8 @@ export type Activity = 'busy' | 'due' | 'idle';
  * changed key, so small backlogs are left alone.
  */
 export class Backlog {
+  /** The size at which a checkpoint is due. */
+  thresholdBytes: number;
   readonly #limits: StoreLimits;
   #entries = 0;
   /** The log keeps the entries until the checkpoint, also those that change nothing. */
@@ -54,6 +59,14 @@ export class Backlog {
 
   constructor(limits: StoreLimits) {
     this.#limits = limits;
+    this.thresholdBytes = limits.checkpointBytes;
+  }
+
+  /** Without pages each checkpoint writes all leases, so a lower threshold would multiply the writes. */
+  checkpointed(state: StoreState): void {
+    const { checkpointBytes, checkpointBytesMax } = this.#limits;
+    const recordBytes = hasPages(state) ? 0 : leaseBytes(state) + state.sessions.length;
+    this.thresholdBytes = Math.max(checkpointBytes, Math.min(recordBytes, checkpointBytesMax));
   }
 
   get entries(): number {
@@ -81,10 +94,9 @@ export class Backlog {
 
   /** Whether the backlog has reached this share of the checkpoint thresholds. */
   reaches(active: Memtable, part = 1, partOfBytes = part): boolean {
-    const { checkpointBytes, checkpointOperations } = this.#limits;
     return (
-      this.#size(active) >= checkpointBytes * partOfBytes ||
-      active.operations + this.#entries >= checkpointOperations * part
+      this.#size(active) >= this.thresholdBytes * partOfBytes ||
+      active.operations + this.#entries >= this.#limits.checkpointOperations * part
     );
   }
 

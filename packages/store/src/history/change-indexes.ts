@@ -54,6 +54,10 @@ export class ChangeIndexes {
     this.#frameReads = new ByteQueue(bytesMax / 3);
   }
 
+  get bytes(): number {
+    return [...this.#segments.values()].reduce((sum, { bytes }) => sum + bytes, 0);
+  }
+
   /** The index of a chunk, if that takes little or no work. */
   peek(chunk: Chunk): ChangeIndex | undefined {
     if (isSegment(chunk)) return this.#segments.get(chunk);
@@ -124,7 +128,7 @@ export class ChangeIndexes {
   #keep(segment: HistorySegment, index: ChangeIndex): void {
     this.#segments.set(segment, index);
     const oldestFirst = [...this.#segments.keys()].sort((a, b) => a.lastRevision - b.lastRevision);
-    let excess = [...this.#segments.values()].reduce((sum, { bytes }) => sum + bytes, -this.#bytesMax);
+    let excess = this.bytes - this.#bytesMax;
     for (const each of [...oldestFirst.filter((other) => other !== segment), segment]) {
       if (excess <= 0) return;
       const kept = this.#segments.get(each)!;

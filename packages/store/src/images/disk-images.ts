@@ -12,6 +12,7 @@ export interface DiskImagesOptions {
   readonly directory: string;
   readonly store: OrderedStore;
   readonly ordered: OrderedStores;
+  readonly limits?: { readonly writeBufferBytes: number };
   readonly counters: StoreCounters;
   /** Called when a read finds damage, in addition to the error that the reader gets. */
   readonly damaged: (error: Error) => void;
@@ -91,11 +92,11 @@ export class DiskImages {
 
   async #add(keys: readonly OrderedKey[]): Promise<void> {
     if (!this.hasOld) return;
-    const { directory, store, ordered, counters } = this.#options;
+    const { directory, store, ordered, counters, limits } = this.#options;
     if (this.#spill === undefined) {
       // The removal of an earlier one may have failed.
       await ordered.destroy(spillPath(directory));
-      this.#spill = new Spill(await ordered.open(spillPath(directory)));
+      this.#spill = new Spill(await ordered.open(spillPath(directory), limits?.writeBufferBytes));
     }
     this.#label = Math.max(this.#label, this.#old().at(-1) ?? 0);
     await this.#spill.add(store, keys, this.#label, (count) => (counters.diskWrites += count));

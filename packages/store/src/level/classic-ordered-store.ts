@@ -59,7 +59,7 @@ export const classicOrderedStores: OrderedStores = {
 
 function storesThatRead(bytesMax: number): OrderedStores {
   return {
-    open: (directory) => openClassicOrderedStore(directory, bytesMax),
+    open: (directory, bufferBytes = writeBufferBytes) => openClassicOrderedStore(directory, bytesMax, bufferBytes),
     destroy: (directory, optional) =>
       retryWhileBusy(
         () => rm(directory, { recursive: true, force: true }),
@@ -78,7 +78,7 @@ function storesThatRead(bytesMax: number): OrderedStores {
  * @throws CoterieError ERR_DATA_DIR_IN_USE when another process or store has the directory open; ERR_CORRUPT;
  *   ERR_NO_SPACE; ERR_STORAGE
  */
-async function openClassicOrderedStore(directory: string, bytesMax: number): Promise<OrderedStore> {
+async function openClassicOrderedStore(directory: string, bytesMax: number, bufferBytes: number): Promise<OrderedStore> {
   let version: CheckedFiles | undefined;
   try {
     version = await retryWhileBusy(() => checkLevelFiles(directory, bytesMax));
@@ -87,7 +87,9 @@ async function openClassicOrderedStore(directory: string, bytesMax: number): Pro
   }
   if (version !== undefined) await checkFreeSpace(directory, version);
   const { ClassicLevel } = await loadClassicLevel();
-  const options = { keyEncoding: 'utf8', valueEncoding: 'view', writeBufferSize: writeBufferBytes, compression: false };
+  // Only tables that are not mapped into memory use the block cache.
+  const sizes = { writeBufferSize: bufferBytes, cacheSize: Math.floor(bufferBytes * (2 / 3)) };
+  const options = { keyEncoding: 'utf8', valueEncoding: 'view', ...sizes, compression: false };
   const level = await openLevel(() => new ClassicLevel(directory, options), directory, version).catch(
     (error: unknown) => {
       throw levelError('cannot open the store', error, directory);
@@ -310,6 +312,10 @@ class ClassicOrderedStore implements OrderedStore {
   approximateBytes(start: string, end: string, done: (error: Error | undefined, bytes: number) => void): void {
     const size = this.#reopening.whenOpen(() => this.#level.approximateSize(start, end));
     settle(size, 'cannot estimate the size of the store', 0, done);
+  }
+
+  memoryBytes(): number {
+    return this.#level.status === 'open' ? Number(this.#level.getProperty('leveldb.approximate-memory-usage')) : 0;
   }
 
   files(): FileWalk {

@@ -116,6 +116,8 @@ export interface OrderedStore {
   readonly unavailable?: Promise<void> | undefined;
   /** Rises as the work behind `unavailable` makes progress. */
   readonly reopenSteps?: number;
+  /** The memory of its buffers. */
+  memoryBytes?(): number;
   /** Absent if the store has no files. */
   files?(): FileWalk;
   /** Waits for pending operations. Idempotent; a second call completes with the first. */
@@ -129,7 +131,7 @@ export interface OrderedStores {
    *
    * @throws CoterieError ERR_DATA_DIR_IN_USE, ERR_CORRUPT, ERR_STORAGE
    */
-  open(directory: string): Promise<OrderedStore>;
+  open(directory: string, writeBufferBytes?: number): Promise<OrderedStore>;
   /** A variant that checks more before opening, for a directory that was not closed cleanly. */
   readonly afterCrash?: OrderedStores;
   /**

@@ -44,6 +44,10 @@ export class PastReads {
     this.#cache = new RecordCache(limits.undoBytes * cacheShare);
   }
 
+  get bytes(): number {
+    return this.#indexes.bytes + this.#cache.bytes;
+  }
+
   /** @throws CoterieError ERR_FUTURE_REVISION, ERR_COMPACTED, ERR_OVERLOADED */
   view(revision: number): StoreView {
     const { views, layers } = this.#sources;

@@ -77,6 +77,11 @@ export class Prefetch {
     this.#failed = failed;
   }
 
+  /** The memory of the loaded ranges. Loaded keys are in the cache. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get loading(): boolean {
     return this.#loads > 0;
   }

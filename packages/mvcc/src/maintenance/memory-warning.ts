@@ -1,0 +1,41 @@
+import type { Logger } from '@coterie/kv';
+import { featureLevels } from '@coterie/kv/commands';
+import type { MemorySizes } from '@coterie/store';
+
+/** The fixed term of the formula in `docs/production.md`. */
+const runtimeBytes = 160 * 2 ** 20;
+/** Without pages, a checkpoint has copies of all leases in its record, its batches and LevelDB's buffers. */
+const unpagedCopies = 5;
+/** Keys that take a smaller share of the container are not the cause of a shortage. */
+const shareMin = 1 / 32;
+/** The warning is repeated after growth by this factor, or after shrinking by it and growing again. */
+const repeatFactor = 1.25;
+
+/**
+ * Warns when keys with a TTL take half of the memory that the container has left. A member cannot refuse them, because
+ * apply must give the same result on members with other containers.
+ */
+export class MemoryWarning {
+  readonly #logger: Logger;
+  readonly #limitBytes: number;
+  readonly #firstBytes: number;
+  #nextBytes: number;
+
+  constructor({ memoryBytes, limitBytes }: MemorySizes, logger: Logger) {
+    this.#logger = logger;
+    this.#limitBytes = limitBytes;
+    this.#firstBytes = Math.max((limitBytes - runtimeBytes - memoryBytes) / 2, limitBytes * shareMin);
+    this.#nextBytes = this.#firstBytes;
+  }
+
+  check({ ttlKeyBytes = 0, featureLevel = 0 }: { ttlKeyBytes?: number; featureLevel?: number }): void {
+    const paged = featureLevel >= featureLevels.leasePages;
+    const bytes = ttlKeyBytes * (paged ? 1 : unpagedCopies);
+    if (bytes < this.#firstBytes / repeatFactor) this.#nextBytes = this.#firstBytes;
+    if (bytes < this.#nextBytes) return;
+    this.#nextBytes = bytes * repeatFactor;
+    const error = `they need ${Math.ceil(bytes / 2 ** 20)} MiB of ${Math.ceil(this.#limitBytes / 2 ** 20)}`;
+    const remedy = paged ? {} : { remedy: 'Finish the upgrade: from feature level 9 they need far less' };
+    this.#logger.warn({ warning: 'MEMORY', error, ...remedy }, 'keys with a TTL may soon exhaust the memory');
+  }
+}
