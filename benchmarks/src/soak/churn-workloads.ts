@@ -5,7 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '@coterie/examples/free-ports';
 import { connect, createLocks, openPeer, openSharedPeer, type Kv, type Peer } from 'coterie';
 import { atOnce } from '../growth/growth-case.js';
-import { longSession, smallLimits as limits, type Workload } from './workload.js';
+import { longSession, smallestBudget as memoryBytes, smallLimits as limits, type Workload } from './workload.js';
 
 const cluster = { id: 'soak', secret: 'a secret for the soak test on loopback' };
 /** The workloads share the machine, and a sample blocks its process. */
@@ -18,7 +18,8 @@ async function openMembers(folder: string, names: readonly string[]): Promise<{ 
   const peers = Object.fromEntries(names.map((name, at) => [name, urls[at]!]));
   const open = async (name: string, at: number): Promise<Peer> => {
     const [listen, dataDir] = [{ host: '127.0.0.1', port: ports[at]! }, path.join(folder, name)];
-    const peer = await openPeer({ name, dataDir, listen, cluster: { ...cluster, peers }, limits, ...patient });
+    const tuning = { limits, memoryBytes, ...patient };
+    const peer = await openPeer({ name, dataDir, listen, cluster: { ...cluster, peers }, ...tuning });
     await peer.ready();
     return peer;
   };
@@ -69,6 +70,7 @@ export const churnWorkloads: Readonly<Record<string, Workload>> = {
       dataDir: path.join(folder, 'a'),
       cluster: { id: 'soak', solo: true },
       limits,
+      memoryBytes,
     } as const;
     const other = fork(new URL('./other-host.js', import.meta.url));
     other.once('exit', () => process.exit(1));
@@ -86,7 +88,7 @@ export const churnWorkloads: Readonly<Record<string, Workload>> = {
       await use(running.kv, 'after-takeover');
       return 2;
     };
-    const running = { kv: await openSharedPeer(options), round };
+    const running = { kv: await openSharedPeer(options), round, reopens: true };
     return running;
   },
 };

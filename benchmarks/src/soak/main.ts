@@ -1,4 +1,5 @@
-// `npm run soak`: ages stores whose live data is constant, and fails if anything else keeps growing.
+// `npm run soak`: ages stores whose live data is constant, and fails if anything else keeps growing, or if memory
+// exceeds the manual's formula.
 import { fork } from 'node:child_process';
 import { setMaxListeners } from 'node:events';
 import fs from 'node:fs';
@@ -7,48 +8,67 @@ import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { interruption } from '../interruption.js';
 import { table } from '../table.js';
+import { loads } from './loads.js';
+import { aboveCeiling, MemoryPeak, smallHeap } from './memory-ceiling.js';
 import { writeReport } from './report.js';
+import { runLoad } from './run-load.js';
 import type { Sample } from './sample.js';
 import { failuresOf, levelPeak } from './verdict.js';
 import type { Order } from './workload-process.js';
 import { MiB } from './workload.js';
 import { cpuShare, workloads } from './workloads.js';
 
-const usage = `npm run soak -- [WORKLOAD…] [options]
+const usage = `npm run soak -- [WORKLOAD or LOAD…] [options]
 
   --minutes N   default 60, or 2 with --quick
-  --quick       judges only counts and sizes, not CPU time or RSS
+  --quick       judges only counts and sizes, not CPU time or RSS; runs only the load pages by default
+  --keys N      the most keys of a load
   --live-mib N  the live data of rolling-window and overwrites; default 48
   --cores N     the CPU time that all workloads share; default 1.5
   --out DIR     for the charts and samples; default build/soak
 
-Workloads, which run at the same time: ${Object.keys(workloads).join(', ')}`;
+Workloads, which run at the same time: ${Object.keys(workloads).join(', ')}
+Loads, which follow one at a time: ${Object.keys(loads).join(', ')}`;
 
 /** A workload that is this late is stuck. */
 const overrunMs = 300_000;
 
 function parse() {
   const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
-  const options = { minutes: text, 'live-mib': text, cores: text, out: text, quick: flag, help: flag };
+  const options = { minutes: text, 'live-mib': text, cores: text, keys: text, out: text, quick: flag, help: flag };
   const { values, positionals } = parseArgs({ options, allowPositionals: true });
   const { quick = false, help = false, out = 'build/soak' } = values;
-  const number = (name: 'minutes' | 'live-mib' | 'cores', fallback: number): number => {
+  const number = (name: 'minutes' | 'live-mib' | 'cores' | 'keys', fallback: number, max = 30_000): number => {
     const value = Number(values[name] ?? fallback);
-    if (value > 0 && value <= 30_000) return value;
-    throw new Error(`--${name} must be a positive number up to 30000, not ${values[name]}`);
+    if (value > 0 && value <= max) return value;
+    throw new Error(`--${name} must be a positive number up to ${max}, not ${values[name]}`);
   };
-  for (const name of positionals) if (!Object.hasOwn(workloads, name)) throw new Error(`unknown workload ${name}`);
+  for (const name of positionals)
+    if (!Object.hasOwn({ ...workloads, ...loads }, name)) throw new Error(`unknown workload ${name}`);
   // Its figure is a CPU time, which a quick run does not judge.
   const all = Object.keys(workloads).filter((name) => !quick || name !== 'lock-after-jobs');
-  const names = positionals.length > 0 ? [...new Set(positionals)] : all;
+  const chosen =
+    positionals.length > 0 ? [...new Set(positionals)] : [...all, ...(quick ? ['pages'] : Object.keys(loads))];
+  const names = chosen.filter((name) => name in workloads);
+  const keysMax = Math.ceil(number('keys', 1e9, 1e9));
+  const sized = Object.entries(loads)
+    .filter(([name]) => chosen.includes(name))
+    .map(([name, load]) => ({ ...load, name, keys: Math.min(load.keys, keysMax) }));
   const shares = names.reduce((sum, name) => sum + cpuShare(name), 0);
   const [seconds, cores] = [60 * number('minutes', quick ? 2 : 60), number('cores', 1.5) / shares];
-  return { names, quick, help, out, each: { seconds, cores, liveBytes: Math.ceil(number('live-mib', 48)) * MiB } };
+  return {
+    names,
+    sized,
+    quick,
+    help,
+    out,
+    each: { seconds, cores, liveBytes: Math.ceil(number('live-mib', 48)) * MiB },
+  };
 }
 
-/** @returns why it ended early, if it did */
-function runWorkload(order: Order, samples: Sample[], signal: AbortSignal): Promise<string | undefined> {
-  const execArgv = ['--expose-gc'];
+/** @returns its failures */
+async function runWorkload(order: Order, samples: Sample[], quick: boolean, signal: AbortSignal): Promise<string[]> {
+  const execArgv = ['--expose-gc', smallHeap];
   const limits = { signal, timeout: Math.ceil(order.seconds * 1_000) + overrunMs, killSignal: 'SIGKILL' } as const;
   const child = fork(new URL('./workload-process.js', import.meta.url), [JSON.stringify(order)], {
     execArgv,
@@ -56,9 +76,12 @@ function runWorkload(order: Order, samples: Sample[], signal: AbortSignal): Prom
   });
   child.on('message', (sample: Sample) => samples.push(sample));
   child.on('error', (error) => signal.aborted || console.error(error.message));
-  return new Promise((resolve) =>
-    child.once('close', (code, killedBy) => resolve(code === 0 ? undefined : `ended with ${killedBy ?? code}`)),
+  const peak = new MemoryPeak(child);
+  const ended = await new Promise<string | number | null>((resolve) =>
+    child.once('close', (code, killedBy) => resolve(killedBy ?? code)),
   );
+  if (ended !== 0) return [`ended with ${ended}`];
+  return [...failuresOf(samples, quick), ...aboveCeiling(peak.take(), { members: samples[0]?.stores ?? 1 })];
 }
 
 function progress(runs: ReadonlyMap<string, readonly Sample[]>): string {
@@ -80,24 +103,28 @@ function progress(runs: ReadonlyMap<string, readonly Sample[]>): string {
   return `${table([['MiB, µs', ...columns, 'LevelDB peak'], ...rows])}\n`;
 }
 
-async function soak({ names, quick, out, each }: ReturnType<typeof parse>): Promise<number> {
+async function soak({ names, sized, quick, out, each }: ReturnType<typeof parse>): Promise<number> {
   fs.mkdirSync(out, { recursive: true });
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-soak-'));
   process.once('exit', () => fs.rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 }));
   const [signal, runs] = [interruption(), new Map(names.map((name) => [name, [] as Sample[]]))];
-  setMaxListeners(names.length, signal);
-  console.log(`soak: ${names.length} workloads for ${each.seconds / 60} minutes\n`);
+  setMaxListeners(names.length + sized.length, signal);
+  console.log(`soak: ${names.length} workloads for ${each.seconds / 60} minutes, then ${sized.length} loads\n`);
+  if (!MemoryPeak.isMeasured) console.log('The memory ceiling is only checked on Linux.\n');
   const timer = setInterval(() => console.log(progress(runs)), Math.min(60_000, each.seconds * 300));
   const results = await Promise.all(
     [...runs].map(async ([name, samples]) => {
       const order = { ...each, name, cores: each.cores * cpuShare(name), folder: path.join(folder, name) };
-      const ended = await runWorkload(order, samples, signal);
-      return (ended === undefined ? failuresOf(samples, quick) : [ended]).map((failure) => `${name}: ${failure}`);
+      return (await runWorkload(order, samples, quick, signal)).map((failure) => `${name}: ${failure}`);
     }),
   );
   clearInterval(timer);
+  for (const { name, ...load } of sized) {
+    console.log(`${name}: ${load.keys} keys`);
+    results.push((await runLoad(load, path.join(folder, name), signal)).map((failure) => `${name}: ${failure}`));
+  }
   const failed = results.filter(({ length }) => length > 0).length;
-  const verdict = [...results.flat(), `soak: ${names.length - failed} passed, ${failed} failed`].join('\n');
+  const verdict = [...results.flat(), `soak: ${results.length - failed} passed, ${failed} failed`].join('\n');
   console.log(`${progress(runs)}\ncharts: ${writeReport(out, runs, verdict)}\n${verdict}`);
   return failed === 0 ? 0 : 1;
 }

@@ -1,8 +1,9 @@
 // Runs one workload, and sends its samples. It has a process of its own, so that a leak can be attributed.
 import './count-timers.js';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { createLocks } from 'coterie';
 import { measure, type Sample } from './sample.js';
-import type { Setting } from './workload.js';
+import { longSession, type Setting } from './workload.js';
 import { workloads } from './workloads.js';
 
 export interface Order extends Setting {
@@ -18,6 +19,7 @@ const cpuUs = (): number => process.cpuUsage().user + process.cpuUsage().system;
 
 process.once('disconnect', () => process.exit());
 const running = await workloads[order.name]!(order);
+const lock = running.reopens ? undefined : await createLocks(running.kv, longSession).mutex('held').acquire();
 const startMs = performance.now();
 const seconds = (): number => (performance.now() - startMs) / 1_000;
 let [rounds, operations] = [0, 0];
@@ -32,4 +34,5 @@ while (seconds() < order.seconds) {
   const sample: Sample = { seconds: seconds(), operations, ...cost, ...(await measure(running, order.folder)) };
   await new Promise((sent) => process.send!(sample, undefined, {}, sent));
 }
+await lock?.kv.put('fenced', '');
 process.disconnect();

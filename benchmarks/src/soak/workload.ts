@@ -3,6 +3,9 @@ import { openPeer, type Kv, type Peer } from 'coterie';
 
 export const MiB = 2 ** 20;
 
+/** The least `memoryBytes`. */
+export const smallestBudget = 64 * MiB;
+
 /** Checkpoints, compactions and log truncations then happen every few seconds instead of every few hours. */
 export const smallLimits = {
   checkpointBytes: MiB,
@@ -30,6 +33,8 @@ export interface Running {
   readonly kv: Kv;
   /** Does some operations, and returns their number. `n` counts the rounds from 0. */
   round(n: number): Promise<number>;
+  /** Set if each round closes `kv`, so that no lock can be held through it. */
+  readonly reopens?: boolean;
   /** Set by the workloads that fill a store. */
   readonly liveBytes?: number;
   /** The CPU time of a free lock, divided by that in a store that never had other keys. */
@@ -41,7 +46,8 @@ export type Workload = (setting: Setting) => Promise<Running>;
 export async function openSolo(folder: string, name = 'a', checkpointBytes = MiB): Promise<Peer> {
   const limits = { ...smallLimits, checkpointBytes };
   const cluster = { id: 'soak', solo: true } as const;
-  const peer = await openPeer({ name, dataDir: path.join(folder, name), cluster, limits, requestTimeoutMs: 60_000 });
+  const [dataDir, memoryBytes] = [path.join(folder, name), smallestBudget];
+  const peer = await openPeer({ name, dataDir, cluster, limits, memoryBytes, requestTimeoutMs: 60_000 });
   await peer.ready();
   return peer;
 }
