@@ -60,7 +60,7 @@ async function usage(): Promise<string> {
     '  --repeat N     runs per row, for the median (default 3; 1 for overview and with --quick)',
     '  --seconds N    measured time per row (overview, cluster, compare)',
     '  --systems A,B  only these: coterie, coterie-tls, coterie-remote, coterie-go, coterie-etcd3,',
-    '                 coterie-host, coterie-worker, floor, etcd-go, etcd3, redlock, redis, bullmq',
+    '                 coterie-budget, coterie-host, coterie-worker, floor, etcd-go, etcd3, redlock, redis, bullmq',
     '  --cases A,B    only these cases of the suite',
     '  --clients N,M  main rows with so many clients (default 1,64,1000; hand-overs: 50)',
     '  --jobs N       jobs per row of the suite queue (backlog-large: ten times as many)',

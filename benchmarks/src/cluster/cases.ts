@@ -78,6 +78,7 @@ export function supports(system: string, cell: Cell): boolean {
   const ofOneHost = ['coterie-host', 'coterie-worker', 'redis'].includes(system);
   if (cell.case.startsWith('host-')) return ofOneHost || system === 'coterie';
   if (ofOneHost) return false;
+  if (system === 'coterie-budget') return cell.case.endsWith('-large');
   if (system === 'floor') return cell.case === 'put';
   // A user's cluster may compact the revision that an old read needs.
   if (system === 'urls') return cell.case !== 'members' && cell.later === undefined && !cell.case.endsWith('-large');

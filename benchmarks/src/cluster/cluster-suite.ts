@@ -4,7 +4,7 @@ import { measureDiskSync } from '../disk-sync.js';
 import { labelOf, textTables, whole } from '../report/tables.js';
 import { medianRow, type Row } from '../row.js';
 import { inFolder, type Suite, type SuiteOptions } from '../suite.js';
-import { coterie, coterieGo, coterieRemote } from '../systems/coterie.js';
+import { coterie, coterieBudget, coterieGo, coterieRemote } from '../systems/coterie.js';
 import { etcdGo, etcdVersion } from '../systems/etcd.js';
 import { floor } from '../systems/floor.js';
 import { oneRedis, sharedPeerSystem } from '../systems/one-host.js';
@@ -22,7 +22,17 @@ const targetKeysMax = 10_000;
 /** Every case, beside etcd with its Go client. */
 export const clusterSuite = suiteOf(
   'every operation beside etcd with its Go client, and one host beside Redis; about 50 minutes',
-  [coterie, etcdGo, coterieRemote, coterieGo, floor, sharedPeerSystem('host'), sharedPeerSystem('worker'), oneRedis],
+  [
+    coterie,
+    etcdGo,
+    coterieBudget,
+    coterieRemote,
+    coterieGo,
+    floor,
+    sharedPeerSystem('host'),
+    sharedPeerSystem('worker'),
+    oneRedis,
+  ],
   cells,
 );
 
@@ -61,7 +71,9 @@ function suiteOf(
       const skipped: string[] = [];
       const available = systems.filter((system) => {
         if (options.systems?.has(system.name) === false) return false;
-        const why = system.unavailable();
+        const lacksEtcd = (): boolean =>
+          options.systems?.has(etcdGo.name) === false || etcdGo.unavailable() !== undefined;
+        const why = system === coterieBudget && lacksEtcd() ? 'it needs the rows of etcd-go' : system.unavailable();
         if (why !== undefined) skipped.push(`no ${system.name} rows: ${why}`);
         return why === undefined;
       });
@@ -140,7 +152,11 @@ class ClusterRun {
         try {
           const { members, keys, later } = remaining[0]!;
           console.error(`starting ${system.name} with ${whole(keys)} keys`);
-          running = await system.start({ folder, signal, members, leaseReads: true, autoCompact: later === undefined });
+          const [autoCompact, memoryBytes] = [
+            later === undefined,
+            system === coterieBudget ? this.#etcdBytes(keys) : undefined,
+          ];
+          running = await system.start({ folder, signal, members, leaseReads: true, autoCompact, memoryBytes });
           const [loader] = await running.loaders();
           await loader!.call({ type: 'fill', fill: { keys, valueBytes: 256 } });
           for (let first = true; remaining.length > 0; first = false) {
@@ -158,6 +174,16 @@ class ClusterRun {
         }
       });
     }
+  }
+
+  /** The largest RSS of an etcd member with so many keys, in the first round. There, etcd runs first. */
+  #etcdBytes(keys: number): number {
+    const rows = [...this.#runs.values()].map(([first]) => first!);
+    const sizes = rows.filter((row) => row.system === etcdGo.name && row.keys === keys).map(({ rssMiB = 0 }) => rssMiB);
+    const largest = Math.round(Math.max(0, ...sizes));
+    if (largest === 0) throw new Error("etcd's memory was not measured");
+    this.#options.print(`memoryBytes: ${largest} MiB`);
+    return largest * 2 ** 20;
   }
 
   #paceOf(system: System, cell: ClusterCell, first: boolean): Pace {

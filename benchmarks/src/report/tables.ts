@@ -6,6 +6,7 @@ import type { Run } from './run.js';
 /** The systems in the order of their columns. The colors stay distinct with color-vision deficiency. */
 export const systems = [
   { name: 'coterie', title: 'Coterie, in-process', color: '#0072b2' },
+  { name: 'coterie-budget', title: "Coterie, with etcd's memory", color: '#332288' },
   { name: 'coterie-remote', title: 'Coterie, connect()', color: '#56b4e9' },
   { name: 'coterie-go', title: 'Coterie, etcd gateway', color: '#009e73' },
   { name: 'etcd-go', title: 'etcd, Go client', color: '#e69f00' },

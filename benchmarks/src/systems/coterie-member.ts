@@ -22,16 +22,18 @@ export interface CoterieMemberOptions {
   readonly etcdPort?: number | undefined;
   readonly leaseReads?: boolean | undefined;
   readonly autoCompact?: boolean | undefined;
+  readonly memoryBytes?: number | undefined;
 }
 
 const given = JSON.parse(process.argv[2] ?? '{}') as CoterieMemberOptions;
-const { name, port, dataDir, peers, tls, etcdPort, leaseReads, autoCompact } = given;
+const { name, port, dataDir, peers, tls, etcdPort, leaseReads, autoCompact, memoryBytes } = given;
 const times = new ThreadTimes();
 const peer = await openPeer({
   name,
   dataDir,
   leaseReads,
   autoCompact,
+  memoryBytes,
   listen: { port, host: '127.0.0.1', tls },
   cluster: { id: 'bench', peers, ...(tls === undefined ? {} : { secret: 'of the benchmarks alone' }) },
 });

@@ -26,6 +26,9 @@ export const coterie: System = {
   start: (options) => CoterieCluster.start(options),
 };
 
+/** The same with as much `memoryBytes` as etcd has used in this run. */
+export const coterieBudget: System = { ...coterie, name: 'coterie-budget' };
+
 /** A program of this folder, as another checkout has built it. */
 export const moduleOf = (checkout: string, name: string): URL =>
   pathToFileURL(path.resolve(checkout, `benchmarks/dist/systems/${name}.js`));
@@ -128,7 +131,7 @@ class CoterieCluster implements RunningSystem {
   }
 
   static async start(
-    { folder, signal, execArgv, members, leaseReads, autoCompact }: SystemOptions,
+    { folder, signal, execArgv, members, leaseReads, autoCompact, memoryBytes }: SystemOptions,
     { tls, module = memberModule, gateways = false }: Variant = {},
   ): Promise<CoterieCluster> {
     const names = memberNames(members);
@@ -139,7 +142,12 @@ class CoterieCluster implements RunningSystem {
     );
     const workers = names.map((name, i) => {
       const options: CoterieMemberOptions = { name, port: ports[i]!, dataDir: path.join(folder, name), peers, tls };
-      return new Worker(name, module, { ...options, etcdPort: etcdPorts[i], leaseReads, autoCompact }, execArgv);
+      return new Worker(
+        name,
+        module,
+        { ...options, etcdPort: etcdPorts[i], leaseReads, autoCompact, memoryBytes },
+        execArgv,
+      );
     });
     const cluster = new CoterieCluster(await startWorkers(workers), Object.values(peers), signal);
     for (const [i, port] of etcdPorts.entries()) cluster.gatewayUrls.set(names[i]!, `http://127.0.0.1:${port}`);

@@ -14,6 +14,8 @@ export interface SystemOptions {
   readonly leaseReads?: boolean;
   /** Coterie's option of that name. etcd never compacts here. */
   readonly autoCompact?: boolean;
+  /** Each Coterie member's budget. */
+  readonly memoryBytes?: number | undefined;
 }
 
 /** The names of a cluster's members: a, b, c and so on. */
