@@ -1,4 +1,12 @@
-import { jobKey, jobOrder, newestFeatureLevel, prefixRange, type JobState, type KeyRange } from '@coterie/kv/commands';
+import {
+  featureLevels,
+  jobKey,
+  jobOrder,
+  newestFeatureLevel,
+  prefixRange,
+  type JobState,
+  type KeyRange,
+} from '@coterie/kv/commands';
 import { SeededRandom } from '@coterie/raft/testing';
 import { smallLimits as limits } from './small-limits.js';
 
@@ -63,7 +71,10 @@ class Planner {
 
   constructor(readonly seed: number) {
     this.#random = new SeededRandom(seed);
-    this.#level = this.#pick([1 + this.#below(newestFeatureLevel), newestFeatureLevel - 1, newestFeatureLevel]);
+    const any = 1 + this.#below(newestFeatureLevel);
+    // Apply is the same at these two levels.
+    const recent = this.#pick([featureLevels.jobRecords, newestFeatureLevel]);
+    this.#level = this.#pick([any, featureLevels.counters, recent]);
   }
 
   plan(): Plan {

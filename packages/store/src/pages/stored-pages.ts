@@ -49,6 +49,8 @@ export class StoredPages {
 
   /** Reads the pages that a record names, if any. @throws CoterieError ERR_CORRUPT, ERR_STORAGE */
   async load(store: OrderedStore, recorded: StoreState): Promise<StoreState> {
+    // Below level 9, only an interrupted migration leaves blocks, and it writes block 0 first.
+    if (!hasPages(recorded) && store.getSync(blockKey(0), undefined) === undefined) return recorded;
     const values = await readBlocks(store);
     for (const key of values.keys()) this.#keys.add(key);
     if (!hasPages(recorded) || piecesOf(leasePages(recorded)).next().value?.bytes[0] !== directoryMark) return recorded;
