@@ -209,13 +209,9 @@ const state = [
   },
   {
     name: 'deadline-lost-with-the-store',
-    place: ['mvcc/apply/lease/lease-codec', 'writeLeases'],
-    broken: (writeLeases) => (head, count, leases) =>
-      writeLeases(
-        head,
-        count,
-        [...leases].map((lease) => ({ ...lease, deadlineMs: lease.heapMs })),
-      ),
+    place: ['mvcc/apply/lease/lease-codec', 'encodeLease'],
+    broken: (encodeLease) => (lease, recordsJobs) =>
+      encodeLease(lease.own ? lease : { ...lease, deadlineMs: lease.heapMs }, recordsJobs),
     why: 'a checkpoint keeps the deadline of the granting: renewals are gone after a restart (etcd issue 9888)',
     seed: 1,
     world: practising(['deposed', 'handover', 'standstill'], {

@@ -30,7 +30,7 @@ export { OrderedIndex } from './memory/ordered-index.js';
 export { recordChecksum } from './memory/record-checksum.js';
 export { checkRecord, decodeRecord, encodeRecord } from './memory/record-codec.js';
 export { blockHeadBytes, decodeItems, encodeBlock, encodeItem } from './snapshot/snapshot-format.js';
-export { joinPages, pageBytes, PageWriter, PatchWriter, piecesOf, toPages } from './pages/paged-bytes.js';
+export { joinPages, pageLimits, PageWriter, PatchWriter, piecesOf, toPages } from './pages/paged-bytes.js';
 export type { Page, Piece } from './pages/paged-bytes.js';
 export { encodedState, leasePages, withLeasePages } from './pages/paged-state.js';
 export { stateBlock, StateBlockReader, streamStateBlock } from './snapshot/state-block.js';

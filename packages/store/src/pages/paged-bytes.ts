@@ -1,7 +1,16 @@
 import { ByteReader, ByteWriter } from '@coterie/kv/commands';
 
-/** The usual size of a page. With 1,500,000 keys with a TTL, there are a few thousand. */
-export const pageBytes = 32 * 1024;
+/** Local, and without effect on any result. Generated tests lower them, so that a few leases fill several pages. */
+export const pageLimits = {
+  /** The usual size of a page. With 1,500,000 keys with a TTL, there are a few thousand. */
+  bytes: 32 * 1024,
+  /** Leases in a page that are objects. A page is encoded in one step, and each may have thousands of keys. */
+  objects: 64,
+  /** Unused bytes that a page may keep, besides those for each lease. */
+  garbageBytes: 512,
+  /** Up to this many leases are encoded at once, and written whole. */
+  leasesAtOnce: 1_000,
+};
 
 /**
  * A part of a long byte string. Its buffers never change, so versions of the string share them, in memory and on disk.
@@ -71,16 +80,16 @@ export class PatchWriter {
 /** Copies bytes of any size into pages, so that a long string never needs one buffer. */
 export class PageWriter {
   readonly #pages: Page[] = [];
-  readonly #open = Buffer.allocUnsafeSlow(pageBytes);
+  readonly #open = Buffer.allocUnsafeSlow(pageLimits.bytes);
   #used = 0;
 
   add(bytes: Uint8Array): void {
     for (let at = 0; at < bytes.length;) {
-      const part = bytes.subarray(at, at + pageBytes - this.#used);
+      const part = bytes.subarray(at, at + this.#open.length - this.#used);
       this.#open.set(part, this.#used);
       at += part.length;
       this.#used += part.length;
-      if (this.#used === pageBytes) this.finish();
+      if (this.#used === this.#open.length) this.finish();
     }
   }
 
@@ -99,6 +108,7 @@ export const lengthOf = (pages: readonly Page[]): number => pages.reduce((sum, {
 
 /** Copies bytes into pages. */
 export function toPages(bytes: Uint8Array): readonly Page[] {
+  const pageBytes = pageLimits.bytes;
   return Array.from({ length: Math.ceil(bytes.length / pageBytes) }, (_, at) =>
     wholePage(new Uint8Array(bytes.subarray(at * pageBytes, (at + 1) * pageBytes))),
   );

@@ -1,6 +1,6 @@
 import { nextTurn, type Defer } from '../completion.js';
 import type { FrozenState, StoreState } from '../types.js';
-import { joinPages, lengthOf, type Page, toPages } from './paged-bytes.js';
+import { joinPages, lengthOf, type Page, toPages, wholePage } from './paged-bytes.js';
 
 /** Not a property, so that `{ ...state, leases }` cannot carry the pages of other leases along. */
 const pagesByState = new WeakMap<object, readonly Page[]>();
@@ -28,7 +28,7 @@ export function leasePages(state: StoreState): readonly Page[] {
 
 /** The size of the encoded leases. */
 export function leaseBytes(state: StoreState): number {
-  return lengthOf(leasePages(state));
+  return lengthOf(pagesByState.get(state) ?? [wholePage(state.leases)]);
 }
 
 /** Encodes a frozen state's leases in slices. The result is the state at the freeze, however long this takes. */

@@ -5,7 +5,7 @@ import { blockKey, blockKeys } from '../memory/stored-keys.js';
 import type { OrderedEntry, OrderedKey, OrderedStore } from '../ordered/ordered-store.js';
 import type { StoreState } from '../types.js';
 import { lengthOf, type Page, piecesOf, toPages } from './paged-bytes.js';
-import { leasePages, withLeasePages } from './paged-state.js';
+import { leaseBytes, leasePages, withLeasePages } from './paged-state.js';
 
 /**
  * The first byte of a directory, which no format of the leases begins with. The record keeps its version, so an older
@@ -72,6 +72,7 @@ export class StoredPages {
 
   /** How many bytes of leases a checkpoint of this state writes. */
   newBytes(state: StoreState): number {
+    if (!hasPages(state)) return leaseBytes(state);
     const unwritten = leasePages(state)
       .flatMap(buffersOf)
       .filter((bytes) => !this.#blocks.has(bytes));

@@ -1,7 +1,7 @@
 import { type FrozenPart, joinPages, type Page, toPages } from '@coterie/store';
 
 /** The limits of one step, which takes about a millisecond. */
-const stepPages = 32;
+const stepPages = 16;
 const stepBytes = 128 * 1024;
 
 /** All leases at one moment. Their pages are encoded in slices while the table keeps changing. */

@@ -13,29 +13,18 @@ export interface LeasesHead {
   readonly recordsJobs: boolean;
 }
 
-/** Encodes the leases for checkpoints and snapshots. Their keys are included, so opening a store reads no keys. */
-export function writeLeases(head: LeasesHead, count: number, leases: Iterable<LeaseRecord>): Uint8Array {
-  const out = writeLeasesHead(head, count);
-  for (const lease of leases) writeLease(out, lease, head.recordsJobs);
-  return out.finish();
-}
-
 /** The bytes before the leases. */
-export function writeLeasesHead({ generation, recordsJobs }: LeasesHead, count: number): ByteWriter {
+export function writeLeasesHead({ generation, recordsJobs }: LeasesHead, count: number): Uint8Array {
   const out = new ByteWriter(64);
   out.u8(recordsJobs ? formats.jobsRecorded : formats.jobsByName);
   out.uint(generation);
   out.uint(count);
-  return out;
-}
-
-export function encodeLease(lease: LeaseRecord, recordsJobs: boolean): Uint8Array {
-  const out = new ByteWriter(128);
-  writeLease(out, lease, recordsJobs);
   return out.finish();
 }
 
-function writeLease(out: ByteWriter, lease: LeaseRecord, recordsJobs: boolean): void {
+/** For checkpoints and snapshots. Its keys are included, so opening a store reads no keys. */
+export function encodeLease(lease: LeaseRecord, recordsJobs: boolean): Uint8Array {
+  const out = new ByteWriter(128);
   out.uint(lease.id);
   out.uint(lease.generation);
   out.uint(lease.ttlMs);
@@ -47,6 +36,7 @@ function writeLease(out: ByteWriter, lease: LeaseRecord, recordsJobs: boolean): 
     out.text(key);
     if (recordsJobs) out.u8(hasKey(lease.jobs, key) ? 1 : 0);
   }
+  return out.finish();
 }
 
 /** @throws CoterieError ERR_CORRUPT */

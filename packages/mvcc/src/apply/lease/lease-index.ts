@@ -4,6 +4,10 @@ import { type JobMarks, LeasePage } from './lease-page.js';
 import type { LeaseRecord } from './lease-record.js';
 import type { StoredAt } from './page-reader.js';
 
+/** A command looks up each of its leases several times. A power of two. */
+const recentCount = 64;
+const recentAt = (id: number): number => id & (recentCount - 1);
+
 /**
  * Leases by id, in pages of consecutive generations.
  *
@@ -18,6 +22,8 @@ export class LeaseIndex {
   readonly #distances: { readonly fromId: number; readonly distance: number }[] = [];
   /** The generations of all other leases. */
   readonly #otherIds = new Map<number, number>();
+  /** Saves searching and decoding them again. */
+  readonly #recent = new Array<LeaseRecord | undefined>(recentCount).fill(undefined);
   #lastOwnId = 0;
   #size = 0;
 
@@ -37,9 +43,11 @@ export class LeaseIndex {
 
   /** The result may be a copy, which is valid until the lease changes. */
   get(id: number): LeaseRecord | undefined {
+    const recent = this.#recent[recentAt(id)];
+    if (recent?.id === id) return recent;
     const generation = this.#otherIds.get(id) ?? this.#ownGeneration(id);
     const lease = generation === undefined ? undefined : this.#pages[this.#seek(generation)]?.get(generation);
-    return lease?.id === id ? lease : undefined;
+    return lease?.id === id ? (this.#recent[recentAt(id)] = lease) : undefined;
   }
 
   /** Its generation must be above those of all others. */
@@ -54,13 +62,14 @@ export class LeaseIndex {
     page.add(lease, stored);
     this.#reorder(page);
     this.#size++;
+    this.#recent[recentAt(id)] = lease;
     if (!lease.own || id <= this.#lastOwnId) return void this.#otherIds.set(id, generation);
     this.#lastOwnId = id;
     const distance = generation - id;
     if (this.#distances.at(-1)?.distance !== distance) this.#distances.push({ fromId: id, distance });
   }
 
-  /** The only way to change a lease that `get` has returned. */
+  /** The only way to change a lease that `get` has just returned. */
   change(lease: LeaseRecord, edit: () => void): void {
     const at = this.#seek(lease.generation);
     this.#pages[at]!.changing();
@@ -72,6 +81,7 @@ export class LeaseIndex {
   delete(lease: LeaseRecord): void {
     const at = this.#seek(lease.generation);
     this.#pages[at]!.delete(lease);
+    this.#recent[recentAt(lease.id)] = undefined;
     this.#otherIds.delete(lease.id);
     this.#size--;
     this.#tidy(at);
@@ -82,7 +92,7 @@ export class LeaseIndex {
     const page = this.#byDeadline.first!;
     const lease = page.takeEarliest();
     this.#reorder(page);
-    return lease;
+    return (this.#recent[recentAt(lease.id)] = lease);
   }
 
   /** In the order of their generations. The index may change during the iteration. */
@@ -99,6 +109,7 @@ export class LeaseIndex {
   /** No present key is a job, whatever its name. */
   forgetJobs(): void {
     this.marks.byName = false;
+    this.#recent.fill(undefined);
     for (const page of this.#pages) for (const lease of page.objects()) lease.jobs = undefined;
   }
 

@@ -1,20 +1,11 @@
 import { ByteReader } from '@coterie/kv/commands';
-import { type Page, pageBytes, PatchWriter } from '@coterie/store';
+import { type Page, pageLimits, PatchWriter } from '@coterie/store';
 import type { HeapItem } from './deadline-heap.js';
 import { encodeLease, readLease } from './lease-codec.js';
 import { keyCount, type LeaseRecord } from './lease-record.js';
 import { LeaseSlots, slotBytes } from './lease-slots.js';
-import { lengthAt, PackedLeases, type Place } from './packed-leases.js';
+import { inBase, lengthAt, PackedLeases } from './packed-leases.js';
 import type { StoredAt } from './page-reader.js';
-
-/** Local, and without effect on any result. Generated tests lower them, so that a few leases fill several pages. */
-export const pageLimits = {
-  bytes: pageBytes,
-  /** A page is encoded in one step, and each of its objects may have thousands of keys. */
-  objects: 64,
-  /** Unused bytes that a page may keep, besides those for each lease. */
-  garbageBytes: 512,
-};
 
 /** With 28 bytes of fields and a slot, a key then takes at most its name plus 100 bytes. */
 const garbagePerLease = 32;
@@ -50,6 +41,8 @@ export class LeasePage implements HeapItem {
   #slots = new LeaseSlots();
   #packed = new PackedLeases();
   #recordsJobs: boolean;
+  /** Whether every packed lease has one key, which is no job. */
+  #plain = true;
   #liveBytes = 0;
   #garbage = 0;
   /** The last result of `freeze`, until the page changes. */
@@ -116,6 +109,7 @@ export class LeasePage implements HeapItem {
 
   /** Stores a lease that has changed. */
   changed(lease: LeaseRecord): void {
+    if (!lease.own) return;
     const slot = this.#slots.seek(lease.generation);
     if (this.#slots.dueMs(slot) === Infinity) return;
     this.#clear(slot);
@@ -135,7 +129,7 @@ export class LeasePage implements HeapItem {
   /** Unpacks the lease that is due at `dueMs`, for the `ExpiryQueue`. */
   takeEarliest(): LeaseRecord {
     this.changing();
-    const slot = this.#slots.earliest();
+    const slot = this.#slots.earliest(this.dueMs);
     const lease = this.#read(slot)!;
     this.#clear(slot);
     this.#postpone(slot, Infinity);
@@ -152,19 +146,16 @@ export class LeasePage implements HeapItem {
 
   /** Copies the leases into a new base, with those of the next page if it is given. That page must then be dropped. */
   repack(next?: LeasePage): void {
-    const live = [...this.#live(), ...(next === undefined ? [] : next.#live())];
-    const base = new Uint8Array(live.reduce((sum, { bytes }) => sum + (bytes?.length ?? 0), 0));
-    [this.#slots, this.#packed] = [new LeaseSlots(), new PackedLeases()];
-    this.#slots.resize(live.length);
-    this.#liveBytes = 0;
-    for (const { generation, dueMs, bytes } of live) {
-      this.#slots.push(generation, dueMs, bytes ? this.#packed.share(base, this.#liveBytes, bytes.length) : unpacked);
-      if (bytes !== undefined) base.set(bytes, this.#liveBytes);
-      this.#liveBytes += bytes?.length ?? 0;
-    }
+    const [pages, slots] = [next === undefined ? [this] : [this, next], new LeaseSlots()];
+    const markBytes = this.#recordsJobs === this.#marks.recorded ? 0 : this.size * packedKeysMax;
+    const base = new Uint8Array(pages.reduce((sum, page) => sum + page.#liveBytes, markBytes));
+    slots.resize((this.size += next?.size ?? 0));
+    this.#liveBytes = pages.reduce((offset, page) => page.#copyTo(slots, base, offset), 0);
+    this.#plain = pages.every((page) => page.#plain);
+    [this.#slots, this.#packed] = [slots, new PackedLeases()];
+    this.#packed.base = markBytes === 0 ? base : base.slice(0, this.#liveBytes);
     for (const lease of next?.objects() ?? []) this.#objects.set(lease.generation, lease);
     this.dueMs = Math.min(this.dueMs, next?.dueMs ?? Infinity);
-    this.size = live.length;
     this.#recordsJobs = this.#marks.recorded;
     this.#garbage = 0;
   }
@@ -192,16 +183,23 @@ export class LeasePage implements HeapItem {
     return patch.finish();
   }
 
-  /** The slots of its leases, with the packed ones in the table's current format. */
-  *#live(): Generator<{ generation: number; dueMs: number; bytes: Uint8Array | undefined }> {
-    const [slots, { recorded }] = [this.#slots, this.#marks];
-    for (let slot = 0; slot < slots.count; slot++) {
-      const place = slots.place(slot);
+  /** Appends its leases, the packed ones in the table's current format. @returns the offset after them */
+  #copyTo(slots: LeaseSlots, base: Uint8Array, from: number): number {
+    const converts = this.#recordsJobs !== this.#marks.recorded;
+    let offset = from;
+    for (let slot = 0; slot < this.#slots.count; slot++) {
+      let place = this.#slots.place(slot);
       if (place === ended) continue;
-      let bytes = place === unpacked ? undefined : this.#packed.at(place);
-      if (bytes !== undefined && this.#recordsJobs !== recorded) bytes = encodeLease(this.#read(slot)!, recorded);
-      yield { generation: slots.generation(slot), dueMs: slots.dueMs(slot), bytes };
+      if (place !== unpacked) {
+        // One entry may convert a thousand pages. A plain lease only gains a zero byte, so it is not decoded.
+        const bytes = converts && !this.#plain ? encodeLease(this.#read(slot)!, true) : this.#packed.at(place);
+        base.set(bytes, offset);
+        place = inBase(offset, bytes.length + (converts && this.#plain ? 1 : 0));
+        offset += lengthAt(place);
+      }
+      slots.push(this.#slots.generation(slot), this.#slots.dueMs(slot), place);
     }
+    return offset;
   }
 
   #read(slot: number): LeaseRecord | undefined {
@@ -214,11 +212,17 @@ export class LeasePage implements HeapItem {
   }
 
   #store(slot: number, lease: LeaseRecord, stored?: StoredAt): void {
-    let place: Place = unpacked;
-    if (this.#slots.dueMs(slot) === Infinity || !isPackable(lease)) this.#objects.set(lease.generation, lease);
-    else if (stored?.base !== undefined) place = this.#packed.share(stored.base, stored.offset, stored.length);
-    else place = this.#packed.add(encodeLease(lease, this.#recordsJobs));
-    if (place !== unpacked) this.#liveBytes += lengthAt(place);
+    if (this.#slots.dueMs(slot) === Infinity || !isPackable(lease)) {
+      this.#objects.set(lease.generation, lease);
+      return this.#slots.setPlace(slot, unpacked);
+    }
+    const packed = this.#packed;
+    const place = stored?.base
+      ? inBase(stored.offset, stored.length)
+      : packed.add(encodeLease(lease, this.#recordsJobs));
+    packed.base = stored?.base ?? packed.base;
+    this.#plain &&= keyCount(lease) === 1 && lease.jobs === undefined;
+    this.#liveBytes += lengthAt(place);
     this.#slots.setPlace(slot, place);
   }
 
@@ -234,7 +238,7 @@ export class LeasePage implements HeapItem {
   #postpone(slot: number, dueMs: number): void {
     const before = this.#slots.dueMs(slot);
     this.#slots.setDueMs(slot, dueMs);
-    if (before === this.dueMs && before !== dueMs) this.dueMs = this.#slots.dueMs(this.#slots.earliest());
+    if (before === this.dueMs && before !== dueMs) this.dueMs = this.#slots.dueMs(this.#slots.earliest(before));
   }
 }
 

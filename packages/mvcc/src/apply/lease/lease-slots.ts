@@ -55,10 +55,12 @@ export class LeaseSlots {
     return low;
   }
 
-  /** The first of the slots that are due earliest. There must be a slot. */
-  earliest(): number {
-    let found = 0;
-    for (let slot = 1; slot < this.count; slot++) if (this.dueMs(slot) < this.dueMs(found)) found = slot;
-    return found;
+  /** The first of the slots that are due earliest. There must be a slot, and none is due before `fromMs`. */
+  earliest(fromMs: number): number {
+    const [numbers, end] = [this.#numbers, this.count * fields];
+    let found = 1;
+    for (let at = found, foundMs = Infinity; at < end && foundMs > fromMs; at += fields)
+      if (numbers[at]! < foundMs) foundMs = numbers[(found = at)]!;
+    return (found - 1) / fields;
   }
 }

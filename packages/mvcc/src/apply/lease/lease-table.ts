@@ -1,19 +1,12 @@
 import { invariant } from '@coterie/errors';
 import { type BinaryKey, compareKeys, corrupt, returnedKey } from '@coterie/kv/commands';
-import { type FrozenPart, type Page, PageWriter, type RevisionEvents, toPages } from '@coterie/store';
+import { type FrozenPart, type Page, pageLimits, PageWriter, type RevisionEvents, toPages } from '@coterie/store';
 import type { LeaseGrant, LeaseUsage, LeaseView } from '../txn/execution.js';
 import { entryBytes } from '../txn/record.js';
 import { ExpiryQueue } from './expiry-queue.js';
 import { FrozenLeases } from './frozen-leases.js';
 import { hasKey, withKey, withoutKey } from './key-set.js';
-import {
-  encodeLease,
-  type LeasesHead,
-  readLease,
-  readLeasesHead,
-  writeLeases,
-  writeLeasesHead,
-} from './lease-codec.js';
+import { encodeLease, type LeasesHead, readLease, readLeasesHead, writeLeasesHead } from './lease-codec.js';
 import { LeaseIndex } from './lease-index.js';
 import { attachedKeys, emptyLease, keyCount, type LeaseRecord, type LeaseStatus } from './lease-record.js';
 import { PageReader, type StoredAt } from './page-reader.js';
@@ -21,8 +14,7 @@ import { PageReader, type StoredAt } from './page-reader.js';
 /** Generated ids are above this, so that they do not collide with small ids that an application chooses. */
 export const pickedIdsAbove = 2 ** 32;
 
-/** Up to this many leases and bytes of keys are encoded at once, which takes about a millisecond. */
-const encodedAtOnceMax = 1_000;
+/** Up to this many bytes of keys are encoded at once, which takes about a millisecond. */
 const encodedKeyBytesMax = 128 * 1024;
 
 /** An expired lease, whose end the leader proposes. */
@@ -70,7 +62,7 @@ export class LeaseTable implements LeaseView {
   }
 
   encode(): Uint8Array {
-    return writeLeases(this.#head(), this.#leases.size, this.#leases.values());
+    return this.#frozen().finish();
   }
 
   /** The bytes of `encode`, in the table's own buffers. */
@@ -81,7 +73,7 @@ export class LeaseTable implements LeaseView {
   /** Like `pages`, with every generation raised by `gap`, those of future leases included. */
   shifted(gap: number): readonly Page[] {
     const [out, head] = [new PageWriter(), this.#head(gap)];
-    out.add(writeLeasesHead(head, this.count).finish());
+    out.add(writeLeasesHead(head, this.count));
     for (const lease of this.#leases.values())
       out.add(encodeLease({ ...lease, generation: lease.generation + gap }, head.recordsJobs));
     return out.finish();
@@ -89,11 +81,12 @@ export class LeaseTable implements LeaseView {
 
   /** Like `encode`, but in slices for a large table, which may change meanwhile. */
   freeze(): Uint8Array | FrozenPart {
-    return this.count <= encodedAtOnceMax && this.#keyBytes <= encodedKeyBytesMax ? this.encode() : this.#frozen();
+    const small = this.count <= pageLimits.leasesAtOnce && this.#keyBytes <= encodedKeyBytesMax;
+    return small ? this.encode() : this.#frozen();
   }
 
   #frozen(): FrozenLeases {
-    return new FrozenLeases(writeLeasesHead(this.#head(), this.count).finish(), this.#leases.freeze());
+    return new FrozenLeases(writeLeasesHead(this.#head(), this.count), this.#leases.freeze());
   }
 
   #head(gap = 0): LeasesHead {

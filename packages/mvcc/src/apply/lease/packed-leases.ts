@@ -3,39 +3,32 @@ import type { PatchWriter } from '@coterie/store';
 /** Where an encoded lease is: its offset times `lengthLimit` plus its length, negative if it is not in the base. */
 export type Place = number;
 
+/** Above the longest packed lease, which has four keys of 4 KiB. */
 const lengthLimit = 2 ** 16;
 const nothing = new Uint8Array(0);
 
-export const lengthAt = (place: Place): number => Math.abs(place) % lengthLimit;
+export const lengthAt = (place: Place): number => Math.abs(place) & (lengthLimit - 1);
+export const inBase = (offset: number, length: number): Place => offset * lengthLimit + length;
 const offsetAt = (place: Place): number => Math.floor(Math.abs(place) / lengthLimit);
 
 /** The encoded leases of one page: a base that never changes and is shared with checkpoints, and later additions. */
 export class PackedLeases {
-  #base: Uint8Array = nothing;
+  /** Set once, to a buffer that {@link canShare} accepts. */
+  base: Uint8Array = nothing;
   #added = nothing;
   #addedBytes = 0;
 
-  get base(): Uint8Array {
-    return this.#base;
-  }
-
   /** The memory that it takes. A checkpoint's patch has a copy of the additions. */
   get bytes(): number {
-    return this.#base.length + this.#added.length + this.#addedBytes;
+    return this.base.length + this.#added.length + this.#addedBytes;
   }
 
   at(place: Place): Uint8Array {
-    return (place > 0 ? this.#base : this.#added).subarray(offsetAt(place), offsetAt(place) + lengthAt(place));
+    return (place > 0 ? this.base : this.#added).subarray(offsetAt(place), offsetAt(place) + lengthAt(place));
   }
 
   canShare(base: Uint8Array): boolean {
-    return this.#base === nothing || this.#base === base;
-  }
-
-  /** Refers to a lease in a buffer that {@link canShare} has accepted. */
-  share(base: Uint8Array, offset: number, length: number): Place {
-    this.#base = base;
-    return offset * lengthLimit + length;
+    return this.base.length === 0 || this.base === base;
   }
 
   add(bytes: Uint8Array): Place {
@@ -47,7 +40,7 @@ export class PackedLeases {
       this.#added = grown;
     }
     this.#added.set(bytes, offset);
-    return -(offset * lengthLimit + bytes.length);
+    return -inBase(offset, bytes.length);
   }
 
   writeTo(patch: PatchWriter, place: Place): void {
