@@ -1,4 +1,5 @@
 import { SeededRandom } from '@coterie/raft/testing';
+import { pageLimits } from '@coterie/store';
 import { checkFinalLeases, checkFinalStates, checkLeaks } from './checks/final-checks.js';
 import { checkHistory } from './checks/history-checks.js';
 import { IdleChecks } from './checks/idle-checks.js';
@@ -27,14 +28,29 @@ import { SimWorld } from './sim-world.js';
 /** How long a healed cluster may take to serve on all members. It allows for many election timeouts and slow disks. */
 const convergeMs = 60_000;
 
+const usualPages = { ...pageLimits };
+/** With these, the few leases of a run fill several pages. */
+const smallPages = { bytes: 256, objects: 4, garbageBytes: 64, leasesAtOnce: 2 };
+
 /**
  * Runs one seed: a cluster under load and faults, then without faults, then the final checks.
  *
  * Safety is checked while all faults are active. For liveness, a majority is then healed and must serve while the other
  * failures are permanent. Then all faults stop, and all members restart and must converge. Finally, the clients'
  * history is checked against the cluster's.
+ *
+ * Odd seeds lower the process's limits for lease pages, so await each run before starting the next.
  */
 export async function runSeed(seed: number, options: SimOptions = {}): Promise<SimReport> {
+  if (seed % 2 === 1) Object.assign(pageLimits, smallPages);
+  try {
+    return await runWorld(seed, options);
+  } finally {
+    Object.assign(pageLimits, usualPages);
+  }
+}
+
+async function runWorld(seed: number, options: SimOptions): Promise<SimReport> {
   if (options.membership !== undefined) return runMembership(seed, options);
   if (options.sequence !== undefined) return runSequence(seed, options.sequence);
   if (options.operations !== undefined) return runOperations(seed, options);
