@@ -29,6 +29,7 @@ const exhaustive = [
   'packages/raft/test/core/{random-cluster,trace}.test.ts',
   'packages/store/test/{cached-scans,recent-changes,record-cache}.test.ts',
   'packages/mvcc/test/{session/exactly-once,integrity/checked-reads,lease/frozen-leases,lease/lease-property}.test.ts',
+  'packages/mvcc/test/lease/lease-pages.test.ts',
   'packages/coterie/test/{sweep/all-cells,handles/methods}.test.ts',
   'packages/client/test/{connect,read,write}-errors.test.ts',
   'packages/recipes/test/{,config/}error-paths.test.ts',

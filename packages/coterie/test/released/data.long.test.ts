@@ -1,7 +1,9 @@
 import { freePorts } from '@coterie/examples/free-ports';
-import { openStore, restoreStore, type KvStore } from '@coterie/mvcc';
+import { MvccStateMachine, openStore, restoreStore, type KvStore } from '@coterie/mvcc';
+import { openLevelStore } from '@coterie/store';
 import { execFile } from 'node:child_process';
 import fs from 'node:fs';
+import { createRequire } from 'node:module';
 import os from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
@@ -10,6 +12,7 @@ import { openPeer, restoreBackup, type Peer } from '../../src/index.js';
 import { unpack } from '@coterie/test-support/archive';
 import { describe as read, goOn } from './content.mjs';
 import { expectPast } from './past-reads.js';
+import { transferredBytes } from './transferred-bytes.js';
 import { fixture, installRelease, releases } from './released-build.mjs';
 
 // The tests read every retained revision.
@@ -140,5 +143,52 @@ describe.each(releases)('data of %s', (release) => {
     await store.close();
     const restored = await readByRelease('restore', at('restored-by-release'), backup);
     expect(restored).toMatchObject({ revision: revision + 1_000_000_000, entries, content });
+  });
+});
+
+describe('many keys with a TTL, and 0.5.0', () => {
+  let load: NodeJS.Require;
+  beforeAll(() => {
+    installRelease('84e042c', path.join(root, 'unpaged'));
+    load = createRequire(path.join(root, 'unpaged', 'program.js'));
+  });
+
+  test('a held upgrade rolls back. After the rise, 0.5.0 refuses the directory and leaves it whole', async () => {
+    const options = { name: 'a', dataDir: path.join(root, 'ttl'), cluster: { id: 'released', solo: true as const } };
+    const old = (): Promise<Peer> => load('coterie').openPeer(options);
+    const held = (): Promise<Peer> => openPeer({ ...options, featureLevelMax: 8 });
+    const leasesOf = async (peer: Peer): Promise<string> => {
+      const { entries } = await peer.range({ all: true });
+      const leases = (await peer.leases()).map(({ id, ttlMs }) => [id, ttlMs]);
+      expect(leases).toHaveLength(entries.length);
+      return JSON.stringify([entries, leases]);
+    };
+    let [expected, runs] = ['[[],[]]', 0];
+    /** Finds what the last run left, and overwrites a part of it. */
+    async function run(open: () => Promise<Peer>, level: number): Promise<void> {
+      await using peer = await open();
+      await peer.ready();
+      await vi.waitFor(() => expect(peer.status().featureLevel).toBe(level), 30_000);
+      expect(await leasesOf(peer)).toBe(expected);
+      const stride = ++runs;
+      const keys = Array.from({ length: 2_000 / stride }, (_, at) => `session/${at * stride}/`.padEnd(100, 'x'));
+      await Promise.all(keys.map((key, at) => peer.put(key, 'x', { ttlMs: 3_600_000 + at })));
+      // This writes a checkpoint.
+      await peer.compact(peer.status().revision, { physical: true });
+      expected = await leasesOf(peer);
+    }
+    for (const open of [old, held, old]) await run(open, 8);
+    await run(() => openPeer(options), 9);
+    await expect(old()).rejects.toMatchObject({ code: 'ERR_FEATURE_LEVEL' });
+    await run(() => openPeer(options), 9);
+  });
+
+  test('snapshots and backups have the same bytes at level 8', async () => {
+    const released = await transferredBytes(
+      load('@coterie/store').openLevelStore,
+      load('@coterie/mvcc').MvccStateMachine,
+    );
+    expect(await transferredBytes(openLevelStore, MvccStateMachine)).toEqual(released);
+    expect(released.backup.length).toBeGreaterThan(1_000_000);
   });
 });

@@ -2,6 +2,9 @@ import { SeededRandom } from '@coterie/raft/testing';
 import { beforeAll, expect, test } from 'vitest';
 import { CoterieError } from '@coterie/errors';
 import type { DiskStrike } from '@coterie/wal/testing';
+import { pageLimits } from '@coterie/store';
+import { tinyLimits } from '../../../store/test/fixture.js';
+import { smallPages } from '../lease/small-pages.js';
 import { Hardware, type Crash, type Loss, type Moment } from './hardware.js';
 import { Member, Promised } from './member.js';
 import { WrongRead } from './past-reads.js';
@@ -20,11 +23,16 @@ let recording: Recording;
 /** Calls of ports, and completions, of a life that nothing happens to. */
 let calls = 0;
 let completions = 0;
+/** Its checkpoints, each with the number of calls up to its end. */
+const checkpoints: { index: number; blockBytes: number; calls: number }[] = [];
 
 beforeAll(async () => {
+  Object.assign(pageLimits, smallPages(3));
   recording = await record(3, length, [20, 50]);
   const hardware = new Hardware(order, 1);
-  await live(hardware, new Promised());
+  const promised = new Promised();
+  promised.onCheckpoint = (index, blockBytes) => checkpoints.push({ index, blockBytes, calls: hardware.calls });
+  await live(hardware, promised);
   calls = hardware.calls;
   completions = hardware.completions;
 });
@@ -130,6 +138,36 @@ test('the recorded workload has all that a fault is to fall into', () => {
   expect([...truths.values()].at(-1)?.compactRevision).toBeGreaterThan(20);
   expect(calls).toBeGreaterThan(300);
 });
+
+test('the member migrates its leases itself, in several batches, and gets a snapshot at each level', () => {
+  const snapshots = recording.steps.flatMap((step) => (step.kind === 'snapshot' ? [step.meta.index] : []));
+  expect(snapshots.map((index) => recording.truths.get(index)?.featureLevel)).toEqual([8, 9]);
+  const paged = checkpoints.filter(({ blockBytes }) => blockBytes > 0);
+  expect(paged[1]!.index).toBeLessThan(snapshots[1]!);
+  expect(paged[0]!.blockBytes).toBeGreaterThan(1.5 * tinyLimits.checkpointBatchBytes!);
+});
+
+test(
+  'no fault in the migration or the next checkpoint loses a lease or leaks a block',
+  { timeout: hangMs },
+  async () => {
+    const migration = checkpoints.findIndex(({ blockBytes }) => blockBytes > 0);
+    const [from, to] = [checkpoints[migration - 1]!.calls, checkpoints[migration + 1]!.calls];
+    const random = new SeededRandom(seed);
+    const outcomes = await each(to - from, 30, (number) => {
+      const [call, when, loss] = [from + number, random.pick(moments), random.pick(losses)];
+      const code = random.pick(['EIO', 'ENOSPC'] as const);
+      return [
+        { name: `call ${call}, ${when}, ${loss}`, run: () => crash(seed + call, { call, when, loss }) },
+        {
+          name: `call ${call}, ${code}, then ${loss}`,
+          run: () => fault(seed + call, call, { kind: 'error', code }, loss),
+        },
+      ];
+    });
+    expect(outcomes.get('died')).toBeGreaterThan(0);
+  },
+);
 
 test(
   'a crash at any call of a port loses nothing acknowledged and leaves nothing half',

@@ -1,14 +1,17 @@
 import type { AppendBatch, CommittedEntry, LoadedLog } from '@coterie/raft';
 import { expect } from 'vitest';
 import { MvccStateMachine } from '../../src/machine.js';
-import { openLevelStore, type Store } from '@coterie/store';
+import { leasePages, openLevelStore, type Store } from '@coterie/store';
+import type { ModelOrderedStores } from '@coterie/store/testing';
 import { InlineWalRunner, Wal } from '@coterie/wal';
 import { applyEntry } from '../machine/apply-entry.js';
 import { VirtualClock } from '../machine/virtual-clock.js';
+import { blockKeys } from '../../../store/src/memory/stored-keys.js';
+import { hasPages } from '../../../store/src/pages/stored-pages.js';
 import { tinyLimits } from '../../../store/test/fixture.js';
 import type { Life } from './hardware.js';
 import { readPast } from './past-reads.js';
-import { cluster, entryData, keptChanges, ports, type Recording, type Step } from './recording.js';
+import { cluster, entryData, keptChanges, leasesOf, ports, type Recording, type Step } from './recording.js';
 
 type SnapshotStep = Extract<Step, { kind: 'snapshot' }>;
 
@@ -19,6 +22,8 @@ export class Promised {
   term = 0;
   /** How far a synced checkpoint was told of. */
   checkpoint = 0;
+  /** Called after each checkpoint, with the size of its blocks. */
+  onCheckpoint: ((index: number, blockBytes: number) => void) | undefined;
 }
 
 /** A member as its driver runs it: log, store and state machine of one process. */
@@ -130,6 +135,7 @@ export class Member {
     const truth = this.#recording.truths.get(index);
     expect({ state: this.#machine.stateHash(), content }).toEqual({ state: truth?.state, content: truth?.content });
     expect(this.#machine.compactRevision).toBe(truth?.compactRevision);
+    expect(leasesOf(this.#machine)).toBe(truth?.leases);
   }
 
   async #replay(): Promise<void> {
@@ -197,8 +203,22 @@ export class Member {
   #checkpointed(at: { readonly index: number; readonly term: number }): void {
     this.#promised.checkpoint = at.index;
     this.#checkpoints.push(at);
+    this.#checkBlocks();
     const previous = this.#checkpoints.at(-2);
     if (previous !== undefined) this.#wal.release(previous);
+  }
+
+  /** After a checkpoint, only its own blocks are left. A snapshot that is arriving has another directory. */
+  #checkBlocks(): void {
+    const state = this.#store.recovered();
+    const pages = hasPages(state) ? leasePages(state) : [];
+    const used = new Set(pages.flatMap(({ base, patch }) => (patch ? [base, patch] : [base])));
+    const counts = new Map<string, number>();
+    for (const { directory, key } of (this.#life.ordered as ModelOrderedStores).records())
+      counts.set(directory, (counts.get(directory) ?? 0) + Number(key.startsWith(blockKeys.start)));
+    if (![...counts.values()].includes(used.size))
+      this.failures.push(new Error(`${used.size} blocks are used, but these are stored: ${[...counts].join(' ')}`));
+    this.#promised.onCheckpoint?.(state.appliedIndex, Buffer.concat([...used]).length);
   }
 
   #append(batch: Omit<AppendBatch, 'seq' | 'mustSync'>): Promise<void> {

@@ -1,6 +1,7 @@
 import { SeededRandom } from '@coterie/raft/testing';
 import type { ClusterState, CommittedEntry, Random, SnapshotMeta } from '@coterie/raft';
-import { encodeOpenSession, encodeWrite, type WriteRequest } from '@coterie/kv/commands';
+import { encodeOpenSession, encodeWrite, featureLevels, type WriteRequest } from '@coterie/kv/commands';
+import { pickedIdsAbove } from '../../src/apply/lease/lease-table.js';
 import { MvccStateMachine } from '../../src/machine.js';
 import type { StateHash } from '../../src/apply/state/hash-chain.js';
 import { type ContentHash, openLevelStore, type Store } from '@coterie/store';
@@ -27,6 +28,8 @@ export interface Truth {
   readonly state: StateHash;
   readonly content: ContentHash;
   readonly compactRevision: number;
+  readonly featureLevel: number;
+  readonly leases: string;
 }
 
 /** A workload, and what comes out of it on a member that nothing happens to. */
@@ -54,6 +57,18 @@ export async function keptChanges(store: Store, from: number, through: number, l
   return showChanges(await life.until(allChanges(store, from, through, 700)));
 }
 
+/** Every lease with its keys and remaining time. An entry grants one at most. */
+export function leasesOf(machine: MvccStateMachine): string {
+  const ids = Array.from({ length: machine.applied().index }, (_, at) => pickedIdsAbove + 1 + at);
+  return JSON.stringify(ids.flatMap((id) => machine.lease(id) ?? []));
+}
+
+/** The entries that raise the feature level. */
+const rises = new Map<number, number>([
+  [8, featureLevels.jobRecords],
+  [34, featureLevels.leasePages],
+]);
+
 class Requests {
   readonly #random: Random;
   #sequence = 0;
@@ -65,6 +80,24 @@ class Requests {
   command(revision: number, compactRevision: number): Uint8Array {
     const sequence = ++this.#sequence;
     return encodeWrite(1, sequence, sequence, this.#request(revision, compactRevision));
+  }
+
+  /** Raises the level, or writes, renews or deletes a key with a TTL. */
+  leaseCommand(index: number): Uint8Array {
+    const sequence = ++this.#sequence;
+    return encodeWrite(1, sequence, sequence, this.#leaseRequest(index));
+  }
+
+  #leaseRequest(index: number): WriteRequest {
+    const level = rises.get(index);
+    if (level !== undefined) return { kind: 'raiseLevel', level, members: cluster.conf.voters };
+    const [key, id] = [
+      `ttl-${this.#random.nextInt(30)}-`.padEnd(30, 'x'),
+      pickedIdsAbove + this.#random.nextInt(index),
+    ];
+    if (index % 7 === 0) return { kind: 'renewLeases', leases: [{ id, generation: id }] };
+    if (index % 11 === 0) return { kind: 'revokeLease', id, generation: id };
+    return { kind: 'put', key, value: bytes('session'), prev: false, ttlMs: 60_000 };
   }
 
   #request(revision: number, compactRevision: number): WriteRequest {
@@ -114,6 +147,7 @@ export async function record(seed: number, length: number, missed: readonly numb
     else if (index !== 2)
       for (let more = random.nextInt(3); more >= 0; more--)
         commands.push(requests.command(machine.revision, machine.compactRevision));
+    if (index > 2) commands.push(requests.leaseCommand(index));
     const entry: CommittedEntry = {
       index,
       term: 1 + Math.floor(index / 20),
@@ -128,7 +162,14 @@ export async function record(seed: number, length: number, missed: readonly numb
     machine.logDurable(index);
     await life.drain();
     const content = await life.until(store.contentHash());
-    truths.set(index, { state: machine.stateHash(), content, compactRevision: machine.compactRevision });
+    const { compactRevision, featureLevel } = machine;
+    truths.set(index, {
+      state: machine.stateHash(),
+      content,
+      compactRevision,
+      featureLevel,
+      leases: leasesOf(machine),
+    });
     if (missed.includes(index)) skippedFrom ??= index;
     if (skippedFrom === undefined) steps.push({ kind: index === 2 ? 'cluster' : 'entry', entry });
     else if (checkpoint === index) {

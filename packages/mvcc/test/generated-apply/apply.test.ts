@@ -16,14 +16,14 @@ const required = [
   ...['setQuota', 'removeQuota', 'countQuota', 'raiseLevel', 'raiseRevision', 'expireLeases'],
   ...['openSession', 'touch', 'skip', 'endSession', 'closeSession', 'unreadable', 'garbage', 'postponed'],
   ...Array.from({ length: newestFeatureLevel }, (_, at) => `level ${at + 1}`),
-  ...[`rise to level ${newestFeatureLevel}`, 'equal to 0.4.0', 'stops 0.4.0'],
+  ...['rise to level 8', `rise to level ${newestFeatureLevel}`, 'equal to 0.4.0', 'stops 0.4.0', 'equal to 0.5.0'],
   ...['leaseKeys and back', 'ttlKeys and back', 'a quota and back'],
   ...['a job returns', 'a job returns past a quota', 'a key with the name of a job ends'],
 ];
 
-const Released = loadReleasedMachine();
+const released = { '0.4.0': loadReleasedMachine('34cc108'), '0.5.0': loadReleasedMachine('84e042c') };
 const failureOf = (plan: Plan, coverage?: Coverage) =>
-  runPlan(plan, Released, coverage).then(
+  runPlan(plan, released, coverage).then(
     () => undefined,
     (error: unknown) => error as Error,
   );

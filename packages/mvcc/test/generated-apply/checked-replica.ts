@@ -10,7 +10,6 @@ import {
   type WriteRequest,
 } from '@coterie/kv/commands';
 import type { CommittedEntry } from '@coterie/raft';
-import type { StoreState } from '@coterie/store';
 import { refusingQuota } from '../../src/apply/quota/refusing-quota.js';
 import { EntryApply } from '../../src/apply/state/entry-apply.js';
 import { type EntryCommand, EntryCommands } from '../../src/apply/state/entry-commands.js';
@@ -18,7 +17,7 @@ import { EntryPrefetch } from '../../src/apply/state/entry-prefetch.js';
 import { ReplicatedState } from '../../src/apply/state/replicated-state.js';
 import { noScanLimit } from '../../src/apply/state/scan-limit.js';
 import { type Context, Oracle } from './oracle.js';
-import { type Applied, ListStore, nothingSaved, type Report, reportingTo } from './replicas.js';
+import { type Applied, finished, ListStore, nothingSaved, type Report, reportingTo } from './replicas.js';
 import { check } from './same.js';
 import { limits } from './small-limits.js';
 
@@ -73,7 +72,7 @@ export class CheckedReplica {
       this.#oracle.checkState(state, store.records);
     }
     state.endEntry();
-    return { saved: { state: state.freezeSliced() as StoreState, records: store.records }, reports };
+    return { saved: { state: finished(state.freezeSliced()), records: store.records }, reports };
   }
 
   /** Runs one command, and moves the model by what it should have changed. */

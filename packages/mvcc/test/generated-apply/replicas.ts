@@ -5,7 +5,16 @@ import path from 'node:path';
 import { inRange, type KeyRange } from '@coterie/kv/commands';
 import type { CommittedEntry } from '@coterie/raft';
 import type { SessionListener } from '@coterie/session';
-import type { KeyedRecord, KeyRecord, RevisionEvents, Store, StoreHost, StoreState, Wanted } from '@coterie/store';
+import type {
+  FrozenState,
+  KeyedRecord,
+  KeyRecord,
+  RevisionEvents,
+  Store,
+  StoreHost,
+  StoreState,
+  Wanted,
+} from '@coterie/store';
 import { installRelease } from '../../../coterie/test/released/released-build.mjs';
 import { MvccStateMachine } from '../../src/machine.js';
 import { emptyImage } from '../machine/memory-store.js';
@@ -19,6 +28,10 @@ export interface Saved {
 }
 
 export const nothingSaved: Saved = { state: emptyImage.state, records: [] };
+
+export function finished({ leases, ...state }: FrozenState): StoreState {
+  return { ...state, leases: leases instanceof Uint8Array ? leases : leases.finish() };
+}
 
 /** What apply needs of a store. A warm one has everything in memory, a cold one only what prefetch promises. */
 export class ListStore {
@@ -41,7 +54,7 @@ export class ListStore {
   }
 
   save(): Saved {
-    return { state: this.#host.freeze() as StoreState, records: this.records };
+    return { state: finished(this.#host.freeze()), records: this.records };
   }
 
   recovered(): StoreState {
@@ -135,11 +148,11 @@ export function applyAfterRestart(
   return { saved: store.save(), reports };
 }
 
-/** The state machine of 0.4.0, with the same small limits. */
-export function loadReleasedMachine(): typeof MvccStateMachine {
+/** The state machine of a release, with the same small limits. */
+export function loadReleasedMachine(release: string): typeof MvccStateMachine {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-apply-'));
   try {
-    installRelease('34cc108', folder);
+    installRelease(release, folder);
     const load = createRequire(path.join(folder, 'program.js'));
     Object.assign(load('@coterie/kv/commands').replicatedLimits, smallLimits);
     return load('@coterie/mvcc').MvccStateMachine;
