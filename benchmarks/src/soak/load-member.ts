@@ -25,6 +25,12 @@ let lock: Lock | undefined;
 let skippedMs = 0;
 const clock = { now: () => performance.now() + skippedMs, setInterval, clearInterval } as PeerOptions['clock'];
 
+/** Printed if a step fails. */
+const logged: string[] = [];
+const log = (fields: object, message = ''): void =>
+  void logged.push(`${process.uptime().toFixed(1)} s: ${message} ${JSON.stringify(fields)}`);
+const logger = { debug: () => undefined, info: log, warn: log, error: log };
+
 const valueOf = (n: number): string => text.slice(n % valueBytes, (n % valueBytes) + valueBytes);
 const put = (n = randomInt(keys)) => peer.put(keyOf(n), valueOf(n), { ttlMs });
 const overwrite = () => inTurn(Math.min(keys / 2, 100_000), () => put(), callers);
@@ -34,7 +40,7 @@ const count = async (): Promise<number> =>
 
 const steps = {
   async open() {
-    peer = await openPeer({ ...options, clock, logger: false, memoryBytes: smallestBudget });
+    peer = await openPeer({ ...options, clock, logger, memoryBytes: smallestBudget });
     await peer.ready({ timeoutMs: 600_000 });
   },
   async lock() {
@@ -71,8 +77,10 @@ const steps = {
   },
 };
 
+process.once('uncaughtExceptionMonitor', () => console.error(logged.slice(-20).join('\n')));
 process.once('disconnect', () => process.exit());
 for await (const [step] of on(process, 'message') as AsyncIterable<[Step]>) {
+  log({ step }, 'starting');
   await steps[step]();
   await lock?.kv.put('fenced', step);
   process.send!('done');

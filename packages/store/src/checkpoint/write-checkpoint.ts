@@ -76,7 +76,7 @@ export interface CheckpointJob {
  * Batches wait for this member's log. Apply may run ahead of it when other members form the quorum, but the state on
  * disk must not contain entries that a crash could remove from the log.
  *
- * Free space and file descriptors are checked first. After a failed write LevelDB refuses all others, because nothing
+ * Free space and file descriptors are checked first. After a full disk LevelDB refuses all writes, because nothing
  * may follow a torn record in its log, and only a restart would help. After `ERR_NO_SPACE` nothing of the checkpoint
  * remains, and it may be retried.
  *

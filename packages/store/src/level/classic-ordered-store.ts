@@ -78,7 +78,11 @@ function storesThatRead(bytesMax: number): OrderedStores {
  * @throws CoterieError ERR_DATA_DIR_IN_USE when another process or store has the directory open; ERR_CORRUPT;
  *   ERR_NO_SPACE; ERR_STORAGE
  */
-async function openClassicOrderedStore(directory: string, bytesMax: number, bufferBytes: number): Promise<OrderedStore> {
+async function openClassicOrderedStore(
+  directory: string,
+  bytesMax: number,
+  bufferBytes: number,
+): Promise<OrderedStore> {
   let version: CheckedFiles | undefined;
   try {
     version = await retryWhileBusy(() => checkLevelFiles(directory, bytesMax));
