@@ -3,7 +3,7 @@ import type { SyncedBatches } from '../ordered/synced-batches.js';
 import { StoredPages } from '../pages/stored-pages.js';
 import { type CheckpointRecord, encodeCheckpoint, type StoredCheckpoint } from './checkpoint-record.js';
 
-/** Completes a store that was built from a snapshot or a backup. The record goes last: without it, there is no store. */
+/** Completes a store that was built from a snapshot or a backup. It exists only once its record is written. */
 export async function writeFirstCheckpoint(
   batches: SyncedBatches,
   { state, history }: CheckpointRecord,
