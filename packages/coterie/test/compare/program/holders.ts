@@ -131,6 +131,19 @@ export const holderTours: Tours = {
     );
   },
 
+  async 'createLocks: a busy lock with a local fallback'(a, b) {
+    const mutex = (app: App) => locks(app).mutex('m', { onUnavailable: 'local' });
+    const modeIn = (app: App, opts = {}) => mutex(app).run(({ mode }) => mode, opts);
+    const lock = await mutex(a).acquire();
+    await a.steps(
+      () => Promise.all([a, b].map((app) => mutex(app).tryAcquire())),
+      () => modeIn(a, soon),
+      () => modeIn(b, soon),
+      () => modeIn(b, { signal: AbortSignal.timeout(100) }),
+      () => Promise.all([modeIn(b), sleep(2 * session.ttlMs).then(() => lock.release())]),
+    );
+  },
+
   async 'createLocks: shared locks'(a, b) {
     const [own, other] = [locks(a).semaphore('s', { limit: 3 }), locks(b).semaphore('s', { limit: 3 })];
     b.consume('states', other.observe());
