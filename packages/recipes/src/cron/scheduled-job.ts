@@ -13,6 +13,7 @@ import { ofHandler, report, warn } from '../kernel/report.js';
 import { repeat, retry, type Loop } from '../kernel/retry.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { startTimer } from '../kernel/system-clock.js';
+import { TransientContext } from '../kernel/system-context.js';
 import { pauseOf } from '../kernel/pacing.js';
 import { isClosing, TaskScope } from '../kernel/task-scope.js';
 import { within } from '../kernel/waiting.js';
@@ -78,6 +79,9 @@ const sleepMsMax = 60_000;
 const writeAttempts = 32;
 /** How long `close()` waits for the store. Claims and records then continue in the background. */
 const releaseTimeoutMs = 1_000;
+
+/** The run that the calling code belongs to. */
+const currentRun = new TransientContext<Holding>();
 
 /** An action, and the state on which it was decided. */
 interface Action {
@@ -242,7 +246,8 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     let error: string | undefined;
     try {
       const { signal, token } = holding;
-      await holding.during(Promise.resolve(run({ id, scheduledAt, signal, token, kv: fencedKv(kv, holding) })));
+      const start = (): unknown => run({ id, scheduledAt, signal, token, kv: fencedKv(kv, holding) });
+      await holding.during(currentRun.run(holding, start));
     } catch (reason) {
       // A run that was stopped because this process is closing is repeated elsewhere, as after a crash.
       if (policy.again && holding.held && (holding.signal.aborted || isClosing(kv))) return holding.close();
@@ -295,11 +300,12 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     });
   }
 
-  /** A run that begins with this call is not listed yet, and so does not wait for itself. A later call waits for it. */
   async close(): Promise<void> {
     void this.#scope.close();
     const stored = Promise.allSettled([...this.#running.values(), this.#looping]);
-    await this.#stopRuns();
+    const caller = currentRun.value;
+    // A listed run may be awaiting this call, so it gets only the limited wait.
+    if (caller === undefined || !this.#running.has(caller)) await this.#stopRuns();
     await within(stored, { timeoutMs: releaseTimeoutMs }, this.#loop.clock).catch(() => undefined);
   }
 

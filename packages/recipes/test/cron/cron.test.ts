@@ -145,6 +145,27 @@ describe('a scheduled job', () => {
     await Promise.all(jobs.map((job) => job.close()));
   });
 
+  test.each([
+    ['twice, from its start', 0, 1],
+    ['after other work', 1, 1],
+    ['while another run does the same', 2, 2],
+  ])('can be closed by its own run: %s', async (_, second, runs) => {
+    const { world, work, jobs } = await setUp({ overlap: 'allow' }, '* * * * * *', ['a']);
+    const order: string[] = [];
+    work.run = async () => {
+      if (second > 0) await world.until(Date.UTC(2026, 4, 1, 12, 0, second, 500));
+      await jobs[0]!.close();
+      await jobs[0]!.close();
+      await world.until(Date.UTC(2026, 4, 1, 12, 0, 6));
+      order.push('run ends');
+    };
+    await world.pass(3_000);
+    void jobs[0]!.close().then(() => order.push('closed'));
+    await world.pass(4_000);
+    expect(order).toEqual([...Array<string>(runs).fill('run ends'), 'closed']);
+    expect((await jobs[0]!.history()).filter(({ ok }) => ok)).toHaveLength(runs);
+  });
+
   test('lets runs go on side by side', async () => {
     const { world, began, work } = await setUp({ overlap: 'allow' });
     let inside = 0;
