@@ -4,7 +4,15 @@ import { randomBytes, randomInt } from 'node:crypto';
 import { on } from 'node:events';
 import fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createLocks, openPeer, restoreBackup, type Lock, type Peer, type PeerOptions } from 'coterie';
+import {
+  createLocks,
+  openPeer,
+  restoreBackup,
+  type Lock,
+  type Peer,
+  type PeerOptions,
+  type ValueMetric,
+} from 'coterie';
 import { atOnce, inTurn } from '../growth/growth-case.js';
 import { bulkKeys, keyOf, type Load, prefix, rangeKeys } from './loads.js';
 import { smallestBudget } from './workload.js';
@@ -45,6 +53,14 @@ const steps = {
   },
   async lock() {
     lock = await createLocks(peer).mutex(`held-${process.pid}`).acquire();
+  },
+  demote: () => peer.members.demote(options.name),
+  /** Opens a member that has missed more log than the leader keeps. */
+  async 'catch up'() {
+    await steps.open();
+    await peer.get(prefix, { timeoutMs: 600_000 });
+    const { samples } = (await peer.metrics()).metrics['coterie_snapshots_total'] as ValueMetric;
+    assert.equal(samples.find(({ labels }) => labels['result'] === 'installed')?.value, 1, 'one snapshot is installed');
   },
   fill: () => inTurn(keys, put, callers),
   overwrite,

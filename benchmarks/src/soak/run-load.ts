@@ -9,12 +9,15 @@ import { aboveCeiling, ceilingOf, MemoryPeak, type MemoryTerms, smallHeap } from
 
 /** A step that takes this long is stuck. */
 const stepMsMax = 1_200_000;
+/** So that a member that was down needs a snapshot. This log is on disk. */
+const limits = { trailingEntries: 10, trailingBytes: 2 ** 18 };
 
 /** What a step adds to the formula. It lasts, because the allocator seldom returns memory to the system. */
 function termsOf(step: Step, load: Load): MemoryTerms {
   const { valueBytes } = load;
   if (step === 'ranges') return { pendingCalls: 16, callBytes: rangeKeys(load) * valueBytes };
   if (step === 'burst') return { pendingCalls: bulkKeys(load), callBytes: valueBytes };
+  if (step === 'catch up' && load.ttlMs) return { ttlKeys: 2 * load.keys };
   if (step === 'backup') return { longReaders: 1 };
   return step === 'large delete' ? { revisionBytes: bulkKeys(load) * valueBytes } : {};
 }
@@ -75,7 +78,7 @@ export async function runLoad(load: Load, folder: string, signal: AbortSignal): 
     signal.throwIfAborted();
     const cluster = { id: 'soak', ...(name === 'a' ? { peers: { a: url } } : { join: [url] }) };
     const listen = { host: '127.0.0.1', port: ports[name === 'a' ? 0 : 1]! };
-    const options = { name, cluster, listen, dataDir: path.join(folder, directory) };
+    const options = { name, cluster, listen, dataDir: path.join(folder, directory), limits };
     members.push(new Member(title, { load, options, backupFile: path.join(folder, 'backup') }));
     return members.at(-1)!;
   };
@@ -89,8 +92,12 @@ export async function runLoad(load: Load, folder: string, signal: AbortSignal): 
     await leader.run('open', 'lock');
     const joined = start('from a snapshot', 'b');
     await joined.run('open', 'lock');
-    await leader.run('count', 'burst');
-    await joined.run('count');
+    await leader.run('burst');
+    await joined.run('demote');
+    await joined.kill();
+    await leader.run('overwrite');
+    await start('lagging', 'b').run('catch up', 'lock', 'count');
+    await leader.run('count');
     await killAll();
     await start('restored', 'a', 'restored').run('restore', 'open', 'count', load.ttlMs ? 'expire' : 'lock');
     if (!load.ttlMs) await members.at(-1)!.run('large delete');

@@ -120,6 +120,7 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     this.#host = host;
     this.#store.attach({
       freeze: () => this.#state.freezeSliced(),
+      prepare: (state) => this.#state.prepare(state),
       liveBytes: () => this.liveBytes,
       checkpointed: ({ appliedIndex: index, appliedTerm: term }) => host.checkpointed({ index, term }),
       failed: (error) => this.#fail(host, error),

@@ -304,7 +304,7 @@ export class LevelStore implements Store {
     const { ordered, limits } = this.#ports;
     const store = await retry(() => ordered.open(this.#directory.orderedPath(number), limits.writeBufferBytes));
     const remove = (): Promise<void> => retry(() => this.#directory.remove(number, ordered));
-    const sink = new SnapshotImport(meta, { ...this.#ports, directory, store, remove });
+    const sink = new SnapshotImport(meta, { ...this.#ports, directory, store, remove, host: this.#host });
     this.#receiving = { number, sink };
     return sink;
   }

@@ -13,6 +13,8 @@ export interface StoreHost {
   readonly dryRun?: boolean;
   /** The state to freeze into a checkpoint, as of the last applied entry. Called between two applies. */
   freeze(): FrozenState;
+  /** Work on a received state before it is committed. Each step gets its own event-loop iteration. */
+  prepare?(state: StoreState): Iterator<unknown>;
   /** The size of all live records, as of the last applied entry. Without it, the store finds less of its garbage. */
   liveBytes?(): number | undefined;
   /** The checkpoint of this state is durable. */

@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { firstFeatureLevel } from '@coterie/kv/commands';
 import { crc32c } from '@coterie/wal';
 import { emptyManifest, type HistoryManifest, type HistorySegment } from '../history/manifest.js';
-import { joinPages, lengthOf, type Page, piecesOf, slicePages, toPages, wholePage } from '../pages/paged-bytes.js';
+import { joinPages, lengthOf, type Page, slicePages, toPages, wholePage } from '../pages/paged-bytes.js';
 import { leaseBytes, leasePages, withLeasePages } from '../pages/paged-state.js';
 import type { StoredPages } from '../pages/stored-pages.js';
 import type { StoreState } from '../types.js';
@@ -47,7 +47,7 @@ const numbersCount = 10;
 const lengthsAt = 4 + numbersCount * 8;
 const headBytes = lengthsAt + 5 * 4;
 const segmentInfoBytes = 4 * 8;
-const checksumBytes = 4;
+export const checksumBytes = 4;
 /** About a millisecond of copying and checksums. */
 const sliceBytes = 512 * 1024;
 
@@ -129,15 +129,13 @@ function encodeSegments(history: HistoryManifest): Uint8Array {
 
 /** Reads what `encodeCheckpoint` wrote. @throws CoterieError ERR_CORRUPT */
 export function decodeCheckpoint(given: Uint8Array): CheckpointRecord {
-  return decodePagedCheckpoint(toPages(given));
+  return decodePagedCheckpoint(toPages(given), crc32c(given.subarray(0, -checksumBytes)));
 }
 
-/** Like {@link decodeCheckpoint}. The leases stay in the given pages. */
-export function decodePagedCheckpoint(pages: readonly Page[]): CheckpointRecord {
+/** Like {@link decodeCheckpoint}. The leases stay in the given pages. @param crc of all bytes before the checksum */
+export function decodePagedCheckpoint(pages: readonly Page[], crc: number): CheckpointRecord {
   const part = (from: number, to: number): Uint8Array => joinPages(slicePages(pages, from, to));
   const end = lengthOf(pages) - checksumBytes;
-  let crc = 0;
-  for (const { bytes } of piecesOf(slicePages(pages, 0, end))) crc = crc32c(bytes, crc);
   if (end < headBytes || new DataView(part(end, Infinity).buffer).getUint32(0, true) !== crc)
     throw damaged('its checksum does not match');
   const view = new DataView(part(0, headBytes).buffer);

@@ -12,6 +12,7 @@ import type { OrderedStore } from '../ordered/ordered-store.js';
 import { encodeRecord } from '../memory/record-codec.js';
 import { storedKey } from '../memory/stored-keys.js';
 import { SyncedBatches } from '../ordered/synced-batches.js';
+import type { StoreHost } from '../store.js';
 import type { StoreState } from '../types.js';
 import { SnapshotContents } from './snapshot-contents.js';
 import {
@@ -33,6 +34,7 @@ export interface ImportTarget {
   readonly background: BackgroundFiles;
   readonly limits: { readonly segmentBytes: number; readonly sliceBytes: number };
   readonly defer: Defer;
+  readonly host?: Pick<StoreHost, 'prepare'> | undefined;
   /** Removes the directory. The store must be closed first. */
   readonly remove: () => Promise<void>;
 }
@@ -116,6 +118,10 @@ export class SnapshotImport implements SnapshotSink {
   async commit(): Promise<void> {
     await this.#guard(async () => {
       const state = this.#complete();
+      for (const steps = this.target.host?.prepare?.(state); steps?.next().done === false;) {
+        await nextTurn(this.target.defer);
+        if (this.#fault !== undefined) throw this.#fault;
+      }
       await this.#writer.close();
       this.#checkpoint = await writeFirstCheckpoint(this.#batches, { state, history: this.#history });
     });

@@ -1,5 +1,5 @@
 import { crc32c } from '@coterie/wal';
-import { decodePagedCheckpoint, recordSlices } from '../checkpoint/checkpoint-record.js';
+import { checksumBytes, decodePagedCheckpoint, recordSlices } from '../checkpoint/checkpoint-record.js';
 import { nextTurn, type Defer } from '../completion.js';
 import { emptyManifest } from '../history/manifest.js';
 import { PageWriter } from '../pages/paged-bytes.js';
@@ -45,6 +45,8 @@ export class StateBlockReader {
   readonly #expectedSum: number;
   #missing: number;
   #sum: number;
+  /** The record has its own checksum, which would take a second if it were computed at the end. */
+  #recordSum = 0;
 
   /** @param head begins with the block's head */
   constructor(head: Uint8Array) {
@@ -59,6 +61,7 @@ export class StateBlockReader {
     const own = bytes.subarray(0, this.#missing);
     this.#content.add(own);
     this.#sum = crc32c(own, this.#sum);
+    this.#recordSum = crc32c(own.subarray(0, Math.max(0, this.#missing - checksumBytes)), this.#recordSum);
     this.#missing -= own.length;
     return own.length;
   }
@@ -67,6 +70,6 @@ export class StateBlockReader {
   state(damaged: (why: string) => Error): StoreState | undefined {
     if (this.#missing > 0) return undefined;
     if (this.#sum !== this.#expectedSum) throw damaged('the checksum of a block does not match');
-    return decodePagedCheckpoint(this.#content.finish()).state;
+    return decodePagedCheckpoint(this.#content.finish(), this.#recordSum).state;
   }
 }

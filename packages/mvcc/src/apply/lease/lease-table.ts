@@ -17,6 +17,9 @@ export const pickedIdsAbove = 2 ** 32;
 /** Up to this many bytes of keys are encoded at once, which takes about a millisecond. */
 const encodedKeyBytesMax = 128 * 1024;
 
+/** The leases that one step of `loading` decodes. */
+const loadedAtOnceMax = 1_000;
+
 /** An expired lease, whose end the leader proposes. */
 export interface DueLease {
   readonly id: number;
@@ -44,6 +47,14 @@ export class LeaseTable implements LeaseView {
 
   /** Decodes a table that shares the pages' buffers. @throws CoterieError ERR_CORRUPT */
   static load(pages: readonly Page[]): LeaseTable {
+    for (const steps = LeaseTable.loading(pages); ;) {
+      const { value } = steps.next();
+      if (value !== undefined) return value;
+    }
+  }
+
+  /** Like `load`, in steps of a few milliseconds. */
+  static *loading(pages: readonly Page[]): Generator<undefined, LeaseTable> {
     const [table, reader] = [new LeaseTable(), new PageReader(pages)];
     if (pages.length === 0) return table;
     const { generation, recordsJobs, count } = reader.read(readLeasesHead);
@@ -56,6 +67,7 @@ export class LeaseTable implements LeaseView {
       last = lease.generation;
       table.#add(lease, reader.stored);
       for (const key of attachedKeys(lease)) table.#keyBytes += key.length;
+      if (table.count % loadedAtOnceMax === 0) yield;
     }
     if (!reader.done) throw corrupt('there are bytes after the last lease');
     return table;

@@ -43,6 +43,7 @@ export class ReplicatedState implements TxnState {
   #lookupBytesMax = Infinity;
   /** The unchanged records that this entry has looked up. Each counts once, and is read once whatever is cached. */
   #lookedUp: Map<BinaryKey, KeyRecord> | undefined;
+  readonly #prepared = new WeakMap<StoreState, LeaseTable>();
   readonly #store: Store;
   readonly #hashEvery: number;
   /** The hashes at the last indexes at which members compare, oldest first. */
@@ -155,7 +156,8 @@ export class ReplicatedState implements TxnState {
     const { times, sessions } = withoutTimes(state.sessions);
     this.#times = times;
     this.#sessions = SessionTable.decode(sessions);
-    this.#leases = LeaseTable.load(leasePages(state));
+    this.#leases = this.#prepared.get(state) ?? LeaseTable.load(leasePages(state));
+    this.#prepared.delete(state);
     this.#chain = new HashChain(state.chain);
     this.#content = new ContentSum(state.contentSum, state.keys);
     this.#appliedIndex = state.appliedIndex;
@@ -166,6 +168,12 @@ export class ReplicatedState implements TxnState {
     this.#cluster = state.cluster;
     this.#hashes = [];
     if (!this.#keepsTimes) this.#times.note(this.#logTimeMs, this.#revision);
+  }
+
+  /** Decodes a received state's leases ahead of `recover`, which would block for seconds. It changes nothing. */
+  *prepare(state: StoreState): Generator<undefined, void> {
+    if (state.featureLevel <= this.#supportedLevel)
+      this.#prepared.set(state, yield* LeaseTable.loading(leasePages(state)));
   }
 
   /** See {@link forNewHistory}. Not part of apply: only for an offline member whose log no other member will replay. */
