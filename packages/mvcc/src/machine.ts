@@ -1,10 +1,9 @@
-import { CoterieError, hasCode, invariant } from '@coterie/errors';
+import { type CoterieError, hasCode, invariant } from '@coterie/errors';
 import type {
   ClusterState,
   CommittedEntry,
   SnapshotMeta,
   SnapshotSink,
-  SnapshotSource,
   SnapshotStore,
   StateMachine,
   StateMachineHost,
@@ -24,6 +23,7 @@ import {
 } from '@coterie/kv/commands';
 import type { CallControl, EngineStream, IterateRequest, RawLease, WatchRequest } from '@coterie/kv';
 import type { MvccStateMachineOptions } from './machine-options.js';
+import { openSnapshot } from './read/open-snapshot.js';
 import { LeaseReads } from './read/lease-reads.js';
 import type { DueLease } from './apply/lease/lease-table.js';
 import { Scrub, type ScrubStep } from './integrity/scrub.js';
@@ -201,14 +201,8 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     return backupStream({ origin, state: this.#state.freezeSliced(), view, defer: this.#defer });
   }
 
-  async openSnapshot(): Promise<{ readonly meta: SnapshotMeta; readonly source: SnapshotSource }> {
-    const { state, meta, source } = await this.#store.openSnapshot();
-    const cluster = decodeCluster(state.cluster);
-    if (cluster === undefined) {
-      await source.close();
-      throw new CoterieError('ERR_STORAGE', { message: 'the checkpoint holds no cluster yet: nothing to send' });
-    }
-    return { meta: { ...meta, conf: cluster.conf }, source };
+  openSnapshot(): ReturnType<SnapshotStore['openSnapshot']> {
+    return openSnapshot(this.#store);
   }
 
   receiveSnapshot(meta: SnapshotMeta): Promise<SnapshotSink> {
@@ -346,13 +340,8 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     return this.#store.overloaded;
   }
 
-  get counts(): { readonly watches: number; readonly leases: number } {
-    return { watches: this.#hub.size, leases: this.#state.leases.count };
-  }
-
-  /** The memory of the keys with a TTL. */
-  get ttlKeyBytes(): number {
-    return this.#state.leases.packedBytes;
+  get counts(): { readonly watches: number; readonly leases: number; readonly ttlKeyBytes: number } {
+    return { watches: this.#hub.size, leases: this.#state.leases.count, ttlKeyBytes: this.#state.leases.packedBytes };
   }
 
   get memoryUse(): MemoryUse | undefined {

@@ -56,7 +56,7 @@ interface Frozen {
 
 /** A multiple of `checkpointBytes`. It exceeds the overload threshold, so that what a leader accepted is applied. */
 const throttleFactor = 3;
-/** How much the ordered store's journals may grow, as a share of `checkpointBytesMax`. Both bound the work of a start. */
+/** How much LevelDB's journals may grow, as a share of `checkpointBytesMax`. Both bound the work of a start. */
 const journalShare = 1 / 8;
 const journalBytesMin = 64 * 1024;
 

@@ -8,7 +8,7 @@ const MiB = 1024 * KiB;
 export interface StoreLimits {
   /** The budget from which {@link memoryShares} derives the sizes that have no default here; default 512 MiB. */
   readonly memoryBytes: number;
-  /** Bytes of changes in memory, or of entries in the log, that begin a checkpoint. Twice as many overload the store. */
+  /** Bytes of changes in memory, or of entries in the log, that begin a checkpoint. Twice as many are an overload. */
   readonly checkpointBytes: number;
   /**
    * How far that threshold may rise below feature level 9, and the measure for reopening LevelDB; default: a given

@@ -87,7 +87,12 @@ test.each([true, false])('a read outlasts a long shortage only in a store that i
   let failures = 1_000;
   member.world.disk.saboteur = (operation) =>
     operation === 'open' && failures-- > 0 ? { kind: 'error', code: 'EMFILE' } : undefined;
-  if (serves) timers.add = (fire) => member.world.schedule.add(() => (member.store.look!(), fire()));
+  if (serves)
+    timers.add = (fire) =>
+      member.world.schedule.add(() => {
+        member.store.look!();
+        fire();
+      });
   const [read] = await member.run(Promise.allSettled([allChanges(member.store, 2, 3)]));
   expect(read.status).toBe(serves ? 'fulfilled' : 'rejected');
 });

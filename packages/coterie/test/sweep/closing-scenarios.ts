@@ -211,7 +211,9 @@ const hookCallsLate =
     const serve = ({ kv }: App) => coterie.createSingletons(kv, session).singleton('s', methods);
     if (isServed) await b.open(() => serve(b));
     a.kv.onClose(() => run.sleep(100).then(() => order.push('flushed')));
-    a.kv.onClose(async () => order.push(await service.call('ping').catch(({ code }: coterie.CoterieError) => code)));
+    a.kv.onClose(async () =>
+      order.push(await service.call('ping').catch((error: unknown) => (error as coterie.CoterieError).code)),
+    );
     const service = serve(a);
     const expected = `${isServed ? 'pong' : 'ERR_CLOSED'},flushed`;
     return closeDuring(

@@ -18,7 +18,7 @@ type Used = 'takeDueLeases' | 'expiredSessions' | 'quotaCounts' | 'historyFrom' 
 /** What maintenance reads and proposes through: a cluster member or a single-process store. */
 export interface MaintenanceHost extends ExpiryHost {
   readonly machine: Pick<MvccStateMachine, Used> &
-    Partial<Pick<MvccStateMachine, 'look' | 'featureLevel' | 'ttlKeyBytes'>> &
+    Partial<Pick<MvccStateMachine, 'look' | 'featureLevel' | 'counts'>> &
     History;
   /** Called several times a second on a follower, to keep up with the leader's log time. */
   follow?(): void;
@@ -70,7 +70,7 @@ export class Maintenance {
     const { machine, proposer } = this.#host;
     machine.look?.();
     this.#checkpointRetry.tick();
-    this.#memoryWarning?.check(machine);
+    this.#memoryWarning?.check(machine.counts?.ttlKeyBytes, machine.featureLevel);
     const logTimeMs = this.#host.logTimeMs();
     if (logTimeMs === undefined) return;
     const expired = machine.expiredSessions(logTimeMs);

@@ -28,7 +28,7 @@ export class MemoryWarning {
     this.#nextBytes = this.#firstBytes;
   }
 
-  check({ ttlKeyBytes = 0, featureLevel = 0 }: { ttlKeyBytes?: number; featureLevel?: number }): void {
+  check(ttlKeyBytes = 0, featureLevel = 0): void {
     const paged = featureLevel >= featureLevels.leasePages;
     const bytes = ttlKeyBytes * (paged ? 1 : unpagedCopies);
     if (bytes < this.#firstBytes / repeatFactor) this.#nextBytes = this.#firstBytes;

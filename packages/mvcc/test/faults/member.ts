@@ -6,8 +6,7 @@ import type { ModelOrderedStores } from '@coterie/store/testing';
 import { InlineWalRunner, Wal } from '@coterie/wal';
 import { applyEntry } from '../machine/apply-entry.js';
 import { VirtualClock } from '../machine/virtual-clock.js';
-import { blockKeys } from '../../../store/src/memory/stored-keys.js';
-import { hasPages } from '../../../store/src/pages/stored-pages.js';
+import { blockKeys, hasPages } from '../../../store/test/page-parts.js';
 import { tinyLimits } from '../../../store/test/fixture.js';
 import type { Life } from './hardware.js';
 import { readPast } from './past-reads.js';
@@ -214,7 +213,7 @@ export class Member {
     const pages = hasPages(state) ? leasePages(state) : [];
     const used = new Set(pages.flatMap(({ base, patch }) => (patch ? [base, patch] : [base])));
     const counts = new Map<string, number>();
-    for (const { directory, key } of (this.#life.ordered as ModelOrderedStores).records())
+    for (const { directory, key } of (this.#life.ordered as unknown as Pick<ModelOrderedStores, 'records'>).records())
       counts.set(directory, (counts.get(directory) ?? 0) + Number(key.startsWith(blockKeys.start)));
     if (![...counts.values()].includes(used.size))
       this.failures.push(new Error(`${used.size} blocks are used, but these are stored: ${[...counts].join(' ')}`));

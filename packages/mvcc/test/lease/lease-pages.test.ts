@@ -1,10 +1,8 @@
 import { featureLevels, jobKey, jobOrder } from '@coterie/kv/commands';
 import { SeededRandom } from '@coterie/raft/testing';
-import { type FrozenPart, joinPages, type Page, pageLimits, withLeasePages } from '@coterie/store';
+import { type FrozenPart, joinPages, type Page, pageLimits, withLeasePages, initialState } from '@coterie/store';
 import { afterEach, expect, test } from 'vitest';
-import { initialState } from '../../../store/src/checkpoint/checkpoint-record.js';
-import { wholePage } from '../../../store/src/pages/paged-bytes.js';
-import { StoredPages } from '../../../store/src/pages/stored-pages.js';
+import { StoredPages, wholePage } from '../../../store/test/page-parts.js';
 import { LeaseTable, pickedIdsAbove } from '../../src/apply/lease/lease-table.js';
 import { checkSame } from '../generated-apply/same.js';
 import { smallPages, usualPages } from './small-pages.js';

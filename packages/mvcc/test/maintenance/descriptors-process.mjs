@@ -1,6 +1,7 @@
 // Runs out of file descriptors whenever LevelDB touches a file of some kind. Started with a low `ulimit -n`.
 import assert from 'node:assert/strict';
 import { appendFileSync, closeSync, openSync, watch } from 'node:fs';
+import { clearInterval } from 'node:timers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { openStore } from '@coterie/mvcc';
 import { classicOrderedStores, closeQuietly } from '@coterie/store';

@@ -186,7 +186,10 @@ export class Server<T extends AnyKv> {
       );
       if (!begun.succeeded) return;
       const parent = callChannel.hasSubscribers ? await handedOverTrace(kv, key) : undefined;
-      if (!this.#lead.held) return await this.#handBack(id, { method, args, by }, begun.revision);
+      if (!this.#lead.held) {
+        await this.#handBack(id, { method, args, by }, begun.revision);
+        return;
+      }
       const outcome = await this.#answer(method, args, by, gone, parent);
       // A replaced leader must not answer, because its result may be stale.
       await kv.txn(

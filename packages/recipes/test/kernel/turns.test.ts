@@ -68,7 +68,7 @@ describe('updates of one key in one process', () => {
     const steps = ['look', 'add', 'add with a lost answer', 'add elsewhere', 'answer a read'] as const;
     const length = 4;
     for (let code = 0; code < steps.length ** length; code += 1) {
-      const sequence = [...code.toString(steps.length).padStart(length, '0')].map((digit) => steps[Number(digit)]!);
+      const sequence = Array.from(code.toString(steps.length).padStart(length, '0'), (digit) => steps[Number(digit)]!);
       expect(await staleUpdates(['look', 'look', ...sequence, 'look']), sequence.join()).toBe(0);
     }
   });
@@ -89,7 +89,12 @@ describe('updates of one key in one process', () => {
   test('obey a signal that aborts just before their turn', async () => {
     const { a } = threeProcesses();
     const [stop, fn] = [new AbortController(), vi.fn()];
-    const earlier = [a.kv.update('n', () => undefined), a.kv.update('n', () => void stop.abort())];
+    const earlier = [
+      a.kv.update('n', () => undefined),
+      a.kv.update('n', (): undefined => {
+        stop.abort();
+      }),
+    ];
     const error = await failure(a.kv.update('n', fn, { signal: stop.signal }));
     await Promise.all(earlier);
     expect([error.code, fn.mock.calls]).toEqual(['ERR_ABORTED', []]);

@@ -21,7 +21,7 @@ const cookie = (ms: number) => ({ originalMaxAge: ms, expires: new Date(Date.now
 function sessions({ kv }: App, options?: CoterieStoreOptions) {
   const store = new CoterieStore(kv, options);
   return (method: 'get' | 'set' | 'touch' | 'destroy' | 'all' | 'length' | 'clear', ...args: unknown[]) =>
-    promisify(store[method].bind(store) as (...all: unknown[]) => void).apply(store, args as []) as Promise<unknown>;
+    Reflect.apply(promisify(store[method].bind(store) as () => void), store, args) as Promise<unknown>;
 }
 
 /** The keys and values as another release would find them, with their TTLs in seconds. */
@@ -134,6 +134,7 @@ export const adapterScenarios: Scenarios = {
     const root = CoterieModule.forRoot({ kv: app.kv });
     const providers = [...root.providers!, Jobs];
     const nest = app.own(
+      // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- Nest's options are a class
       await NestFactory.createApplicationContext({ ...root, providers }, { logger: false, abortOnError: false }),
     );
     const health = nest.get(CoterieHealthIndicator);
@@ -183,7 +184,12 @@ export const adapterTours: Tours = {
     await app.steps(
       () => Promise.all([undefined, 0, 20].map(async (ttl) => driver.setItem!(`ttl:${ttl}`, '', { ttl }))),
       () => stored(app),
-      () => Promise.all(['ttl:0', 'missing'].flatMap((key) => [driver.hasItem(key, {}), driver.getItem(key)])),
+      () =>
+        Promise.all(
+          ['ttl:0', 'missing']
+            .flatMap((key) => [driver.hasItem(key, {}), driver.getItem(key)])
+            .map((each) => Promise.resolve(each)),
+        ),
       () => Promise.all(many.map(async (key) => driver.setItem!(key, key, {}))),
       () => driver.getItems!(['missing', ...many].map((key) => ({ key }))),
       () => driver.getKeys('ttl:', {}),

@@ -23,7 +23,10 @@ function get(handler: ConfigHandler, url: string, method = 'GET'): Promise<unkno
   const request = Object.assign(new IncomingMessage(new Socket()), { method, url, complete: true });
   const response = new ServerResponse(request);
   let body = '';
-  const write = (chunk: string | Buffer = '') => (body += String(chunk)) !== undefined;
+  const write = (chunk: string | Buffer = '') => {
+    body += String(chunk);
+    return true;
+  };
   return new Promise((resolve) => {
     const end = (chunk?: string) => {
       write(chunk);
@@ -77,7 +80,7 @@ export const configTours: Tours = {
     client.on('n', (n, old) => b.receive('listener', [n, old]));
     await a.steps(
       () => files,
-      () => Promise.all([own.current(), client.get('n', 'default')]),
+      () => Promise.all([own.current(), Promise.resolve(client.get('n', 'default'))]),
       () => publish(a, 1),
       () => stale.set('n', 9).publish(by),
       () => publish(a, 1),

@@ -62,7 +62,7 @@ export const holderScenarios: Scenarios = {
       signal: stop.signal,
     });
     app.background('runWhileLeader', leading);
-    app.own({ close: () => Promise.all([leading, void stop.abort()]) });
+    app.own({ close: () => Promise.all([leading, (async () => stop.abort())()]) });
     app.observe(election(app).observe());
     return { call: async (id) => (await createElections(app.kv, session).election(id).campaign()).resign() };
   },

@@ -147,8 +147,8 @@ export const viewTours: Tours = {
     const statuses = () => repeat(5, () => sleep(500).then(() => own.status));
     await a.steps(
       () => sleep(250).then(statuses),
-      () => Promise.all([(isHealthy = false), statuses()]),
-      () => Promise.all([(isHealthy = true), statuses()]),
+      () => Promise.all([Promise.resolve((isHealthy = false)), statuses()]),
+      () => Promise.all([Promise.resolve((isHealthy = true)), statuses()]),
       () => own.setStatus('maintenance').then(() => sleep(50).then(() => service.pick())),
       () => own.setStatus('passing'),
       () => registry(b).register(instance('x')).then(statuses),

@@ -137,11 +137,14 @@ export class LeaseIndex {
   /** Frees a changed page's garbage. Small neighbors merge, or a few long-lived keys would each keep a page. */
   #tidy(at: number): void {
     const page = this.#pages[at]!;
-    if (page.size === 0) return this.#drop(at);
-    this.#reorder(page);
-    if (!page.isWasteful) return;
+    if (page.size === 0) this.#drop(at);
+    else this.#reorder(page);
+    if (page.size === 0 || !page.isWasteful) return;
     const neighbor = [at - 1, at + 1].find((each) => (this.#pages[each]?.fill ?? 1) + page.fill <= 1 / 2);
-    if (neighbor === undefined) return page.repack();
+    if (neighbor === undefined) {
+      page.repack();
+      return;
+    }
     const first = Math.min(at, neighbor);
     this.#pages[neighbor]!.changing();
     this.#pages[first]!.repack(this.#pages[first + 1]);

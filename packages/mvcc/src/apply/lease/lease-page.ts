@@ -214,7 +214,8 @@ export class LeasePage implements HeapItem {
   #store(slot: number, lease: LeaseRecord, stored?: StoredAt): void {
     if (this.#slots.dueMs(slot) === Infinity || !isPackable(lease)) {
       this.#objects.set(lease.generation, lease);
-      return this.#slots.setPlace(slot, unpacked);
+      this.#slots.setPlace(slot, unpacked);
+      return;
     }
     const packed = this.#packed;
     const place = stored?.base
