@@ -3,10 +3,18 @@ import { join } from 'node:path';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { crc32c } from '@coterie/wal';
 import { ClassicLevel } from 'classic-level';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
 import { LevelLogReader } from '../src/level/files/level-log.js';
 import { closeQuietly } from '../src/open-level-store.js';
+
+const disk = vi.hoisted(() => ({ hasLinks: true }));
+vi.mock('node:fs/promises', async (original) => {
+  const real = await original<{ link(from: string, to: string): Promise<void> }>();
+  const link: typeof real.link = (from, to) =>
+    disk.hasLinks ? real.link(from, to) : Promise.reject(new Error('EPERM'));
+  return { ...real, link };
+});
 
 const fresh = temporaryPaths();
 afterEach(() => vi.restoreAllMocks());
@@ -28,28 +36,62 @@ async function written() {
   return { directory, file };
 }
 
-async function expectWhole(directory: string): Promise<void> {
+async function expectWhole(directory: string, b = 'log'): Promise<void> {
   await closeQuietly(await classicOrderedStores.open(directory));
   const level = new ClassicLevel(directory);
-  expect(Object.fromEntries(await level.iterator().all())).toEqual({ b: 'log', c: 'table' });
+  expect(Object.fromEntries(await level.iterator().all())).toEqual({ b, c: 'table' });
   await level.close();
+  expect(readdirSync(directory).join()).not.toContain('kept');
 }
 
-test.skipIf(process.platform === 'win32').each([0, 2])(
-  'a log that LevelDB could not open and has deleted is written again, after %i failures',
-  async (failures) => {
-    const { directory, file } = await written();
-    const native = ClassicLevel.prototype as unknown as Record<'_open' | '_batch', (options: object) => Promise<void>>;
-    const { _open: open } = native;
-    vi.spyOn(native, '_open').mockImplementationOnce(function (this: unknown, options) {
-      rmSync(file(/\.log$/));
-      return open.call(this, options);
-    });
-    const batch = vi.spyOn(native, '_batch');
-    for (let n = 0; n < failures; n++) batch.mockRejectedValueOnce(new Error('IO error: 9.ldb: Too many open files'));
+const native = ClassicLevel.prototype as unknown as Record<'_open' | '_batch', (options: object) => Promise<void>>;
+const { _open: open } = native;
+
+/** Opens the store with a fault. A failure leaves the same files as a kill at that point. */
+async function openWith(directory: string, fault: string): Promise<void> {
+  vi.spyOn(native, '_open').mockImplementationOnce(async function (this: ClassicLevel, options) {
+    if (fault === 'dies early') throw new Error('injected');
+    const logs = readdirSync(directory).filter((name) => name.endsWith('.log'));
+    if (fault.startsWith('skips')) for (const name of logs) rmSync(join(directory, name));
+    if (!fault.endsWith('dies')) return open.call(this, options);
+    const other = new ClassicLevel(directory);
+    await other.open();
+    await other.close();
+    throw new Error('injected');
+  });
+  if (fault.endsWith('cannot write')) vi.spyOn(native, '_batch').mockRejectedValueOnce(new Error('injected'));
+  await classicOrderedStores.open(directory).then(closeQuietly, (error) => expect(String(error)).toContain('injected'));
+  vi.restoreAllMocks();
+}
+
+const faults = ['dies early', 'dies', 'skips the log', 'skips the log and dies', 'skips the log and cannot write'];
+
+describe.skipIf(process.platform === 'win32').each(faults)('after an opening that %s', (first) => {
+  test.each(faults)('and one that %s, nothing is lost', async (second) => {
+    const { directory } = await written();
+    for (const fault of [first, second]) await openWith(directory, fault);
     await expectWhole(directory);
-  },
-);
+  });
+
+  test('nothing is lost on a file system without hard links', async () => {
+    const { directory } = await written();
+    disk.hasLinks = false;
+    await openWith(directory, first).finally(() => (disk.hasLinks = true));
+    await expectWhole(directory);
+  });
+
+  test.each(['log', 'table', 'next MANIFEST'])('what an older release writes to its %s stays', async (place) => {
+    const { directory } = await written();
+    await openWith(directory, first);
+    const level = new ClassicLevel(directory);
+    await level.open();
+    await level.batch().del('a').put('b', 'newer').write();
+    if (place === 'table') await level.compactRange('\0', '\0');
+    if (place === 'next MANIFEST') await level.close().then(() => level.open());
+    await level.close();
+    await expectWhole(directory, 'newer');
+  });
+});
 
 test('a MANIFEST with the same flush twice does not abort the process', async () => {
   const { directory, file } = await written();
@@ -57,10 +99,13 @@ test('a MANIFEST with the same flush twice does not abort the process', async ()
   new LevelLogReader((record) => (edit = Buffer.from(record))).read(readFileSync(file(/^MANIFEST/)));
   // The tag of a new table, its level and its number.
   edit[edit.indexOf(Buffer.of(7, 2, 5)) + 2] = 99;
+  // No previous log, and the tag of the next file number.
+  edit[edit.indexOf(Buffer.of(9, 0, 3)) + 3] = 100;
   copyFileSync(file(/5\.ldb$/), join(directory, '000099.ldb'));
   const record = Buffer.concat([Buffer.of(0, 0, 0, 0, edit.length, 0, 1), edit]);
   const sum = crc32c(record.subarray(6));
   record.writeUInt32LE((((sum >>> 15) | (sum << 17)) + 0xa282ead8) >>> 0);
   appendFileSync(file(/^MANIFEST/), record);
+  if (process.platform !== 'win32') await openWith(directory, 'skips the log and dies');
   await expectWhole(directory);
 });

@@ -1,12 +1,13 @@
 import { readFileSync } from 'node:fs';
 import { open, truncate, type FileHandle } from 'node:fs/promises';
-import { lacksDescriptor, retryWhileBusy } from '@coterie/system';
+import { retryWhileBusy } from '@coterie/system';
 import type { BatchOperation } from 'classic-level';
 import { isOpenBlocked } from './classic-error.js';
 import type { Level } from './classic-page.js';
 import type { CheckedFiles } from './files/check-level-files.js';
 import { LevelLogReader } from './files/level-log.js';
 import { LevelReader } from './files/level-numbers.js';
+import { keepLogs, pendingLogs } from './kept-logs.js';
 
 /** How long opening waits for a busy file. Short, because a store that is really in use looks the same. */
 const openWaitMs = 2000;
@@ -14,20 +15,28 @@ const openWaitMs = 2000;
 const batchHeadBytes = 12;
 
 /**
- * LevelDB skips a log that it cannot open, and then deletes it with the checkpoints in it. So the logs are held open
- * meanwhile. On Windows, that keeps other programs from taking one exclusively. Elsewhere, it keeps a log readable for
- * which LevelDB found no file descriptor.
+ * LevelDB skips a log that it cannot open, so the logs are held open meanwhile. On Windows, that keeps other programs
+ * from taking one exclusively. Elsewhere, LevelDB may find no file descriptor, and the logs are kept and replayed.
  *
  * @param handle called only once the logs are held, because a new handle opens itself
  */
 export async function openLevel(handle: () => Level, directory: string, files?: CheckedFiles): Promise<Level> {
-  const [names, logs] = [files?.logs ?? [], [] as FileHandle[]];
+  const pending = files === undefined ? [] : pendingLogs(files);
+  const [names, logs] = [[...pending, ...(files?.logs ?? [])], [] as FileHandle[]];
   try {
     if (files?.repeatedAt !== undefined) await truncate(`${directory}/${files.name}`, files.repeatedAt);
     for (const name of names) logs.push(await retryWhileBusy(() => open(`${directory}/${name}`, 'r')));
+    const maySkip = files !== undefined && process.platform !== 'win32';
+    const discard = maySkip ? await keepLogs(directory, names, files) : undefined;
     const level = handle();
     await retryWhileBusy(() => level.open(), isOpenBlocked, openWaitMs);
-    if (process.platform !== 'win32' && !wereRead(directory, names)) await closeOnError(level, replay(level, logs));
+    try {
+      if (pending.length > 0 || (maySkip && !wereRead(directory, names))) await replay(level, logs);
+      discard?.();
+    } catch (error) {
+      await level.close();
+      throw error;
+    }
     return level;
   } finally {
     void Promise.allSettled(logs.map((log) => log.close()));
@@ -54,13 +63,6 @@ async function replay(level: Level, logs: readonly FileHandle[]): Promise<void> 
     }
   };
   for (const log of logs) new LevelLogReader(take).read(await log.readFile());
-  // The first write after opening needs no descriptor, but a compaction may have failed before it.
-  const write = (): Promise<void> => level.batch(operations, { keyEncoding: 'view', sync: true });
-  const attempt = (): Promise<void> => closeOnError(level, level.open().then(write));
-  // No deadline: this may be the only copy.
-  await retryWhileBusy(attempt, (error) => lacksDescriptor((error as Error).cause ?? error), Infinity);
-}
-
-function closeOnError(level: Level, work: Promise<void>): Promise<void> {
-  return work.catch(() => level.close().then(() => work));
+  // One batch, because any write outdates the kept logs.
+  await level.batch(operations, { keyEncoding: 'view', sync: true });
 }

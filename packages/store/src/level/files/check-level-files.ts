@@ -8,8 +8,8 @@ import { readFully, TableCheck, type LiveTable } from './table-check.js';
 /** How many bytes of the newest tables are verified before opening. Bounded, to keep startup time constant. */
 const checkedBytesMax = 16 * 1024 * 1024;
 
-/** The MANIFEST, and the names of the logs that LevelDB must replay, oldest first. */
-export type CheckedFiles = LevelManifest & { readonly logs: readonly string[] };
+/** The MANIFEST, the names of all files, and those of the logs with batches to replay, oldest first. */
+export type CheckedFiles = LevelManifest & Readonly<Record<'names' | 'logs', readonly string[]>>;
 
 /**
  * Checks LevelDB's files before it opens them, because LevelDB silently skips what it cannot read.
@@ -45,7 +45,7 @@ export async function checkLevelFiles(directory: string, readBytesMax: number): 
     if (checked < size) await readThrough(path, piece, budget.read);
     budget.read -= size;
   }
-  return Object.assign(version, { logs });
+  return Object.assign(version, { names, logs });
 }
 
 /** Verifies about the first `bytesMax` of a table. @returns the bytes verified */
@@ -133,6 +133,7 @@ async function checkLogs(directory: string, names: readonly string[], { logNumbe
     .sort((a, b) => a.number - b.number);
   if (logNumber > 0 && logs[0]?.number !== logNumber) throw corruptLevel(`log ${logNumber} is missing`);
   let torn: { readonly name: string; readonly log: LevelLog } | undefined;
+  const written: string[] = [];
   for (const { name } of logs) {
     const log = await readLog(`${directory}/${name}`);
     if (log.validAfterDefect)
@@ -140,8 +141,9 @@ async function checkLogs(directory: string, names: readonly string[], { logNumbe
     if (torn !== undefined && log.count > 0)
       throw corruptLevel(`${torn.name} is damaged at byte ${torn.log.defectAt}, and ${name} follows`);
     if (log.defectAt !== undefined) torn ??= { name, log };
+    if (log.count > 0) written.push(name);
   }
-  return logs.map(({ name }) => name);
+  return written;
 }
 
 /** Reads in pieces, because a log may hold a whole checkpoint, and a MANIFEST months of edits. */

@@ -38,6 +38,11 @@ export class LevelManifest implements LevelVersion {
    * a level overlap. LevelDB accepts no write and deletes no file after the failure, so the MANIFEST can end here.
    */
   repeatedAt: number | undefined;
+  /** The number that the next opening gives its MANIFEST. */
+  nextFile = 0;
+  /** Whether an edit shows a write since the opening that created this MANIFEST. */
+  hasWrites = false;
+  #firstSequence: number | undefined;
   #deletedAt: number | undefined;
   #added: { readonly number: number; readonly at: number } | undefined;
 
@@ -47,13 +52,18 @@ export class LevelManifest implements LevelVersion {
   /** @throws CoterieError ERR_CORRUPT */
   apply(edit: Uint8Array, at = 0): void {
     const from = new LevelReader(edit);
+    let { nextFile } = this;
     while (!from.done && this.repeatedAt === undefined) {
       switch (from.uint()) {
         case tags.logNumber:
           this.logNumber = from.uint();
           break;
         case tags.nextFile:
+          nextFile = from.uint();
+          break;
         case tags.lastSequence:
+          this.#reach(from.uint());
+          break;
         case tags.previousLog:
           from.uint();
           break;
@@ -76,6 +86,12 @@ export class LevelManifest implements LevelVersion {
           throw corruptLevel('an edit of the MANIFEST cannot be understood');
       }
     }
+    if (this.repeatedAt === undefined) this.nextFile = nextFile;
+  }
+
+  #reach(sequence: number): void {
+    this.#firstSequence ??= sequence;
+    this.hasWrites = sequence !== this.#firstSequence;
   }
 
   /** Level, number, bytes, smallest and largest key. */
