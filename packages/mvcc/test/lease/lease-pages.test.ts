@@ -143,3 +143,18 @@ test('a checkpoint writes only what changed, also after a restart', async () => 
   expect(sum(await checkpoint())).toBeLessThan(pageLimits.bytes);
   expect(Buffer.compare(joinPages(model.table.pages()), model.encode())).toBe(0);
 });
+
+test('leases with many keys are encoded in steps, and their keys only after a change', () => {
+  const model = new TableModel();
+  const ids = Array.from({ length: 8 }, () => model.grant(false, 1e6));
+  for (let nth = 0; nth < 1_600; nth++) model.put(nameOf(nth, 700), ids[nth % ids.length]);
+  let taken = 1;
+  for (const part = model.table.freeze() as FrozenPart; !part.step();) taken++;
+  expect(taken).toBeGreaterThanOrEqual(ids.length);
+  const known = new Set(model.table.pages());
+  model.nowMs++;
+  for (const id of ids) model.renew(id);
+  const changed = model.table.pages().filter((page) => !known.has(page));
+  expect(joinPages(changed).length).toBeLessThan(400);
+  expect(Buffer.compare(LeaseTable.load(model.table.pages()).encode(), model.encode())).toBe(0);
+});

@@ -4,7 +4,7 @@ import { ByteReader, ByteWriter } from '@coterie/kv/commands';
 export const pageLimits = {
   /** The usual size of a page. With 1,500,000 keys with a TTL, there are a few thousand. */
   bytes: 32 * 1024,
-  /** Leases in a page that are objects. A page is encoded in one step, and each may have thousands of keys. */
+  /** Leases in a page that are objects, and the keys that each has in that page. It is encoded in one step. */
   objects: 64,
   /** Unused bytes that a page may keep, besides those for each lease. */
   garbageBytes: 512,

@@ -76,7 +76,7 @@ export class StoredPages {
     const unwritten = leasePages(state)
       .flatMap(buffersOf)
       .filter((bytes) => !this.#blocks.has(bytes));
-    return unwritten.reduce((sum, { length }) => sum + length, 0);
+    return [...new Set(unwritten)].reduce((sum, { length }) => sum + length, 0);
   }
 
   /** Passes the state's new blocks to `put`. This object does not change, so a failed checkpoint can be retried. */

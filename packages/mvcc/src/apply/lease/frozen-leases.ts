@@ -1,4 +1,5 @@
 import { type FrozenPart, joinPages, type Page, toPages } from '@coterie/store';
+import type { PagePart } from './frozen-keys.js';
 
 /** The limits of one step, which takes about a millisecond. */
 const stepPages = 16;
@@ -8,9 +9,9 @@ const stepBytes = 128 * 1024;
 export class FrozenLeases implements FrozenPart {
   readonly #pages: Page[];
   /** The next one is last. */
-  readonly #waiting: (() => Page)[];
+  readonly #waiting: (PagePart | (() => readonly PagePart[]))[];
 
-  constructor(head: Uint8Array, pages: readonly (() => Page)[]) {
+  constructor(head: Uint8Array, pages: readonly (() => readonly PagePart[])[]) {
     this.#pages = [...toPages(head)];
     this.#waiting = pages.toReversed();
   }
@@ -22,9 +23,11 @@ export class FrozenLeases implements FrozenPart {
 
   step(): boolean {
     for (let work = 0; work < 1 && this.#waiting.length > 0;) {
-      const page = this.#waiting.pop()!();
-      this.#pages.push(page);
-      work += 1 / stepPages + (page.patch?.length ?? 0) / stepBytes;
+      const next = this.#waiting.pop()!;
+      const result = typeof next === 'function' ? next() : next;
+      if ('base' in result) this.#pages.push(result);
+      else this.#waiting.push(...result.toReversed());
+      work += 'base' in result ? (result.patch?.length ?? 0) / stepBytes : 1 / stepPages;
     }
     return this.#waiting.length === 0;
   }

@@ -24,6 +24,17 @@ export function writeLeasesHead({ generation, recordsJobs }: LeasesHead, count: 
 
 /** For checkpoints and snapshots. Its keys are included, so opening a store reads no keys. */
 export function encodeLease(lease: LeaseRecord, recordsJobs: boolean): Uint8Array {
+  return writeKeys(writeFields(lease), lease, recordsJobs).finish();
+}
+
+/** The part of {@link encodeLease} before the keys. */
+export const encodeFields = (lease: LeaseRecord): Uint8Array => writeFields(lease).finish();
+
+/** The rest of it. */
+export const encodeKeys = (lease: LeaseRecord, recordsJobs: boolean): Uint8Array =>
+  writeKeys(new ByteWriter(4096), lease, recordsJobs).finish();
+
+function writeFields(lease: LeaseRecord): ByteWriter {
   const out = new ByteWriter(128);
   out.uint(lease.id);
   out.uint(lease.generation);
@@ -32,11 +43,15 @@ export function encodeLease(lease: LeaseRecord, recordsJobs: boolean): Uint8Arra
   out.u8(lease.own ? 1 : 0);
   out.uint(lease.bytes);
   out.uint(keyCount(lease));
+  return out;
+}
+
+function writeKeys(out: ByteWriter, lease: LeaseRecord, recordsJobs: boolean): ByteWriter {
   for (const key of attachedKeys(lease)) {
     out.text(key);
     if (recordsJobs) out.u8(hasKey(lease.jobs, key) ? 1 : 0);
   }
-  return out.finish();
+  return out;
 }
 
 /** @throws CoterieError ERR_CORRUPT */

@@ -1,5 +1,5 @@
-import type { Page } from '@coterie/store';
 import { DeadlineHeap } from './deadline-heap.js';
+import type { PagePart } from './frozen-keys.js';
 import { type JobMarks, LeasePage } from './lease-page.js';
 import type { LeaseRecord } from './lease-record.js';
 import type { StoredAt } from './page-reader.js';
@@ -114,7 +114,7 @@ export class LeaseIndex {
   }
 
   /** @see LeasePage.freeze */
-  freeze(): readonly (() => Page)[] {
+  freeze(): readonly (() => readonly PagePart[])[] {
     return this.#pages.map((page) => page.freeze());
   }
 

@@ -1,7 +1,8 @@
 import { ByteReader } from '@coterie/kv/commands';
-import { type Page, pageLimits, PatchWriter } from '@coterie/store';
+import { pageLimits, PatchWriter } from '@coterie/store';
 import type { HeapItem } from './deadline-heap.js';
-import { encodeLease, readLease } from './lease-codec.js';
+import { freezeKeys, once, type PagePart } from './frozen-keys.js';
+import { encodeFields, encodeLease, readLease } from './lease-codec.js';
 import { keyCount, type LeaseRecord } from './lease-record.js';
 import { LeaseSlots, slotBytes } from './lease-slots.js';
 import { inBase, lengthAt, PackedLeases } from './packed-leases.js';
@@ -46,7 +47,7 @@ export class LeasePage implements HeapItem {
   #liveBytes = 0;
   #garbage = 0;
   /** The last result of `freeze`, until the page changes. */
-  #frozen: { readonly recordsJobs: boolean; readonly page: () => Page } | undefined;
+  #frozen: { readonly recordsJobs: boolean; readonly page: () => readonly PagePart[] } | undefined;
 
   constructor(generation: number, marks: JobMarks) {
     this.generation = generation;
@@ -161,7 +162,7 @@ export class LeasePage implements HeapItem {
   }
 
   /** The page as it is now. It is encoded at the first call of the result, or before the next change. */
-  freeze(): () => Page {
+  freeze(): () => readonly PagePart[] {
     const [earlier, recordsJobs] = [this.#frozen, this.#marks.recorded];
     if (earlier?.recordsJobs === recordsJobs) return earlier.page;
     const page = once(() => {
@@ -173,14 +174,23 @@ export class LeasePage implements HeapItem {
     return page;
   }
 
-  #encode(): Page {
-    const patch = new PatchWriter(this.#packed.base);
+  #encode(): readonly PagePart[] {
+    const parts: PagePart[] = [];
+    let patch: PatchWriter | undefined;
     for (let slot = 0; slot < this.#slots.count; slot++) {
       const place = this.#slots.place(slot);
-      if (place === unpacked) patch.insert(encodeLease(this.#read(slot)!, this.#recordsJobs));
-      else if (place !== ended) this.#packed.writeTo(patch, place);
+      if (place === ended) continue;
+      patch ??= new PatchWriter(this.#packed.base);
+      const lease = place === unpacked ? this.#read(slot) : undefined;
+      if (lease === undefined) this.#packed.writeTo(patch, place);
+      else if (keyCount(lease) <= pageLimits.objects) patch.insert(encodeLease(lease, this.#recordsJobs));
+      else {
+        patch.insert(encodeFields(lease));
+        parts.push(patch.finish(), freezeKeys(lease, this.#recordsJobs));
+        patch = undefined;
+      }
     }
-    return patch.finish();
+    return patch === undefined ? parts : [...parts, patch.finish()];
   }
 
   /** Appends its leases, the packed ones in the table's current format. @returns the offset after them */
@@ -246,13 +256,3 @@ export class LeasePage implements HeapItem {
 /** A lease without a key is about to get one, or to end. */
 const isPackable = (lease: LeaseRecord): boolean =>
   lease.own && keyCount(lease) > 0 && keyCount(lease) <= packedKeysMax;
-
-/** Releases the function after its call, and with it all that it refers to. */
-function once<T extends object>(compute: (() => T) | undefined): () => T {
-  let result: T | undefined;
-  return () => {
-    result ??= compute!();
-    compute = undefined;
-    return result;
-  };
-}

@@ -4,6 +4,7 @@ import { type FrozenPart, type Page, pageLimits, PageWriter, type RevisionEvents
 import type { LeaseGrant, LeaseUsage, LeaseView } from '../txn/execution.js';
 import { entryBytes } from '../txn/record.js';
 import { ExpiryQueue } from './expiry-queue.js';
+import { keysChanging } from './frozen-keys.js';
 import { FrozenLeases } from './frozen-leases.js';
 import { hasKey, withKey, withoutKey } from './key-set.js';
 import { encodeLease, type LeasesHead, readLease, readLeasesHead, writeLeasesHead } from './lease-codec.js';
@@ -243,6 +244,7 @@ export class LeaseTable implements LeaseView {
     invariant(lease !== undefined, 'a key comes to a lease that is there', { id });
     const isJob = this.#leases.marks.recorded ? jobs?.has(key) === true : returnedKey(key) !== undefined;
     this.#leases.change(lease, () => {
+      keysChanging(lease);
       lease.attached = withKey(lease.attached, key);
       if (isJob) lease.jobs = withKey(lease.jobs, key);
       lease.bytes += bytes;
@@ -255,6 +257,7 @@ export class LeaseTable implements LeaseView {
     invariant(lease !== undefined, 'a key leaves a lease that exists', { id });
     invariant(hasKey(lease.attached, key), 'a key leaves a lease that has it', { id });
     this.#leases.change(lease, () => {
+      keysChanging(lease);
       lease.attached = withoutKey(lease.attached, key);
       lease.jobs = withoutKey(lease.jobs, key);
       lease.bytes -= bytes;
