@@ -1,5 +1,5 @@
 import { appendFileSync, copyFileSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { crc32c } from '@coterie/wal';
 import { ClassicLevel } from 'classic-level';
@@ -44,6 +44,13 @@ async function expectWhole(directory: string, b = 'log'): Promise<void> {
   expect(readdirSync(directory).join()).not.toContain('kept');
 }
 
+function appendEdit(manifest: string, edit: Buffer): void {
+  const record = Buffer.concat([Buffer.of(0, 0, 0, 0, edit.length, 0, 1), edit]);
+  const sum = crc32c(record.subarray(6));
+  record.writeUInt32LE((((sum >>> 15) | (sum << 17)) + 0xa282ead8) >>> 0);
+  appendFileSync(manifest, record);
+}
+
 const native = ClassicLevel.prototype as unknown as Record<'_open' | '_batch', (options: object) => Promise<void>>;
 const { _open: open } = native;
 
@@ -80,6 +87,14 @@ describe.skipIf(process.platform === 'win32').each(faults)('after an opening tha
     await expectWhole(directory);
   });
 
+  test('nothing is lost if a compaction records the sequence number of a failed write', async () => {
+    const { directory, file } = await written();
+    await openWith(directory, first);
+    // The tags of the log, which stays the same, and of the last sequence number.
+    appendEdit(file(/^MANIFEST/), Buffer.of(2, parseInt(basename(file(/\.log$/))), 4, 99));
+    await expectWhole(directory);
+  });
+
   test.each(['log', 'table', 'next MANIFEST'])('what an older release writes to its %s stays', async (place) => {
     const { directory } = await written();
     await openWith(directory, first);
@@ -102,10 +117,7 @@ test('a MANIFEST with the same flush twice does not abort the process', async ()
   // No previous log, and the tag of the next file number.
   edit[edit.indexOf(Buffer.of(9, 0, 3)) + 3] = 100;
   copyFileSync(file(/5\.ldb$/), join(directory, '000099.ldb'));
-  const record = Buffer.concat([Buffer.of(0, 0, 0, 0, edit.length, 0, 1), edit]);
-  const sum = crc32c(record.subarray(6));
-  record.writeUInt32LE((((sum >>> 15) | (sum << 17)) + 0xa282ead8) >>> 0);
-  appendFileSync(file(/^MANIFEST/), record);
+  appendEdit(file(/^MANIFEST/), edit);
   if (process.platform !== 'win32') await openWith(directory, 'skips the log and dies');
   await expectWhole(directory);
 });

@@ -40,9 +40,12 @@ export class LevelManifest implements LevelVersion {
   repeatedAt: number | undefined;
   /** The number that the next opening gives its MANIFEST. */
   nextFile = 0;
-  /** Whether an edit shows a write since the opening that created this MANIFEST. */
+  /**
+   * Whether a log was flushed since the opening that created this MANIFEST. The sequence number would not prove a
+   * write, because a failed one also advances it.
+   */
   hasWrites = false;
-  #firstSequence: number | undefined;
+  #firstLog: number | undefined;
   #deletedAt: number | undefined;
   #added: { readonly number: number; readonly at: number } | undefined;
 
@@ -56,14 +59,12 @@ export class LevelManifest implements LevelVersion {
     while (!from.done && this.repeatedAt === undefined) {
       switch (from.uint()) {
         case tags.logNumber:
-          this.logNumber = from.uint();
+          this.#useLog(from.uint());
           break;
         case tags.nextFile:
           nextFile = from.uint();
           break;
         case tags.lastSequence:
-          this.#reach(from.uint());
-          break;
         case tags.previousLog:
           from.uint();
           break;
@@ -89,9 +90,10 @@ export class LevelManifest implements LevelVersion {
     if (this.repeatedAt === undefined) this.nextFile = nextFile;
   }
 
-  #reach(sequence: number): void {
-    this.#firstSequence ??= sequence;
-    this.hasWrites = sequence !== this.#firstSequence;
+  #useLog(number: number): void {
+    this.logNumber = number;
+    this.#firstLog ??= number;
+    this.hasWrites = number !== this.#firstLog;
   }
 
   /** Level, number, bytes, smallest and largest key. */
