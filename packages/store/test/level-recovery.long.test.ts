@@ -1,4 +1,5 @@
 import { appendFileSync, copyFileSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { type FileHandle, open as openFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { crc32c } from '@coterie/wal';
@@ -106,6 +107,18 @@ describe.skipIf(process.platform === 'win32').each(faults)('after an opening tha
     await level.close();
     await expectWhole(directory, 'newer');
   });
+});
+
+test.skipIf(process.platform === 'win32')('a log is durable before it is kept', async () => {
+  const { directory, file } = await written();
+  const log = await openFile(file(/\.log$/));
+  const [{ ino }, synced] = [await log.stat(), [] as object[]];
+  await log.close();
+  vi.spyOn(Object.getPrototypeOf(log) as FileHandle, 'sync').mockImplementation(async function (this: FileHandle) {
+    synced.push(await this.stat());
+  });
+  await expectWhole(directory);
+  expect(synced[0]).toMatchObject({ ino, nlink: 1 });
 });
 
 test('a MANIFEST with the same flush twice does not abort the process', async () => {

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { open, truncate, type FileHandle } from 'node:fs/promises';
-import { retryWhileBusy } from '@coterie/system';
+import { retryWhileBusy, syncFile } from '@coterie/system';
 import type { BatchOperation } from 'classic-level';
 import { isOpenBlocked } from './classic-error.js';
 import type { Level } from './classic-page.js';
@@ -27,6 +27,8 @@ export async function openLevel(handle: () => Level, directory: string, files?: 
     if (files?.repeatedAt !== undefined) await truncate(`${directory}/${files.name}`, files.repeatedAt);
     for (const name of names) logs.push(await retryWhileBusy(() => open(`${directory}/${name}`, 'r')));
     const maySkip = files !== undefined && process.platform !== 'win32';
+    // A kept log that lost its end in a power failure would be replayed over the table that has all of it.
+    if (maySkip) await Promise.all(logs.map(syncFile));
     const discard = maySkip ? await keepLogs(directory, names, files) : undefined;
     const level = handle();
     await retryWhileBusy(() => level.open(), isOpenBlocked, openWaitMs);
