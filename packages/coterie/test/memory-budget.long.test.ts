@@ -4,6 +4,7 @@ import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { openPeer, openSharedPeer, type Kv, type Peer } from '../src/index.js';
 import { openStore } from '../src/mvcc.js';
+import { RaftCore } from '../src/raft.js';
 
 const MiB = 2 ** 20;
 let dataDir: string;
@@ -68,6 +69,14 @@ test.each(Object.entries(peers))('a %s sizes its parts by the budget, and report
   expect(used['leveldb']).toBeLessThan(14 * MiB);
   expect([used['history'], used['ttl_keys'], kind === 'peer in memory' || used['leveldb']]).not.toContain(0);
   expect(await gauges(peer, 'memory_budget_bytes')).toEqual({ all: 64 * MiB });
+});
+
+// Only a follower whose apply lags reaches this limit. The core's own tests cover what happens then.
+test('a peer limits its unapplied entries by the budget', async () => {
+  const ready = vi.spyOn(RaftCore.prototype, 'ready');
+  await using peer = await peers['peer in memory']({ memoryBytes: 64 * MiB });
+  await peer.ready();
+  expect(ready.mock.contexts[0]).toHaveProperty('state.config.maxUnappliedBytes', 24 * MiB);
 });
 
 test('a store checkpoints by its budget', async () => {

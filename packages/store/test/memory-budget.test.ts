@@ -1,7 +1,8 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { memoryShares, resolveMemoryBytes } from '../src/memory-budget.js';
 import { resolveStoreLimits } from '../src/store-limits.js';
 import { World, Writer } from './fixture.js';
+import { conf, Member } from './snapshot-member.js';
 
 const MiB = 2 ** 20;
 
@@ -66,4 +67,26 @@ test.each([
   await world.crash();
   writer.adopt(await open());
   expect(await untilCheckpoint()).toBe(given.entries);
+});
+
+test("LevelDB's write buffer follows the budget, also in the store that a snapshot fills", async () => {
+  const member = new Member(1);
+  const open = vi.spyOn(member.world.ordered, 'open');
+  await member.start({ memoryBytes: 64 * MiB });
+  await member.run(member.store.receiveSnapshot({ index: 9, term: 1, size: 100, conf }));
+  expect(open.mock.calls.map((call) => call.at(1))).toEqual([4 * MiB, 4 * MiB]);
+});
+
+test('scanned spans stay within their share', async () => {
+  const scannedBytes = 4_000;
+  const member = await new Member(1).start({ scannedBytes });
+  const used: number[] = [];
+  for (let at = 10; at < 50; at++) {
+    const range = { start: `${at}a`, end: `${at}b` };
+    const pages = member.store.view().scan({ range, reverse: false, pageBytes: 400, cached: true });
+    await member.run(pages[Symbol.asyncIterator]().next());
+    used.push(member.store.memoryUse!().ranges);
+  }
+  expect(Math.max(...used)).toBeGreaterThan(scannedBytes / 2);
+  expect(Math.max(...used)).toBeLessThanOrEqual(scannedBytes);
 });
