@@ -28,7 +28,7 @@ const checkpoints: { index: number; blockBytes: number; calls: number }[] = [];
 
 beforeAll(async () => {
   Object.assign(pageLimits, smallPages(3));
-  recording = await record(3, length, [20, 50]);
+  recording = await record(3, length, [20, 54]);
   const hardware = new Hardware(order, 1);
   const promised = new Promised();
   promised.onCheckpoint = (index, blockBytes) => checkpoints.push({ index, blockBytes, calls: hardware.calls });
