@@ -31,6 +31,9 @@ const uncommittedEntriesMax = 1_024;
 /** The most entries created in one iteration, which share one append. */
 const entriesPerTurn = 8;
 
+/** The most forwarded frames that wait for an overloaded leader. They may fill half of `queueBytes`. */
+const heldFramesMax = 10_000;
+
 const accepted: SubmitResult = Object.freeze({ ok: true });
 
 export interface IntakeHost {
@@ -54,6 +57,9 @@ export class CommandIntake {
   /** Why the core refused the last proposal. */
   #refused: RefusalReason | undefined;
   #stampDue = false;
+  /** Frames that were forwarded to this leader while it was overloaded. */
+  readonly #held: Uint8Array[] = [];
+  #heldBytes = 0;
 
   constructor(host: IntakeHost) {
     this.#host = host;
@@ -73,6 +79,7 @@ export class CommandIntake {
     if (core.leader === 0) return this.#refuse('noLeader');
     if (this.#refused === 'removed') return this.#refuse('removed');
     if (this.#host.parts.overloaded?.() === true) return this.#refuse('overloaded');
+    this.#release();
     if (!this.#push(commands)) {
       return this.#refuse(this.#refused === 'quota' || this.#refused === 'transferring' ? this.#refused : 'overloaded');
     }
@@ -82,9 +89,30 @@ export class CommandIntake {
 
   /**
    * Queues commands forwarded by another member. A non-leader drops them, and the sender retries with the next leader.
+   *
+   * With a small memory budget, any burst overloads the store until a checkpoint ends. The commands wait for that. The
+   * sender learns nothing of a drop, and a lease could end while it backs off.
    */
   receiveForwarded(bytes: Uint8Array): void {
-    if (!this.#host.core.isLeader || this.#host.parts.overloaded?.() === true) return;
+    const { core, parts } = this.#host;
+    if (!core.isLeader) return;
+    if (parts.overloaded?.() !== true) {
+      this.#release();
+      this.#accept(bytes);
+    } else if (this.#held.length < heldFramesMax && this.#heldBytes + bytes.length <= parts.options.queueBytes / 2) {
+      // Copied, because a view could keep a larger buffer of the transport in memory.
+      this.#held.push(new Uint8Array(bytes));
+      this.#heldBytes += bytes.length;
+    }
+  }
+
+  #release(): void {
+    if (this.#held.length === 0 || this.#host.parts.overloaded?.() === true) return;
+    this.#heldBytes = 0;
+    for (const bytes of this.#held.splice(0)) this.#accept(bytes);
+  }
+
+  #accept(bytes: Uint8Array): void {
     let commands: readonly Uint8Array[];
     try {
       commands = decodeCommandList(bytes);
@@ -113,6 +141,7 @@ export class CommandIntake {
 
   /** Call it when waiting commands may be unblocked: an entry was applied, a transfer ended, or stamping began. */
   retry(): void {
+    this.#release();
     if (this.#queue.length > 0 || this.#stampDue) this.#host.scheduleTurn();
   }
 
@@ -133,6 +162,7 @@ export class CommandIntake {
 
   #drop(): void {
     this.#stampDue = false;
+    this.#held.length = this.#heldBytes = 0;
     this.#queue.clear();
     this.#host.parts.filter?.forget();
   }

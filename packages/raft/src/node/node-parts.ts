@@ -45,7 +45,7 @@ export interface NodeParts {
   readonly unreadable?: (index: number, error: Error) => void;
   /** Receives the core's trace events. See `CoreInit.trace`. */
   readonly trace?: Trace;
-  /** Whether the log or state machine is overloaded. Local and forwarded commands are then refused. Default: never. */
+  /** Whether the log or state machine is overloaded. Local commands are refused, forwarded ones wait. */
   readonly overloaded?: () => boolean;
   /** Detects resent commands while this member leads. Default: a leader accepts every copy. */
   readonly filter?: CommandFilter;

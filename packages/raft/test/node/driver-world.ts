@@ -111,6 +111,7 @@ export interface TestMember {
   events: RaftEvent[];
   notices: object[];
   dead: boolean;
+  overloaded?: boolean;
 }
 
 export interface WorldOptions {
@@ -184,6 +185,7 @@ export class DriverWorld {
       wall: { wallMs: () => 1_700_000_000_000 + this.time.now },
       random: this.random,
       observer: (event) => member.events.push(event),
+      overloaded: () => member.overloaded === true,
       notices: (notice) => member.notices.push(notice),
       ...(this.more.filterOf && { filter: this.more.filterOf(id) }),
     });

@@ -18,6 +18,47 @@ function lonely(seed: number, maxUncommittedBytes: number, queueBytes = 1 << 20)
   return [world, leader];
 }
 
+describe('commands that are forwarded to an overloaded leader', () => {
+  function forwarded(names: readonly string[]) {
+    const world = new DriverWorld(3, 1, { options: { queueBytes: 1_000 } });
+    const leader = world.leader();
+    world.run(1000);
+    const follower = world.members.find((each) => each !== leader)!;
+    leader.overloaded = true;
+    for (const name of names) {
+      follower.node.submit([command(name.repeat(100))]);
+      world.run(100);
+    }
+    expect(leader.machine.commands).toEqual([]);
+    const applied = () => {
+      world.run(1000);
+      return leader.machine.commands.map((each) => each[0]).join('');
+    };
+    return { world, leader, follower, applied };
+  }
+
+  it('wait for it, up to half of queueBytes', () => {
+    const { leader, applied } = forwarded(['a', 'b', 'c', 'd', 'e', 'f']);
+    leader.overloaded = false;
+    expect(applied()).toBe('abcd');
+  });
+
+  it.each(['leader', 'follower'] as const)('go before later commands of the %s', (who) => {
+    const cluster = forwarded(['a', 'b']);
+    cluster.leader.overloaded = false;
+    cluster[who].node.submit([command('c')]);
+    expect(cluster.applied()).toBe('abc');
+  });
+
+  it('are dropped with its term', () => {
+    const { world, leader, follower, applied } = forwarded(['a']);
+    leader.node.transferLeadership(follower.id);
+    world.until('transferred', () => follower.node.isLeader);
+    leader.overloaded = false;
+    expect(applied()).toBe('');
+  });
+});
+
 describe('what the core does not take now', () => {
   it('waits in order for the quota, and is told of', () => {
     const [world, leader] = lonely(1, 100);
