@@ -22,7 +22,7 @@ const usage = `npm run soak -- [WORKLOAD or LOAD…] [options]
 
   --minutes N   default 60, or 2 with --quick
   --quick       judges only counts and sizes, not CPU time or RSS; runs only the load pages by default
-  --keys N      the most keys of a load
+  --keys N      the most keys of a load; default 1000 with --quick
   --live-mib N  the live data of rolling-window and overwrites; default 48
   --cores N     the CPU time that all workloads share; default 1.5
   --out DIR     for the charts and samples; default build/soak
@@ -50,7 +50,7 @@ function parse() {
   const chosen =
     positionals.length > 0 ? [...new Set(positionals)] : [...all, ...(quick ? ['pages'] : Object.keys(loads))];
   const names = chosen.filter((name) => name in workloads);
-  const keysMax = Math.ceil(number('keys', 1e9, 1e9));
+  const keysMax = Math.ceil(number('keys', quick ? 1_000 : 1e9, 1e9));
   const sized = Object.entries(loads)
     .filter(([name]) => chosen.includes(name))
     .map(([name, load]) => ({ ...load, name, keys: Math.min(load.keys, keysMax) }));
