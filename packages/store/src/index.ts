@@ -32,7 +32,7 @@ export { checkRecord, decodeRecord, encodeRecord } from './memory/record-codec.j
 export { blockHeadBytes, decodeItems, encodeBlock, encodeItem } from './snapshot/snapshot-format.js';
 export { joinPages, pageLimits, PageWriter, PatchWriter, piecesOf, toPages } from './pages/paged-bytes.js';
 export type { Page, Piece } from './pages/paged-bytes.js';
-export { encodedState, leasePages, withLeasePages } from './pages/paged-state.js';
+export { encodedState, leasePages, takeLeasePages, withLeasePages } from './pages/paged-state.js';
 export { stateBlock, StateBlockReader, streamStateBlock } from './snapshot/state-block.js';
 export type { Store, StoreHost } from './store.js';
 export { StoreBuilder } from './store-builder.js';

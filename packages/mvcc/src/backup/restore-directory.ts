@@ -6,7 +6,7 @@ import { storageError, type Wal } from '@coterie/wal';
 import { throwIfAborted } from '@coterie/kv';
 import { encodeCluster } from '../apply/state/cluster-codec.js';
 import { drawGenerationGap, forNewHistory } from '../apply/state/new-history.js';
-import { leasePages, type StoreState, withLeasePages } from '@coterie/store';
+import { takeLeasePages, type StoreState, withLeasePages } from '@coterie/store';
 import type { BackupHeader } from './backup-format.js';
 import { readBackup, type BackupPart } from './read-backup.js';
 import { checkedBump, revisionJump } from './revision-jump.js';
@@ -151,8 +151,8 @@ function restoredState(
   random: Random,
   cluster: ClusterState | undefined,
 ): StoreState {
-  const { sessions, leases } = forNewHistory(leasePages(state), drawGenerationGap(random));
-  return withLeasePages(state, leases, {
+  const { sessions, leases } = forNewHistory(takeLeasePages(state), drawGenerationGap(random));
+  return withLeasePages(state, leases.pages(), {
     appliedIndex: at.index,
     appliedTerm: at.term,
     revision,

@@ -12,8 +12,8 @@ const shareMin = 1 / 32;
 const repeatFactor = 1.25;
 
 /**
- * Warns when keys with a TTL take half of the memory that the container has left. A member cannot refuse them, because
- * apply must give the same result on members with other containers.
+ * Warns when keys with a TTL take a third of the memory that the container has left, because a snapshot doubles them. A
+ * member cannot refuse them: apply must give the same result on members with other containers.
  */
 export class MemoryWarning {
   readonly #logger: Logger;
@@ -24,7 +24,7 @@ export class MemoryWarning {
   constructor({ memoryBytes, limitBytes }: MemorySizes, logger: Logger) {
     this.#logger = logger;
     this.#limitBytes = limitBytes;
-    this.#firstBytes = Math.max((limitBytes - runtimeBytes - memoryBytes) / 2, limitBytes * shareMin);
+    this.#firstBytes = Math.max((limitBytes - runtimeBytes - memoryBytes) / 3, limitBytes * shareMin);
     this.#nextBytes = this.#firstBytes;
   }
 

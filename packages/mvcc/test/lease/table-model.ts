@@ -59,7 +59,7 @@ export class TableModel {
   }
 
   shift(gap: number): void {
-    this.table = LeaseTable.load(this.table.shifted(gap));
+    this.table = LeaseTable.shifted(this.table.pages(), gap);
     this.#generation += gap;
     for (const lease of this.leases.values()) lease.generation += gap;
   }

@@ -115,7 +115,7 @@ export function toPages(bytes: Uint8Array): readonly Page[] {
 }
 
 /** The content of the pages, as views. */
-export function* piecesOf(pages: readonly Page[]): Generator<Piece, undefined> {
+export function* piecesOf(pages: Iterable<Page>): Generator<Piece, undefined> {
   for (const { base, patch } of pages) {
     if (patch === undefined) {
       yield { bytes: base, base };

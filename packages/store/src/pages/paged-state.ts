@@ -15,7 +15,7 @@ export function withLeasePages(
   changes?: Partial<Omit<StoreState, 'leases'>>,
 ): StoreState {
   let joined: Uint8Array | undefined;
-  const leases = { enumerable: true, get: (): Uint8Array => (joined ??= joinPages(pages)) };
+  const leases = { enumerable: true, get: (): Uint8Array => (joined ??= joinPages(leasePages(state))) };
   const state = Object.defineProperties({}, { ...Object.getOwnPropertyDescriptors(from), leases }) as StoreState;
   pagesByState.set(state, pages);
   return Object.assign(state, changes);
@@ -24,6 +24,13 @@ export function withLeasePages(
 /** The encoded leases of any state. */
 export function leasePages(state: StoreState): readonly Page[] {
   return pagesByState.get(state) ?? toPages(state.leases);
+}
+
+/** Moves the leases out of a state, so that each page can be freed once it is read. */
+export function* takeLeasePages(state: StoreState): Generator<Page> {
+  const pages = leasePages(state).toReversed();
+  pagesByState.set(state, []);
+  while (pages.length > 0) yield pages.pop()!;
 }
 
 /** The size of the encoded leases. */

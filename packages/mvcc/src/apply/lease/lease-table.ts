@@ -74,6 +74,19 @@ export class LeaseTable implements LeaseView {
     return table;
   }
 
+  /** Like `load`, with every generation raised by `gap`, those of future leases included. It keeps no given page. */
+  static shifted(pages: Iterable<Page>, gap: number): LeaseTable {
+    const [out, reader] = [new PageWriter(), new PageReader(pages)];
+    const empty = { generation: pickedIdsAbove, recordsJobs: false, count: 0 };
+    const { generation, recordsJobs, count } = reader.done ? empty : reader.read(readLeasesHead);
+    out.add(writeLeasesHead({ generation: generation + gap, recordsJobs }, count));
+    while (!reader.done) {
+      const lease = reader.read((from) => readLease(from, recordsJobs));
+      out.add(encodeLease({ ...lease, generation: lease.generation + gap }, recordsJobs));
+    }
+    return LeaseTable.load(out.finish());
+  }
+
   encode(): Uint8Array {
     return this.#frozen().finish();
   }
@@ -81,15 +94,6 @@ export class LeaseTable implements LeaseView {
   /** The bytes of `encode`, in the table's own buffers. */
   pages(): readonly Page[] {
     return this.#frozen().pages();
-  }
-
-  /** Like `pages`, with every generation raised by `gap`, those of future leases included. */
-  shifted(gap: number): readonly Page[] {
-    const [out, head] = [new PageWriter(), this.#head(gap)];
-    out.add(writeLeasesHead(head, this.count));
-    for (const lease of this.#leases.values())
-      out.add(encodeLease({ ...lease, generation: lease.generation + gap }, head.recordsJobs));
-    return out.finish();
   }
 
   /** Like `encode`, but in slices for a large table, which may change meanwhile. */
@@ -102,8 +106,8 @@ export class LeaseTable implements LeaseView {
     return new FrozenLeases(writeLeasesHead(this.#head(), this.count), this.#leases.freeze());
   }
 
-  #head(gap = 0): LeasesHead {
-    return { generation: this.#generation + gap, recordsJobs: this.#leases.marks.recorded };
+  #head(): LeasesHead {
+    return { generation: this.#generation, recordsJobs: this.#leases.marks.recorded };
   }
 
   /** The memory of the packed leases and their index, which is outside the JavaScript heap. */

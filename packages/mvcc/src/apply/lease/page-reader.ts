@@ -17,7 +17,7 @@ export class PageReader {
   readonly #pieces: Piece[] = [];
   #at = 0;
 
-  constructor(pages: readonly Page[]) {
+  constructor(pages: Iterable<Page>) {
     this.#source = piecesOf(pages);
   }
 

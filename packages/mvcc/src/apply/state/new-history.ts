@@ -21,8 +21,8 @@ export function drawGenerationGap(random: Random): number {
  * a lock entry that it had released after the state was saved.
  */
 export function forNewHistory(
-  leases: readonly Page[],
+  leases: Iterable<Page>,
   generationGap: number,
-): { readonly sessions: Uint8Array; readonly leases: readonly Page[] } {
-  return { sessions: new Uint8Array(0), leases: LeaseTable.load(leases).shifted(generationGap) };
+): { readonly sessions: Uint8Array; readonly leases: LeaseTable } {
+  return { sessions: new Uint8Array(0), leases: LeaseTable.shifted(leases, generationGap) };
 }

@@ -181,7 +181,7 @@ export class ReplicatedState implements TxnState {
     if (jump > 0) this.raiseRevision(this.#revision + jump);
     const { sessions, leases } = forNewHistory(this.#leases.pages(), generationGap);
     this.#sessions = SessionTable.decode(sessions);
-    this.#leases = LeaseTable.load(leases);
+    this.#leases = leases;
   }
 
   /** Freezes the state for a checkpoint or a backup. The leases are encoded while apply continues. */
