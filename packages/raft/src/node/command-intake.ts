@@ -79,7 +79,6 @@ export class CommandIntake {
     if (core.leader === 0) return this.#refuse('noLeader');
     if (this.#refused === 'removed') return this.#refuse('removed');
     if (this.#host.parts.overloaded?.() === true) return this.#refuse('overloaded');
-    this.#release();
     if (!this.#push(commands)) {
       return this.#refuse(this.#refused === 'quota' || this.#refused === 'transferring' ? this.#refused : 'overloaded');
     }
@@ -134,6 +133,7 @@ export class CommandIntake {
 
   /** Call it at the end of an event-loop iteration. */
   flush(): void {
+    this.#release();
     if (this.#queue.length === 0 && !this.#stampDue) return;
     if (this.#host.core.isLeader) this.#propose();
     else this.#forward();

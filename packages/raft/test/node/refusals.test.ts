@@ -43,11 +43,20 @@ describe('commands that are forwarded to an overloaded leader', () => {
     expect(applied()).toBe('abcd');
   });
 
-  it.each(['leader', 'follower'] as const)('go before later commands of the %s', (who) => {
-    const cluster = forwarded(['a', 'b']);
-    cluster.leader.overloaded = false;
-    cluster[who].node.submit([command('c')]);
-    expect(cluster.applied()).toBe('abc');
+  it("go before their sender's later commands", () => {
+    const { leader, follower, applied } = forwarded(['a', 'b']);
+    leader.overloaded = false;
+    follower.node.submit([command('c')]);
+    expect(applied()).toBe('abc');
+  });
+
+  // A paused member makes such an exception for the sessions of its clients.
+  it('stay held if the overload is lifted for one local submit', () => {
+    const { leader, applied } = forwarded(['a']);
+    leader.overloaded = false;
+    leader.node.submit([command('b')]);
+    leader.overloaded = true;
+    expect(applied()).toBe('b');
   });
 
   it('are dropped with its term', () => {
