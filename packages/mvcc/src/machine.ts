@@ -340,11 +340,11 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
     return this.#store.overloaded;
   }
 
-  get counts(): { readonly watches: number; readonly leases: number; readonly ttlKeyBytes: number } {
+  get counts(): { readonly watches: number; readonly leases: number; readonly ttlKeyBytes?: number } {
     return { watches: this.#hub.size, leases: this.#state.leases.count, ttlKeyBytes: this.#state.leases.packedBytes };
   }
 
-  get memoryUse(): MemoryUse | undefined {
+  memoryUse?(): MemoryUse | undefined {
     return this.#store.memoryUse?.();
   }
 

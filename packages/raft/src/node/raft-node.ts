@@ -197,7 +197,7 @@ export class RaftNode {
   }
 
   /** The memory of those that have arrived. */
-  get unappliedBytes(): number {
+  unappliedBytes?(): number {
     return this.#loop.core.unappliedBytes;
   }
 
