@@ -307,7 +307,7 @@ const recipes = [
     place: ['recipes/kernel/fenced-kv', 'fencedKv'],
     broken: () => (kv) => kv,
     why: 'the store does not see to it that only the holder of a lock writes',
-    seed: 181441125,
+    seed: 2,
     world: contended(['mutex', 'read-write lock']),
   },
   {
