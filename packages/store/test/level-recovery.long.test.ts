@@ -68,7 +68,9 @@ async function openWith(directory: string, fault: string): Promise<void> {
     throw new Error('injected');
   });
   if (fault.endsWith('cannot write')) vi.spyOn(native, '_batch').mockRejectedValueOnce(new Error('injected'));
-  await classicOrderedStores.open(directory).then(closeQuietly, (error) => expect(String(error)).toContain('injected'));
+  await classicOrderedStores
+    .open(directory)
+    .then(closeQuietly, (error: unknown) => expect(String(error)).toContain('injected'));
   vi.restoreAllMocks();
 }
 
