@@ -6,7 +6,7 @@ const MiB = 1024 * KiB;
 
 /** What bounds the memory, the files and the turns of one store. All of it is local: members may differ. */
 export interface StoreLimits {
-  /** The budget from which {@link memoryShares} derives the sizes that have no default here; default 512 MiB. */
+  /** The budget from which `memoryShares` derives the sizes that have no default here; default 512 MiB. */
   readonly memoryBytes: number;
   /** Bytes of changes in memory, or of entries in the log, that begin a checkpoint. Twice as many are an overload. */
   readonly checkpointBytes: number;
