@@ -65,7 +65,7 @@ const table: Readonly<Record<string, readonly Row[]>> = {
   'A second `close()` waits for a run that closed its own job.': [
     [v050, /^createCron: a run closes its job/, /^order in a$/, 'run ends; closed'],
   ],
-  '`registration.drain()` no longer throws in a hook that is older than the registration.': [
+  '`registration.drain()` works in a hook that is older than the registration.': [
     [both, closingRegistry, /^older hook of .$/, 'undefined'],
     [both, closingRegistry, /^older hook of .: ms$/, 100],
     [both, closingRegistry, /^older hook of .: (writes|commits)$/, 3],
@@ -87,7 +87,7 @@ const table: Readonly<Record<string, readonly Row[]>> = {
   // 0.5.0
   '`iterate` honors `limit`.': [[v040, /^kv: reads/, /iterate\(all, { limit: 1 }/, '1']],
   'A handle [closes in phases]': [
-    // Sessions and caches outlast the hooks, whose calls used to fail at no cost.
+    // Sessions and caches outlast the hooks, whose calls fail at no cost in that release.
     [v040, closingRecipes, /^older hook of .$/, /^(?!rejects|throws|pending|nothing)/],
     [v040, closingRecipes, /^older hook of .: ms$/, 30],
     [v040, closingRecipes, /^older hook of .: (reads|writes|commits)$/, 6],
@@ -102,7 +102,7 @@ const table: Readonly<Record<string, readonly Row[]>> = {
   'so do the `update` calls of one key in one process': [
     [v040, /^update: one key \/ (no fault|one closes) \/ 100/, /^callers$/, counted(2)],
     [v040, /^update: one key \/ gap \/ 100/, /^callers$/, counted(3)],
-    // A hook's update waits for the callers, so all of them finish. Most used to fail with ERR_CLOSED.
+    // A hook's update waits for the callers, so all of them finish. In that release, most get ERR_CLOSED.
     [v040, closingUpdates, /^(callers|\w+ hook of .|last call of b)$/, /^({changed: true[^}]*}(; |$))+$/],
     [v040, closingUpdates, /^state of b after the close$/, /value: '103'/],
     [v040, closingUpdates, /^(callers|newer hook of a|close|whole cell): commits$/, 115],

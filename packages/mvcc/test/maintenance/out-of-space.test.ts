@@ -115,7 +115,7 @@ test.each(full)(
     expect(store.overloaded).toBe(true);
     // A full disk is none that stands still: were all of them full, nobody could lead, read or add a member.
     expect(store.diskWait).toBeUndefined();
-    // What was begun took no room that it did not give back, and what was there is there.
+    // The failed attempt has freed its disk space, and the earlier data is intact.
     expect(member.histories).toEqual(named);
     const seen = await member.seen();
 
