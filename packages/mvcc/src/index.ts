@@ -35,7 +35,7 @@ export type { StoreEngine } from './local/store-engine.js';
 // ---- backup and restore
 export { backUp, type BackupOptions, type BackupReport, type BackupRequest } from './backup/back-up.js';
 export { backupVersion, type BackupHeader } from './backup/backup-format.js';
-export { checkSource, readAll, type ByteSink, type ByteSource } from './backup/byte-streams.js';
+export { checkSource, readAll, withSource, type ByteSink, type ByteSource } from './backup/byte-streams.js';
 export { readBackup, type BackupPart } from './backup/read-backup.js';
 export {
   restoreDirectory,

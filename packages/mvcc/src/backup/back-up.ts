@@ -7,7 +7,7 @@ import {
   type EngineStream,
   type Logger,
 } from '@coterie/kv';
-import { writeAll, type ByteSink } from './byte-streams.js';
+import { withSink, writeAll, type ByteSink } from './byte-streams.js';
 import type { BackupChunk } from './write-backup.js';
 
 /** How fresh a backup must be. */
@@ -32,30 +32,33 @@ export interface BackupReport {
 }
 
 /** Writes an engine's backup to the caller's stream, and ends that stream. */
-export async function backUp(
+export function backUp(
   open: (request: BackupRequest) => EngineStream<BackupChunk>,
   to: ByteSink,
   opts: BackupOptions | undefined,
   logger?: Logger,
 ): Promise<BackupReport> {
-  const control: CallControl = callControl(opts, 'backup', logger);
-  const stream = open({
-    consistency: choice(opts?.consistency, ['linearizable', 'serializable', 'lease'], 'consistency') ?? 'linearizable',
+  return withSink(to, async (writer) => {
+    const control: CallControl = callControl(opts, 'backup', logger);
+    const stream = open({
+      consistency:
+        choice(opts?.consistency, ['linearizable', 'serializable', 'lease'], 'consistency') ?? 'linearizable',
+    });
+    let revision = 0;
+    let bytes = 0;
+    const next = async (): Promise<Uint8Array | undefined> => {
+      const chunks = await stream.next();
+      if (chunks === undefined) return undefined;
+      revision = chunks[0]!.revision;
+      const joined = chunks.length === 1 ? chunks[0]!.bytes : Buffer.concat(chunks.map((chunk) => chunk.bytes));
+      bytes += joined.length;
+      return joined;
+    };
+    try {
+      await writeAll(writer, next, control);
+    } finally {
+      stream.close();
+    }
+    return { revision, bytes };
   });
-  let revision = 0;
-  let bytes = 0;
-  const next = async (): Promise<Uint8Array | undefined> => {
-    const chunks = await stream.next();
-    if (chunks === undefined) return undefined;
-    revision = chunks[0]!.revision;
-    const joined = chunks.length === 1 ? chunks[0]!.bytes : Buffer.concat(chunks.map((chunk) => chunk.bytes));
-    bytes += joined.length;
-    return joined;
-  };
-  try {
-    await writeAll(to, next, control);
-  } finally {
-    stream.close();
-  }
-  return { revision, bytes };
 }

@@ -1,5 +1,5 @@
 import { CoterieError, invalid } from '@coterie/errors';
-import type { Readable, Writable } from 'node:stream';
+import { finished, type Readable, type Writable } from 'node:stream';
 import type { ReadableStream, WritableStream } from 'node:stream/web';
 import { isBytes, onceAborted, throwIfAborted } from '@coterie/kv';
 import { clearTimeout, setTimeout, timeoutSignal } from '@coterie/system';
@@ -13,27 +13,63 @@ export type ByteSink = Writable | WritableStream<Uint8Array>;
 export type ByteSource = Readable | ReadableStream<Uint8Array>;
 
 /** Writes to a sink in chunks. Each call resolves when the sink is ready for more. */
-interface SinkWriter {
+export interface SinkWriter {
   write(chunk: Uint8Array): Promise<unknown>;
-  /** Resolves when the sink has flushed everything. */
+  /** Resolves when the sink has flushed everything, and has closed if it does that by itself. */
   end(): Promise<unknown>;
   abort(error: Error): void;
 }
 
 /**
- * Writes chunks to the caller's sink with backpressure, and ends it.
+ * Owns the caller's sink during `work`. On any failure the sink is destroyed, so that partial output is not mistaken for
+ * a complete file. Call it before any other check: an error of a stream without a listener ends the process.
  *
- * On any failure, including an abort or a minute without progress, the sink is destroyed, so that partial output is not
- * mistaken for a complete file.
+ * @throws CoterieError ERR_INVALID_ARGUMENT; the errors of `work`
+ */
+export async function withSink<T>(sink: ByteSink, work: (writer: SinkWriter) => Promise<T>): Promise<T> {
+  const writer = writerOf(sink);
+  try {
+    return await work(writer);
+  } catch (error) {
+    writer.abort(error as Error);
+    throw error;
+  }
+}
+
+/** Like {@link withSink}, for a source. Ending its iteration would not release one that is unread or has stalled. */
+export async function withSource<T>(
+  source: ByteSource,
+  work: (chunks: AsyncIterable<Uint8Array>) => Promise<T>,
+): Promise<T> {
+  checkSource(source);
+  const given = source as Partial<Readable & ReadableStream<Uint8Array> & { method: unknown }>;
+  if (given.locked === true) throw invalid('from', 'is locked by another reader');
+  // The stream keeps its error for the first read.
+  given.on?.('error', () => undefined);
+  const reader = given.getReader?.();
+  const next = (): Promise<IteratorResult<Uint8Array>> => reader!.read() as Promise<IteratorResult<Uint8Array>>;
+  try {
+    return await work(reader ? { [Symbol.asyncIterator]: () => ({ next }) } : source);
+  } catch (error) {
+    reader?.cancel(error).catch(() => undefined);
+    // A request to an HTTP server shares its socket with the response, which may have to report the error.
+    if (typeof given.method !== 'string') given.destroy?.();
+    throw error;
+  } finally {
+    reader?.releaseLock();
+  }
+}
+
+/**
+ * Writes chunks to a sink with backpressure, and ends it. A minute without progress is a failure.
  *
  * @throws CoterieError ERR_STORAGE for an error of the sink, ERR_TIMEOUT, ERR_ABORTED; the errors of `next`
  */
 export async function writeAll(
-  sink: ByteSink,
+  sinkWriter: SinkWriter,
   next: () => Promise<Uint8Array | undefined>,
   control: { readonly signal?: AbortSignal | undefined; readonly timeoutMs?: number | undefined },
 ): Promise<void> {
-  const sinkWriter = writerOf(sink);
   const timeouts = new StepTimeouts(control);
   try {
     for (;;) {
@@ -42,9 +78,6 @@ export async function writeAll(
       await timeouts.wait(sinkStep(sinkWriter.write(chunk)), stallMs);
     }
     await timeouts.wait(sinkStep(sinkWriter.end()), stallMs);
-  } catch (error) {
-    sinkWriter.abort(error as Error);
-    throw error;
   } finally {
     timeouts.close();
   }
@@ -111,10 +144,14 @@ function nodeWriter(sink: Writable): SinkWriter {
     fault ??= error;
     failed?.(error);
   };
-  sink.on('error', onError);
-  sink.on('close', () => onError(new Error('the stream closed before the backup was complete')));
+  // A file can still fail when it closes. The listeners stay, so that no later error is unhandled.
+  const complete = new Promise<void>((resolve) => {
+    finished(sink, { readable: false }, (error) => (error ? onError(error) : resolve()));
+  });
   const step = (begin: (done: () => void) => void): Promise<void> =>
     new Promise((resolve, reject) => {
+      // Node.js reports a destroyed stream as finished if it is ended before its `close` event.
+      if (sink.destroyed) fault ??= sink.errored ?? new Error('the stream closed before the backup was complete');
       if (fault !== undefined) {
         reject(fault);
         return;
@@ -133,7 +170,8 @@ function nodeWriter(sink: Writable): SinkWriter {
       }),
     end: () =>
       step((done) => {
-        sink.end(done);
+        sink.end((error?: Error | null) => error && onError(error));
+        void complete.then(done);
       }),
     abort: (error) => {
       sink.destroy(error);

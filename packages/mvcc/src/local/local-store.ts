@@ -83,7 +83,10 @@ export class LocalStore extends KvHandle implements KvStore {
   }
 
   async backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport> {
-    this.lifecycle.assertOpen();
-    return this.hold.during(backUp((request) => this.#parts.engine.backup(request), to, opts, this.#parts.logger));
+    const open: Parameters<typeof backUp>[0] = (request) => {
+      this.lifecycle.assertOpen();
+      return this.#parts.engine.backup(request);
+    };
+    return this.hold.during(backUp(open, to, opts, this.#parts.logger));
   }
 }

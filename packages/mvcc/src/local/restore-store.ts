@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { checkSource, readAll, type ByteSource } from '../backup/byte-streams.js';
+import { readAll, withSource, type ByteSource } from '../backup/byte-streams.js';
 import { restoreDirectory, type RestoreReport } from '../backup/restore-directory.js';
 import { DataDir } from '../data-dir/data-dir.js';
 import { diskPorts, type DataDirPorts } from '../data-dir/data-dir-ports.js';
@@ -27,11 +27,13 @@ export interface RestoreStoreOptions extends CallOptions {
  *   truncated or modified backup; ERR_STORAGE, ERR_TIMEOUT, ERR_ABORTED
  */
 export async function restoreStore(from: ByteSource, options: RestoreStoreOptions): Promise<RestoreReport> {
-  if (!isPlainObject(options)) throw invalid('options', `must be an object, not ${kindOf(options)}`);
-  const { dir, bumpRevisions, signal, timeoutMs } = options;
-  if (typeof dir !== 'string' || dir === '' || dir.includes('\0'))
-    throw invalid('dir', 'must be the path of a directory');
-  return restoreStoreAt(from, diskPorts(dir, undefined), { bumpRevisions, signal, timeoutMs });
+  return withSource(from, (chunks) => {
+    if (!isPlainObject(options)) throw invalid('options', `must be an object, not ${kindOf(options)}`);
+    const { dir, bumpRevisions, signal, timeoutMs } = options;
+    if (typeof dir !== 'string' || dir === '' || dir.includes('\0'))
+      throw invalid('dir', 'must be the path of a directory');
+    return restoreStoreAt(chunks, diskPorts(dir, undefined), { bumpRevisions, signal, timeoutMs });
+  });
 }
 
 /** As {@link restoreStore}, on given disks. */
@@ -40,7 +42,6 @@ export async function restoreStoreAt(
   ports: DataDirPorts,
   options: Omit<RestoreStoreOptions, 'dir'>,
 ): Promise<RestoreReport> {
-  checkSource(from);
   const control = callControl({ signal: options.signal, timeoutMs: options.timeoutMs });
   const identity = freshLocalIdentity(systemRandom);
   return restoreDirectory({

@@ -130,8 +130,11 @@ export class PeerHandle extends KvHandle implements Peer {
   }
 
   async backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport> {
-    this.lifecycle.assertOpen();
-    return this.hold.during(backUp((request) => this.#parts.engine.backup(request), to, opts, this.#parts.kv?.logger));
+    const open: Parameters<typeof backUp>[0] = (request) => {
+      this.lifecycle.assertOpen();
+      return this.#parts.engine.backup(request);
+    };
+    return this.hold.during(backUp(open, to, opts, this.#parts.kv?.logger));
   }
 
   async metrics(opts?: CallOptions): Promise<PeerMetrics> {

@@ -6,6 +6,7 @@ import {
   diskPorts,
   readAll,
   restoreDirectory,
+  withSource,
   type ByteSource,
   type DataDirPorts,
   type RestoreOwner,
@@ -51,12 +52,14 @@ export interface RestoreOptions extends CallOptions {
  *   truncated or modified backup; ERR_STORAGE, ERR_TIMEOUT, ERR_ABORTED
  */
 export async function restoreBackup(from: ByteSource, options: RestoreOptions): Promise<RestoreReport> {
-  if (typeof options !== 'object' || options === null) throw invalid('options', 'must be an object');
-  const { dataDir } = options;
-  if (typeof dataDir !== 'string' || dataDir === '' || dataDir.includes('\0')) {
-    throw invalid('dataDir', 'must be the path of a directory');
-  }
-  return restoreBackupAt(from, diskPorts(dataDir, undefined), { random: systemRandom, wall: systemWall }, options);
+  return withSource(from, (chunks) => {
+    if (typeof options !== 'object' || options === null) throw invalid('options', 'must be an object');
+    const { dataDir } = options;
+    if (typeof dataDir !== 'string' || dataDir === '' || dataDir.includes('\0')) {
+      throw invalid('dataDir', 'must be the path of a directory');
+    }
+    return restoreBackupAt(chunks, diskPorts(dataDir, undefined), { random: systemRandom, wall: systemWall }, options);
+  });
 }
 
 /** Like {@link restoreBackup}, on the given ports. */
