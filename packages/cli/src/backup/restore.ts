@@ -14,10 +14,6 @@ import { environment } from '../system-process.js';
 import { withBackup } from './backup-source.js';
 import { keysText } from './verify.js';
 
-/** A member that first starts without a list keeps a list of one, and refuses members that have a longer one. */
-const moreMembers =
-  'For more members, give all the same --peers from the first start, or start the others with --join.';
-
 export const restore: Command = async ({ operands: [file = ''], options, out, script }) => {
   const settings = await serveSettings(options);
   const name = settings.text('name') ?? defaultName;
@@ -35,8 +31,11 @@ export const restore: Command = async ({ operands: [file = ''], options, out, sc
     const list = peers === undefined ? '' : ` --peers ${shellWord(settings.list('peers')!.join(','))}`;
     const place = `--name ${name} --cluster ${id} --data-dir=${shellWord(dataDir)}`;
     const text = `Restored ${keysText(report.keys)} into ${dataDir}. Revisions continue from ${report.revision}.
-Start this member with its usual settings, and then the others with empty directories. For example:
-  ${invocation(script)} serve${config} ${place}${list}${peers === undefined ? `\n${moreMembers}` : ''}`;
+Start this member with its usual settings. For example:
+  ${invocation(script)} serve${config} ${place}${list}
+Then start the others with empty directories. Unless they use DNS or discovery, add this (cluster.join in code),
+or they can bootstrap a second, empty cluster:
+  --join ${shellWord(settings.text('advertise') ?? peers?.[name] ?? 'URL_OF_THIS_MEMBER')}`;
     await out.line([text], { name, dataDir, clusterId: id, ...report });
   });
 };
