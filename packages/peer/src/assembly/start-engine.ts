@@ -107,9 +107,9 @@ export async function startEngine(prepared: PreparedPeer, storage: PeerStorage):
   clients.open(engine, limits.kv);
   await engine.start();
   const stopped = engine.stopped(null, {});
-  meter.runUntil(stopped);
-  const { problems } = engine.network.view;
-  if (prepared.warns === true) warnOfLastingTrouble({ status: () => engine.status, problems, stopped }, logger);
+  const watched = { status: () => engine.status, problems: engine.network.view.problems, stopped };
+  meter.watch(watched);
+  if (prepared.warns === true) warnOfLastingTrouble(watched, logger);
   const keepAlive = (on: boolean): void => {
     for (const each of holdsProcess(transport) ? [ownClock, transport] : [ownClock]) {
       if (on) each.ref();

@@ -14,6 +14,8 @@ export class CallMeter {
   readonly gets = byConsistency();
   readonly ranges = byConsistency();
   iterations = 0;
+  /** Receives the error of each failed read and write before its caller does. */
+  onFailure: ((error: unknown) => void) | undefined;
   #readFailures = 0;
   #applied = 0;
   /** By error code, of which there is a fixed set. */
@@ -26,6 +28,7 @@ export class CallMeter {
 
   /** A read that its caller has cancelled is not a failure. */
   countReadFailure(error: unknown): void {
+    this.onFailure?.(error);
     if (!hasCode(error, 'ERR_ABORTED')) this.#readFailures++;
   }
 
@@ -84,6 +87,7 @@ export class CallMeter {
   };
 
   readonly #onFailed = (error: unknown): void => {
+    this.onFailure?.(error);
     this.#fail(error instanceof CoterieError ? error.code : 'other');
   };
 

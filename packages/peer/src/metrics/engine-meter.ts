@@ -1,16 +1,23 @@
+import { hasCode } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import type { Clock, Transport } from '@coterie/raft';
 import type { MemorySizes } from '@coterie/store';
+import { WsTransport } from '@coterie/transport-ws';
 import type { PeerStatus } from '../api/engine.js';
 import type { PeerMetrics } from '../api/metrics.js';
+import { slowMs } from '../network/peer-problems.js';
 import type { Replica } from '../replica/replica.js';
 import { CallMeter } from './call-meter.js';
 import { describe, sample, type Readings } from './catalog.js';
 import { isRunning, replicaGauges, stateGauges, transportGauges } from './gauges.js';
+import type { Watched } from './lasting-trouble.js';
 import { RaftMeter } from './raft-meter.js';
 import { StatusLog } from './status-log.js';
 import { DiskMeter } from './system-disk.js';
-import { EventLoopMeter } from './system-event-loop.js';
+import { EventLoopMeter, probeMs } from './system-event-loop.js';
+
+/** Calls that wait this long for the disk may time out on other members, which cannot measure it. */
+const stuckDiskMs = 5_000;
 
 /** The dependencies of an {@link EngineMeter}. */
 export interface MeterParts {
@@ -24,7 +31,7 @@ export interface MeterParts {
 
 /**
  * Observes one engine: counts its work and logs its changes. It outlives replicas, so counters survive a rebuild. An
- * engine behaves the same without it, and the simulator runs none.
+ * engine works without it, and the simulator runs none.
  */
 export class EngineMeter {
   readonly calls = new CallMeter();
@@ -41,15 +48,40 @@ export class EngineMeter {
     this.#transport = transport;
   }
 
-  /** Runs the periodic measurements until `stopped` resolves. */
-  runUntil(stopped: Promise<unknown>): void {
-    this.#eventLoop.start(() => this.log.tick());
-    void stopped.then(() => this.#eventLoop.stop());
+  /** Runs the periodic measurements until the peer stops. */
+  watch(peer: Watched): void {
+    let [responsiveMs, leaderlessMs] = [0, 0];
+    this.#eventLoop.start((lateMs) => {
+      this.log.tick();
+      const status = peer.status();
+      const diskMs = probeMs * this.raft.probeDisk(isRunning(status) && status.noSpace === undefined);
+      peer.problems.waited(status.name, 'disk', diskMs);
+      peer.problems.waited(status.name, 'loop', lateMs);
+      // A pong that waits for this event loop says nothing about its link.
+      responsiveMs = lateMs < probeMs ? responsiveMs + probeMs : 0;
+      for (const { name, pingWaitMs = 0 } of this.#transport instanceof WsTransport ? this.#transport.status() : [])
+        peer.problems.waited(name, 'link', Math.min(pingWaitMs, responsiveMs));
+      // A leadership transfer or a quick election does no harm.
+      leaderlessMs = status.state === 'no-quorum' ? leaderlessMs + probeMs + lateMs : 0;
+      if (leaderlessMs > slowMs || diskMs >= stuckDiskMs) peer.problems.showWaits();
+    });
+    this.calls.onFailure = (error) => this.#explain(error, peer);
+    void peer.stopped.then(() => this.#eventLoop.stop());
   }
 
   async read(): Promise<Readings> {
     const counted = { ...this.calls.read(), ...this.raft.read(), ...this.#eventLoop.read() };
     return { ...counted, ...transportGauges(this.#transport), ...(await this.#disk?.read()) };
+  }
+
+  /** Adds the recent waits to a timeout. It is changed in place: a new error would cost every write another promise. */
+  #explain(error: unknown, peer: Watched): void {
+    if (!hasCode(error, 'ERR_TIMEOUT') && !hasCode(error, 'ERR_NO_LEADER')) return;
+    peer.problems.waited(peer.status().name, 'loop', this.#eventLoop.lateMs);
+    peer.problems.showWaits();
+    const [{ message, stack = '' }, waits] = [error, peer.problems.describeWaits()];
+    if (message.includes(waits)) return;
+    Object.assign(error, { message: message + waits, stack: stack.replace(message, () => message + waits) });
   }
 }
 

@@ -6,7 +6,7 @@ import type { PeerProblems } from '../network/peer-problems.js';
 /** What is watched. */
 export interface Watched {
   status(): PeerStatus;
-  readonly problems: Pick<PeerProblems, 'describe' | 'isReported'>;
+  readonly problems: PeerProblems;
   readonly stopped: Promise<StopReason>;
 }
 

@@ -26,6 +26,10 @@ export class RaftMeter {
   #uncommitted: TimedBatch[] = [];
   #unsynced: TimedBatch[] = [];
   #lastSeq = -1;
+  /** The newest batch that needs a sync. It may hold only a vote, which the histogram leaves out. */
+  #syncSeq = -1;
+  #durableSeq = -1;
+  #probesWaited = 0;
   #commitIndex = 0;
   #leaderChanges = 0;
   #leaderTerm = 0;
@@ -40,6 +44,7 @@ export class RaftMeter {
     if (event.type === 'append') {
       if (event.action === 'started') this.#started(event);
       else if (this.#unsynced[0]?.seq === event.seq) this.#finish(this.#unsynced, this.#syncSeconds);
+      if (event.action === 'durable') [this.#durableSeq, this.#probesWaited] = [event.seq, 0];
     } else if (event.type === 'commit') {
       this.#commitIndex = event.index;
       const waiting = this.#uncommitted;
@@ -47,6 +52,17 @@ export class RaftMeter {
     } else if (event.type === 'role') this.#roleChanged(event);
     else if (event.type === 'snapshot' && event.action !== 'begun' && event.action !== 'received')
       this.#snapshots[event.action]++;
+  }
+
+  /**
+   * Returns for how many whole intervals between these calls the disk has had work and finished none. Calls are counted
+   * instead of time, so that a blocked event loop is not taken for a slow disk.
+   *
+   * @param writable false while the log is closed or the disk is full
+   */
+  probeDisk(writable: boolean): number {
+    if (!writable) [this.#syncSeq, this.#probesWaited] = [-1, 0];
+    return this.#durableSeq < this.#syncSeq ? this.#probesWaited++ : 0;
   }
 
   read(): Readings {
@@ -65,8 +81,10 @@ export class RaftMeter {
       this.#unsynced = [];
       this.#uncommitted = [];
       this.#commitIndex = 0;
+      this.#syncSeq = this.#durableSeq = -1;
     }
     this.#lastSeq = seq;
+    if (mustSync) this.#syncSeq = seq;
     if (last === 0) return;
     const batch = { seq, last, startedMs: this.#clock.now() };
     if (mustSync && this.#unsynced.length < timedBatchesMax) this.#unsynced.push(batch);

@@ -3,7 +3,7 @@ import type { Logger } from '@coterie/kv';
 import type { LinkFault, NodeId, UnreachableReason } from '@coterie/raft';
 import type { PeerProblem, ProblemReason } from '../api/engine.js';
 import type { Link } from './link-table.js';
-import { isStatic, problemText, type ProblemContext } from './problem-text.js';
+import { isStatic, problemText, slowTexts, type ProblemContext } from './problem-text.js';
 
 /** A problem that the membership protocol has found with a peer, possibly the local one. */
 export interface ProblemReport {
@@ -25,6 +25,11 @@ interface PeerRecord {
   /** A refusal of the link is not shown before this time. */
   graceUntilMs: number;
   reached: boolean;
+  /** The address at which the peer last responded. */
+  reachedAt?: string;
+  /** The longest recent wait. It is no problem until it has done harm. */
+  wait?: { readonly part: keyof typeof slowTexts; readonly ms: number; readonly untilMs: number } | undefined;
+  slow?: Problem | undefined;
   link: Problem | undefined;
   /** When the transport last failed to send to this address, if it reports no link states. */
   lostAtMs: number;
@@ -47,6 +52,11 @@ const graceMs = 3000;
 const refusals: readonly (ProblemReason | undefined)[] = ['other-list', 'misdirected', 'one-way', 'unreachable'];
 /** The most peers without a link whose problems are shown. */
 const unlinkedMax = 16;
+
+/** A wait counts as slow from half the default election timeout. Figures rise in such steps, and so change rarely. */
+export const slowMs = 500;
+/** How long a wait is kept. It must outlast the default request timeout of the calls that it delayed. */
+const waitKeptMs = 15_000;
 
 /** Tracks the current problem of each peer. */
 export class PeerProblems {
@@ -96,9 +106,10 @@ export class PeerProblems {
     return this.#version;
   }
 
-  list(): readonly PeerProblem[] {
+  /** By default without slowness: the membership protocol acts on this list, and a slow peer still participates. */
+  list(pick: typeof worst = worst): readonly PeerProblem[] {
     return [...this.#records.values()].flatMap((record) => {
-      const problem = worst(record, this.#now());
+      const problem = pick(record, this.#now());
       const { name, address: url } = record.peer;
       return problem === undefined ? [] : [{ name, url, reason: problem.reason, message: problem.message() }];
     });
@@ -106,7 +117,30 @@ export class PeerProblems {
 
   /** The problems of the peers and of discovery, for users. */
   shown(): readonly PeerProblem[] {
-    return [...this.list(), ...this.discovered];
+    const slow = this.list((record, nowMs) => (worst(record, nowMs) ? undefined : record.slow));
+    return [...this.list(), ...this.discovered, ...slow];
+  }
+
+  /** Records a wait for this peer's disk or event loop, or for the link to another. */
+  waited(name: string, part: keyof typeof slowTexts, waitedMs: number): void {
+    const record = waitedMs < slowMs ? undefined : [...this.#records.values()].find(({ peer }) => peer.name === name);
+    if (record === undefined || (record.wait && record.wait.part !== part && record.wait.ms > waitedMs)) return;
+    const ms = Math.max(Math.floor(waitedMs / slowMs) * slowMs, record.wait?.ms ?? 0);
+    record.wait = { part, ms, untilMs: this.#now() + waitKeptMs };
+  }
+
+  /** Makes problems of the recent waits, because they have done harm. */
+  showWaits(): void {
+    for (const [key, { wait }] of this.#records) {
+      const message = (): string => slowTexts[wait!.part](wait!.ms);
+      if (wait) this.#change(key, (record) => (record.slow = { reason: 'slow', detail: wait.part, message }));
+    }
+  }
+
+  /** Describes the recent waits, as clauses to append to an error message. Empty if there are none. */
+  describeWaits(): string {
+    const all = [...this.#records.values()];
+    return all.map(({ peer, wait }) => (wait ? `; '${peer.name}': ${slowTexts[wait.part](wait.ms)}` : '')).join('');
   }
 
   /** Whether a peer's problem was found by the membership protocol, and not by the transport. */
@@ -141,10 +175,10 @@ export class PeerProblems {
       return [`'${peer.name}' (${peer === self ? 'this peer' : peer.address}): ${state}`];
     });
     clauses.push(...this.discovered.map(({ url, message }) => (url === '' ? message : `${url}: ${message}`)));
-    if (clauses.length === 0) return 'There are no other peers';
+    if (clauses.length === 0) return `There are no other peers${this.describeWaits()}`;
     // The peer that bootstraps, or the majority, may be missing a peer that this one can reach.
     const elsewhere = this.shown().length === 0 ? '. This peer sees no problem: check the status of the others' : '';
-    return clauses.join('; ') + elsewhere;
+    return clauses.join('; ') + (this.describeWaits() || elsewhere);
   }
 
   /** Records a link state that the transport reported. */
@@ -152,8 +186,11 @@ export class PeerProblems {
     this.#linksReported = true;
     this.#change(id, (record) => {
       record.reached = fault === undefined;
-      const message = (): string => problemText(record.peer, fault!, this.#context);
-      record.link = fault === undefined ? undefined : { reason: fault.reason, detail: detailOf(fault), message };
+      if (record.reached) record.reachedAt = record.peer.address;
+      // The operating system accepts connections for a process that is frozen or starved.
+      const lateMs = record.reachedAt === record.peer.address ? fault?.silentMs : undefined;
+      const message = (): string => (lateMs ? slowTexts.dial(lateMs) : problemText(record.peer, fault!, this.#context));
+      record.link = fault && { reason: lateMs ? 'no-answer' : fault.reason, detail: detailOf(fault), message };
     });
   }
 
@@ -209,10 +246,11 @@ export class PeerProblems {
     for (const key of this.#records.keys()) if (typeof key === 'string' && this.#records.delete(key)) this.#version++;
   }
 
-  /** Expires reports and grace periods. */
+  /** Expires reports, waits and grace periods. */
   tick(): void {
     const now = this.#now();
-    for (const [key, { report, graceUntilMs }] of this.#records) {
+    for (const [key, { report, wait, graceUntilMs }] of this.#records) {
+      if (wait && wait.untilMs <= now) this.#change(key, (record) => (record.wait = record.slow = undefined));
       if (graceUntilMs !== 0 && graceUntilMs <= now) this.#change(key, (record) => (record.graceUntilMs = 0));
       if (report === undefined || report.untilMs > now) continue;
       this.#change(key, (record) => (record.report = undefined));
@@ -225,7 +263,7 @@ export class PeerProblems {
     if (record === undefined) return;
     const { reached } = record;
     change(record);
-    const problem = worst(record, this.#now());
+    const problem = worst(record, this.#now()) ?? record.slow;
     const same = problem?.detail === record.shown;
     if (same && record.reached === reached) return;
     this.#version++;
@@ -249,6 +287,7 @@ export class PeerProblems {
 
 const headlines: Partial<Record<ProblemReason, string>> = {
   certificate: 'a certificate must be renewed',
+  slow: 'a peer is slow',
   'no-join': 'this peer needs cluster.join',
 };
 

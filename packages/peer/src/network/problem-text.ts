@@ -26,6 +26,14 @@ export function problemText(peer: TransportPeer, fault: LinkFault, context: Prob
   return `${fault.detail}${addressHint(peer, fault, context)}: ${remedy}`;
 }
 
+/** Describes a measured wait and its remedy. */
+export const slowTexts = {
+  disk: (ms: number): string => `its disk took at least ${ms} ms for a log write: use a faster or less busy disk`,
+  loop: (ms: number): string => `its event loop was blocked for at least ${ms} ms: check synchronous work and CPU load`,
+  link: (ms: number): string => `a ping to it took at least ${ms} ms: the link is slow, or that process is overloaded`,
+  dial: (ms: number): string => `it responded before, but not within ${ms} ms: it is frozen, or it or its link is slow`,
+};
+
 type Remedy = (peer: TransportPeer, context: ProblemContext, fault: LinkFault) => string;
 
 const remedies: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Remedy>> = {

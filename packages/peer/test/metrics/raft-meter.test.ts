@@ -24,3 +24,18 @@ test('batches are timed until they are synced and committed, unless a new leader
   expect(syncs![0]!.buckets).toContainEqual({ le: 0.25, count: 2 });
   expect(commits).toMatchObject([{ count: 2, sum: 2 + 1 }]);
 });
+
+test('a disk is waited for only while it has a sync to do, even of a vote, and makes no progress', () => {
+  const meter = new RaftMeter({ now: () => 0 });
+  const after = (action: 'started' | 'durable', seq: number, mustSync = true): number[] => {
+    meter.observe({ type: 'append', action, seq, first: 0, last: 0, term: 0, mustSync });
+    return [meter.probeDisk(true), meter.probeDisk(true)];
+  };
+  expect(after('started', 1)).toEqual([0, 1]);
+  expect(after('started', 2)).toEqual([2, 3]);
+  expect(after('durable', 1)).toEqual([0, 1]);
+  expect(after('durable', 2)).toEqual([0, 0]);
+  expect(after('started', 3, false)).toEqual([0, 0]);
+  after('started', 4);
+  expect([meter.probeDisk(false), meter.probeDisk(true), meter.probeDisk(true)]).toEqual([0, 0, 0]);
+});

@@ -146,3 +146,33 @@ test('a peer that has joined stops advising a recovery at once', () => {
   problems.joined();
   expect(problems.list()).toEqual([]);
 });
+
+test.each(['disk', 'loop', 'link'] as const)('a slow %s is shown once it does harm, and expires', (part) => {
+  const { world, problems } = desk();
+  problems.waited('b', part, 499);
+  problems.showWaits();
+  expect(problems.describe()).toMatch(/sees no problem/);
+  for (const ms of [700, 1700, 600]) problems.waited('b', part, ms);
+  problems.waited('b', part === 'disk' ? 'loop' : 'disk', 1400);
+  expect([problems.shown(), world.warned]).toEqual([[], []]);
+  expect(problems.describe()).toMatch(new RegExp(`; 'b': (?=.*${part}).* at least 1500 ms[^.]*$`));
+  problems.showWaits();
+  problems.waited('b', part, 2000);
+  problems.showWaits();
+  expect(problems.shown()).toMatchObject([{ name: 'b', reason: 'slow', message: expect.stringContaining('2000 ms') }]);
+  // The membership protocol must not take it for absent.
+  expect([problems.list(), problems.faultOf(2), world.warned.length]).toEqual([[], undefined, 1]);
+  problems.link(2, refused);
+  expect(problems.shown()).toMatchObject([{ reason: 'refused' }]);
+  problems.link(2, undefined);
+  world.nowMs = 15_000;
+  problems.tick();
+  expect([problems.shown(), problems.describeWaits()]).toEqual([[], '']);
+});
+
+test('a silent server is a wrong address only if the peer has never responded there', () => {
+  const { problems } = desk();
+  problems.link(2, undefined);
+  for (const id of [2, 3]) problems.link(id, { reason: 'foreign', detail: 'silent', silentMs: 2000 });
+  expect(problems.list().map(({ message }) => message.includes('correct the address'))).toEqual([false, true]);
+});

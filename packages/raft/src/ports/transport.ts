@@ -72,6 +72,8 @@ export interface LinkFault {
   readonly callsFrom?: string;
   /** With `http`: the response's status code. */
   readonly status?: number;
+  /** With `foreign`: the connection was accepted, and then had no response for this many ms. */
+  readonly silentMs?: number;
 }
 
 /** The receiver of a request. */

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { monotonicNow } from '@coterie/system';
 import type { RawData, WebSocket } from 'ws';
 import type { CloseCode } from '../wire/hello.js';
 import type { Keepalive } from './keepalive.js';
@@ -40,6 +41,8 @@ export class Connection {
   #ended = false;
   #missed = 0;
   #bytesRead: number;
+  /** When the ping that is being timed was sent. Pings carry it, so that the pong of an older one is not mistaken. */
+  pingedMs: number | undefined;
 
   constructor({ ws, socket }: OpenSocket, keepalive: Keepalive, events: ConnectionEvents) {
     this.#ws = ws;
@@ -50,6 +53,9 @@ export class Connection {
     keepalive.add(this);
     this.#throttle = new ReadThrottle(ws);
     ws.on('message', (data: RawData, isBinary: boolean) => this.#message(data, isBinary));
+    ws.on('pong', (data) => {
+      if (data.toString() === String(this.pingedMs)) this.pingedMs = undefined;
+    });
     ws.on('error', (error) => (this.#fault ??= error.message));
     ws.on('close', (code, reason) => this.#end(code, reason));
     // A socket that is already closed will not emit 'close' again.
@@ -96,7 +102,7 @@ export class Connection {
     this.#missed = bytesRead === this.#bytesRead && !this.#ws.isPaused ? this.#missed + 1 : 0;
     this.#bytesRead = bytesRead;
     if (this.#missed > missesMax) this.terminate(`no sign of life for ${this.#missed} beats`);
-    else this.#ws.ping();
+    else this.#ws.ping(String((this.pingedMs ??= Math.floor(monotonicNow()))));
   }
 
   #message(data: RawData, isBinary: boolean): void {

@@ -73,7 +73,7 @@ export function faultOfSilence({ connecting }: Socket, namePending: boolean, tim
     return { reason: 'unresolved', detail: `the DNS lookup of that host did not finish within ${timeoutMs} ms` };
   if (connecting) return { reason: 'no-answer', detail: `no answer within ${timeoutMs} ms` };
   const detail = `a server there accepts the connection but does not respond like a peer within ${timeoutMs} ms`;
-  return { reason: 'foreign', detail };
+  return { reason: 'foreign', detail, silentMs: timeoutMs };
 }
 
 /** Classifies the close code that the listener sent instead of a welcome. */

@@ -1,5 +1,5 @@
 import type { Message, Random, TransportPeer, UnreachableReason } from '@coterie/raft';
-import { Backoff, clearTimeout, setTimeout } from '@coterie/system';
+import { Backoff, clearTimeout, monotonicNow, setTimeout } from '@coterie/system';
 import { Connection, type OpenSocket } from '../connection/connection.js';
 import { DialError } from '../connection/dial.js';
 import type { Keepalive } from '../connection/keepalive.js';
@@ -72,6 +72,11 @@ export class PeerLink {
   /** Queued bytes that the operating system has not accepted yet. */
   get backlogBytes(): number {
     return this.#outbox.bytes + this.#waitingBytes + (this.#connection?.backlogBytes ?? 0);
+  }
+
+  /** How long a ping has been waiting for its pong, or 0. */
+  get pingWaitMs(): number {
+    return Math.max(0, monotonicNow() - (this.#connection?.pingedMs ?? Infinity));
   }
 
   open(): void {

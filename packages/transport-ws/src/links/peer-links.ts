@@ -21,6 +21,8 @@ export interface LinkStatus {
   readonly heard: boolean;
   /** Bytes queued for this peer that the operating system has not accepted yet. */
   readonly backlogBytes: number;
+  /** How long a ping has been waiting for its pong, in ms. Absent if none is waiting. */
+  readonly pingWaitMs?: number;
   /** The link's current fault, if any. */
   readonly fault?: LinkFault;
 }
@@ -114,6 +116,7 @@ export class PeerLinks {
         state: link.state,
         heard: this.#incoming.has(link.peer.id),
         backlogBytes: link.backlogBytes,
+        ...(link.pingWaitMs > 0 && { pingWaitMs: link.pingWaitMs }),
         ...(fault === undefined ? {} : { fault }),
       };
     });
