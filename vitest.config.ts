@@ -37,6 +37,7 @@ const exhaustive = [
   'packages/client/test/{connect,read,write}-errors.test.ts',
   'packages/recipes/test/{,config/}error-paths.test.ts',
   'packages/etcd-gateway/test/http2.test.ts',
+  'packages/backups/test/{faults,schedule}.test.ts',
   'packages/state-machine/test/{generated,member,open}.test.ts',
   'scripts/test/tidy.test.ts',
 ];
@@ -47,6 +48,7 @@ const released = [
   'packages/coterie/test/compare/releases.long.test.ts',
   'scripts/test/exports.long.test.ts',
 ];
+const drill = 'packages/backups/test/drill.long.test.ts';
 const slow = [long, ...exhaustive];
 const installed = ['**/node_modules/**', '**/dist/**'];
 const afterOthers = { maxWorkers: 2, sequence: { groupOrder: 1 } };
@@ -68,9 +70,14 @@ export default defineConfig({
       // Searches that are alike on every platform. `npm test` has no time for them, but CI runs all of them.
       { extends: true, test: { name: 'exhaustive', include: exhaustive, isolate: false } },
       // Minutes, and not for every change.
-      { extends: true, test: { name: 'long', include: [long], exclude: [...released, ...installed], ...afterOthers } },
+      {
+        extends: true,
+        test: { name: 'long', include: [long], exclude: [...released, drill, ...installed], ...afterOthers },
+      },
       // The long tests that CI always runs: released data and programs work, and the last release can be upgraded.
       { extends: true, test: { name: 'released', include: released, ...afterOthers } },
+      // Backups to a real S3 server, and the manual's restore. CI always runs it too.
+      { extends: true, test: { name: 'drill', include: [drill], ...afterOthers } },
     ],
     coverage: {
       provider: 'v8',

@@ -154,3 +154,10 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Peer {{ $labels.peer }} may be using an outdated release of the configuration {{ $labels.config }}.
+      - alert: CoterieBackupOverdue
+        # The due time follows the schedule, so one rule fits hourly and weekly backups, and those that never succeeded.
+        expr: time() - max by (cluster_id) (coterie_backup_due_timestamp_seconds > 0) > 45 * 60
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The backup of {{ $labels.cluster_id }} is {{ $value | humanizeDuration }} overdue.

@@ -34,7 +34,8 @@ const tasks = {
   build: async () => 0,
   // What takes minutes is left out, unless it is asked for: so all the rest can be run after each change.
   test: (args) => vitest(args.every((arg) => arg.startsWith('-')) ? [...quick, ...args] : args),
-  'test:long': (args) => vitest(['--project=long', '--project=released', '--project=exhaustive', ...args]),
+  'test:long': (args) =>
+    vitest(['--project=long', '--project=released', '--project=drill', '--project=exhaustive', ...args]),
   coverage: async (args) => {
     const code = await vitest([...quick, '--project=exhaustive', '--coverage', '--testTimeout=300000', ...args]);
     printCoverage(root);

@@ -20,6 +20,7 @@ const suites: Readonly<Record<string, () => Promise<Suite>>> = {
   commit: async () => (await import('./commit/commit-suite.js')).commitSuite,
   compare: async () => (await import('./commit/compare-suite.js')).compareSuite,
   budget: async () => (await import('./budget/budget-suite.js')).budgetSuite,
+  backup: async () => (await import('./backup/backup-suite.js')).backupSuite,
   codec: async () => (await import('./micro/codec-suite.js')).codecSuite,
   store: async () => (await import('./store/store-suite.js')).storeSuite,
   lock: async () => (await import('./turns/turn-suite.js')).lockSuite,

@@ -202,10 +202,11 @@ async function bundleCode(order) {
       { name: (id) => (ofCommandLine.test(id) ? `cli-${path.parse(id).name}` : null), minShareCount: 2, priority: 3 },
       { name: 'common', test: (id) => withoutStore.has(id) || id === recipeArguments, minShareCount: 2, priority: 2 },
       { name: 'recipe-code', test: (id) => ofRecipes.has(id), minShareCount: 2, priority: 1 },
-      // `coterie serve` shares these with `coterie/etcd` and `coterie/console`. `import 'coterie'` must not load
-      // them.
+      // `coterie serve` shares these with `coterie/etcd`, `coterie/console` and `coterie/backups`. `import 'coterie'`
+      // must not load them.
       { name: 'etcd-gateway', test: /[\\/]etcd-gateway[\\/]build[\\/]/, minShareCount: 2, priority: 1 },
       { name: 'web-console', test: /[\\/]packages[\\/]console[\\/]build[\\/]/, minShareCount: 2, priority: 1 },
+      { name: 'backup-code', test: /[\\/]packages[\\/]backups[\\/]build[\\/]/, minShareCount: 2, priority: 1 },
       { name: 'shared', minShareCount: 2 },
     ],
   };

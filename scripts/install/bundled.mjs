@@ -31,6 +31,17 @@ server.close();
 await peer.close();
 `;
 
+/** Neither optional library is installed. */
+const backupsProgram = `import { openPeer } from 'coterie';
+import { scheduleBackups } from 'coterie/backups';
+const peer = await openPeer({ name: 'a', dataDir: 'data/backed-up', cluster: { id: 'example', solo: true } });
+for (const options of [{ to: 's3://bucket' }, { to: 'data/backups', encryptTo: ['age1'] }])
+  await scheduleBackups(peer, options).catch((error) => console.log(error.message.split(': ').at(-1)));
+console.log((await (await scheduleBackups(peer, { to: 'data/backups' })).run()).keys > 0);
+await peer.close();
+`;
+const backupsOutput = 'npm install @aws-sdk/client-s3\nnpm install age-encryption\ntrue\n';
+
 /**
  * Bundles the README's programs with the guide's commands, and runs them where nothing else is installed than what the
  * commands leave outside. Spoils the folder.
@@ -51,7 +62,10 @@ export function bundled(folder) {
   runsGateway('gateway.mjs');
   folder.write('console.mjs', consoleProgram);
   runsConsole('console.mjs');
+  folder.write('backups.mjs', backupsProgram);
+  folder.prints('backups.mjs', backupsOutput);
   for (const each of [
+    command.replace('service.mjs', 'backups.mjs').replace('bundle.mjs', 'backups-bundle.mjs'),
     command.replace('service.mjs', 'three-peers.mjs'),
     command.replace('service.mjs', 'quick-start.mjs').replace('bundle.mjs', 'shared-bundle.mjs'),
     command.replace('service.mjs', 'gateway.mjs').replace('bundle.mjs', 'gateway-bundle.mjs'),
@@ -64,6 +78,7 @@ export function bundled(folder) {
   roll('three-peers.mjs', '--file', 'rolled.mjs');
   roll('thread.mjs', '--file', 'thread-rolled.mjs');
   roll('console.mjs', '--file', 'console-rolled.mjs', '--no-codeSplitting');
+  roll('backups.mjs', '--file', 'backups-rolled.mjs', '--no-codeSplitting');
   for (const name of ['coterie', 'ws', 'msgpackr', 'protobufjs', 'long'])
     fs.rmSync(path.join(folder.path, 'node_modules', name), { recursive: true });
   for (const [file, expected] of Object.entries({
@@ -71,6 +86,8 @@ export function bundled(folder) {
     'shared-bundle.mjs': 'invoice 1\n',
     'rolled.mjs': 'hello\ntrue\n',
     'thread-rolled.mjs': 'true\n',
+    'backups-bundle.mjs': backupsOutput,
+    'backups-rolled.mjs': backupsOutput,
   })) {
     fs.rmSync(path.join(folder.path, 'data'), { recursive: true, force: true });
     const printed = folder.run(folder.runtime.node, file);

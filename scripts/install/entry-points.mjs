@@ -83,7 +83,7 @@ export function loadedCode(folder) {
   const parts = (/** @type {string} */ name) => {
     const sources = folder.run(folder.runtime.node, 'sources.mjs', name);
     const part =
-      /(?<=\/integrations\/src\/)(adapters|frameworks|socket-io|rate-limit)\b|(?<=\/)(peer|store)(?=\/src\/)/g;
+      /(?<=\/integrations\/src\/)(adapters|frameworks|socket-io|rate-limit)\b|(?<=\/)(peer|store|backups)(?=\/src\/)/g;
     return [...new Set(sources.match(part))].sort();
   };
   assert.deepEqual(parts('coterie'), ['peer', 'store']);

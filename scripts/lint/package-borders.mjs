@@ -64,9 +64,14 @@ const borders = {
     external: ['protobufjs'],
   },
   console: { values: ours('errors', 'system', 'kv', 'transport-ws', 'peer', 'recipes'), types: [], external: [] },
+  backups: {
+    values: ours('errors', 'system', 'kv', 'mvcc', 'recipes', 'peer'),
+    types: [],
+    external: ['@aws-sdk/client-s3', 'age-encryption'],
+  },
   simulator: { values: belowSimulator, types: [], external: [] },
   'shared-peer': { values: ours('errors', 'system', 'kv', 'transport-ws', 'peer', 'client'), types: [], external: [] },
-  cli: { values: [...belowSimulator, ...ours('etcd-gateway', 'console')], types: [], external: [] },
+  cli: { values: [...belowSimulator, ...ours('etcd-gateway', 'console', 'backups')], types: [], external: [] },
   integrations: {
     values: ours('errors', 'system', 'kv', 'recipes', 'peer', 'client', 'shared-peer'),
     types: [],
@@ -75,7 +80,7 @@ const borders = {
   coterie: {
     values: [
       ...belowSimulator,
-      ...ours('etcd-gateway', 'console', 'simulator', 'state-machine', 'shared-peer', 'cli', 'integrations'),
+      ...ours('etcd-gateway', 'console', 'backups', 'simulator', 'state-machine', 'shared-peer', 'cli', 'integrations'),
     ],
     types: [],
     external: [],

@@ -1,4 +1,4 @@
-import { backupCommand, restoreCommand, verifyCommand } from './backup/commands.js';
+import { backupCommand, backupsCommand, restoreCommand, verifyCommand } from './backup/commands.js';
 import type { CommandSpec } from './command.js';
 import { configCommand } from './config/commands.js';
 import { queueCommand } from './queue/commands.js';
@@ -196,6 +196,7 @@ ${permission}`,
     examples: ['coterie secret', '(umask 077; coterie secret > cluster.secret)'],
     load: async () => (await import('./system-secret.js')).secret,
   },
+  backups: backupsCommand,
   verify: verifyCommand,
   restore: restoreCommand,
   inspect: {

@@ -51,6 +51,8 @@ export const optionTable = {
   consistency: { takes: 'LEVEL', about: 'linearizable (default), or serializable without a quorum' },
   peers: { takes: 'NAME=URL,…', about: 'the member list (default: the one it is first started with)' },
   'bump-revisions': { takes: 'N', about: "the revision's jump (default: 1e9 + 1000 per ms of age)" },
+  latest: { takes: 'DEST', about: 'use the newest scheduled backup in this S3 folder or directory' },
+  identity: { takes: 'FILE', about: 'file with the age private key of an encrypted backup' },
   offline: { about: 'read the --data-dir of a stopped member or store' },
   'include-uncommitted': { about: 'with --offline, keep log entries that are not known to be committed' },
   'allow-learner': { about: 'recover even if this member is a learner' },

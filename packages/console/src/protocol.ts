@@ -95,6 +95,8 @@ export interface Cluster extends Status {
   readonly members: readonly Member[];
   readonly quotas: readonly Quota[];
   readonly problems: readonly Problem[];
+  /** Of the scheduled backups. `lastAt` is 0 before the first, and both are 0 without a schedule. */
+  readonly backups: { readonly lastAt: number; readonly dueAt: number };
   readonly leaders: readonly LeaderChange[];
   readonly samples: readonly Sample[];
 }

@@ -35,3 +35,4 @@ export { restoreBackupAt } from './offline/restore-backup.js';
 export type { SystemPorts } from './replica/replica.js';
 export { runEngineWorker } from './thread/worker-main.js';
 export { HostedMember } from './calls/hosted-member.js';
+export { backupStatusKey, type BackupStatus } from './metrics/backup-meter.js';

@@ -3,6 +3,7 @@
  *
  * @packageDocumentation
  */
+export { callOptions, checkObject, optionsOf } from './kernel/arguments.js';
 export { loggerOf } from './kernel/background.js';
 export { isOutage, isPassing, revisionIsGone } from './kernel/errors.js';
 export { follow } from './kernel/follow.js';
@@ -10,4 +11,4 @@ export { reportVisibly } from './kernel/report.js';
 export { repeat } from './kernel/retry.js';
 export { TaskScope } from './kernel/task-scope.js';
 export { clockOf } from './kernel/unfenced.js';
-export { sleep } from './kernel/waiting.js';
+export { sleep, waitLimits, within } from './kernel/waiting.js';

@@ -15,12 +15,23 @@ With --offline, it ends at the last committed log entry that applies, and needs 
   load: async () => (await import('./backup.js')).backup,
 };
 
+export const backupsCommand: CommandSpec = {
+  summary: 'list the scheduled backups at a destination',
+  offline: true,
+  usage: ['backups DEST'],
+  options: ['json'],
+  operands: [1, 1],
+  description: 'Prints the address, time, revision and key count of each backup, by history and oldest first.',
+  examples: ['coterie backups s3://bucket/shop', 'coterie backups /mnt/backups'],
+  load: async () => (await import('./stored-backups.js')).backups,
+};
+
 export const verifyCommand: CommandSpec = {
   summary: 'check that a backup is complete and undamaged',
   offline: true,
-  usage: ['verify FILE|-'],
-  options: ['json'],
-  operands: [1, 1],
+  usage: ['verify FILE|ADDRESS|- [--identity FILE]', 'verify --latest DEST [--identity FILE]'],
+  options: ['latest', 'identity', 'json'],
+  operands: [0, 1],
   description: 'Checks every checksum, and prints what the backup contains. Exits with 1 if it is damaged.',
   examples: ['coterie verify orders.backup', 'gunzip < orders.backup.gz | coterie verify -'],
   load: async () => (await import('./verify.js')).verify,
@@ -32,14 +43,15 @@ export const restoreCommand: CommandSpec = {
   usage: [
     'restore FILE|- [--name NAME] [--data-dir DIR] [--cluster ID] [--peers NAME=URL,…]',
     'restore FILE|- --config FILE',
+    'restore ADDRESS|--latest DEST [--identity FILE] …',
   ],
-  options: ['config', 'name', 'data-dir', 'cluster', 'peers', 'bump-revisions', 'json'],
+  options: ['latest', 'identity', 'config', 'name', 'data-dir', 'cluster', 'peers', 'bump-revisions', 'json'],
   optionHelp: {
     name: 'the member that will use the directory (default: COTERIE_NAME, or default)',
     'data-dir': 'an empty or new directory (default: COTERIE_DATA_DIR, or NAME.coterie)',
     cluster: "id of the new cluster (default: COTERIE_CLUSTER, or the backup's)",
   },
-  operands: [1, 1],
+  operands: [0, 1],
   description: `Restore on one member only, and start it. Then start the others with empty directories: they join it.
 Exits with 1 if the backup is damaged.`,
   examples: [

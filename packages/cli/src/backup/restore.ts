@@ -1,4 +1,4 @@
-import { readBackup } from '@coterie/mvcc';
+import { readBackup, type BackupHeader } from '@coterie/mvcc';
 import { restoreBackup } from '@coterie/peer';
 import { Readable } from 'node:stream';
 import type { Command } from '../command.js';
@@ -12,16 +12,19 @@ import { Settings } from '../serve/settings.js';
 import { coterieVariables, fileOf } from '../serve/sources.js';
 import { environment } from '../system-process.js';
 import { withBackup } from './backup-source.js';
+import { jumpAbove } from './stored-backups.js';
 import { keysText } from './verify.js';
 
-export const restore: Command = async ({ operands: [file = ''], options, out, script }) => {
+export const restore: Command = async ({ operands, options, out, script }) => {
   const settings = await serveSettings(options);
   const name = settings.text('name') ?? defaultName;
   const dataDir = settings.path('data-dir') ?? defaultDataDir(name);
   const peers = peersOf(settings);
-  const bumpRevisions = numberOption(options, 'bump-revisions');
-  return withBackup('Restoring', file, async (source, signal) => {
-    const { clusterId, chunks } = await peekClusterId(source);
+  const givenBump = numberOption(options, 'bump-revisions');
+  return withBackup('Restoring', { operands, options }, async (source, signal, { listed = [] }) => {
+    const { header, chunks } = await peekHeader(source);
+    const { clusterId } = header;
+    const bumpRevisions = listed.length === 0 ? givenBump : jumpAbove(listed, header, givenBump);
     const id = settings.text('cluster') ?? (clusterId === '' ? defaultClusterId : clusterId);
     const from = Readable.from(chunks, { highWaterMark: 1 });
     const report = await restoreBackup(from, { name, dataDir, cluster: { id, peers }, bumpRevisions, signal }).catch(
@@ -48,9 +51,9 @@ async function serveSettings(options: Options): Promise<Settings> {
 }
 
 /** Reads the header, and returns all chunks from the start. A pipe cannot be read twice. */
-async function peekClusterId(
+async function peekHeader(
   source: AsyncGenerator<Uint8Array, void, undefined>,
-): Promise<{ readonly clusterId: string; readonly chunks: AsyncIterable<Uint8Array> }> {
+): Promise<{ readonly header: BackupHeader; readonly chunks: AsyncIterable<Uint8Array> }> {
   const seen: Uint8Array[] = [];
   async function* recorded(): AsyncGenerator<Uint8Array> {
     for (let next = await source.next(); next.done !== true; next = await source.next()) {
@@ -63,5 +66,5 @@ async function peekClusterId(
     yield* source;
   }
   const { value: first } = await readBackup(recorded()).next();
-  return { clusterId: first?.kind === 'state' ? first.header.clusterId : '', chunks: replayed() };
+  return { header: (first as { header: BackupHeader }).header, chunks: replayed() };
 }

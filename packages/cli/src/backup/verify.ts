@@ -35,8 +35,8 @@ export function summaryText({ source, clusterId, revision, keys, bytes }: Summar
   return `${keysText(keys)} of ${origin} at revision ${revision} (${sizeText(bytes)})`;
 }
 
-export const verify: Command = ({ operands: [file = ''], out }) =>
-  withBackup('Verifying', file, async (chunks) => {
+export const verify: Command = ({ out, ...request }) =>
+  withBackup('Verifying', request, async (chunks, _, { file }) => {
     const summary = await verified(chunks);
     const taken = new Date(summary.wallMs).toJSON();
     await out.line([`The backup is intact: ${summaryText(summary)}, taken at ${taken}.`], { file, ...summary });

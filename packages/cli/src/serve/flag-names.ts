@@ -19,6 +19,8 @@ const settingsOfOption: Readonly<Record<string, readonly [SettingName, ...Settin
   'autopilot.voters': ['voters', 'autopilot'],
   'autopilot.minVoters': ['min-voters', 'autopilot'],
   'autopilot.deadAfterMs': ['dead-after', 'autopilot'],
+  'keep.last': ['backup-keep-last'],
+  encryptTo: ['backup-encrypt-to'],
   dataDir: ['data-dir'],
   electionTimeoutMs: ['election-timeout'],
   heartbeatMs: ['heartbeat-interval'],
@@ -32,6 +34,7 @@ export function inTermsOfFlags(message: string, settings: Settings): string {
   const options = Object.keys(settingsOfOption).join('|').replaceAll('.', '\\.');
   return message
     .replace(/^(name|advertise|zone) /, (_, name: SettingName) => `${settings.origin(name)} `)
+    .replace(/^(to|schedule) (?=must|is)/, (_, name: 'to' | 'schedule') => `${settings.origin(`backup-${name}`)} `)
     .replace(
       new RegExp(`(?<![\\w/.-])(${options})(?!\\w)(?:\\.([\\w.-]+))?`, 'g'),
       (_, option: string, key?: string) => {

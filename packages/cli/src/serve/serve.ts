@@ -4,6 +4,7 @@ import { monotonicNow, onStopRequest, stopSignals } from '@coterie/system';
 import type { Command } from '../command.js';
 import { exitCodes, report } from '../errors.js';
 import { environment, exitCodeOfSignal } from '../system-process.js';
+import { backupPlanOf, scheduleWhenReady } from './backups.js';
 import { consolePath } from './console-plan.js';
 import { openGateway } from './etcd-gateways.js';
 import { applyQuota } from './etcd-tuning.js';
@@ -41,6 +42,7 @@ export const serve: Command = async ({ ownArguments = [], script }) => {
 
 /** Opens the member and its servers, and adds each to `opened`. Does not wait for a leader. */
 async function start(settings: Settings, logger: Logger, opened: Opened, script: string): Promise<Peer> {
+  const backups = await backupPlanOf(settings);
   const plan = await planOf(settings, logger);
   const listeners: HttpListener[] = [];
   for (const { origin, address, tls } of plan.http) {
@@ -71,6 +73,7 @@ async function start(settings: Settings, logger: Logger, opened: Opened, script:
   }
   const served = { name: peer.name, url: plan.peer.advertise, http, etcd, consoles };
   logger.info(served, 'listening');
+  if (backups !== undefined) void scheduleWhenReady(peer, backups, logger);
   peer.ready().then(
     async () => {
       await applyQuota(peer, plan.quotaBytes).catch((error: unknown) => {

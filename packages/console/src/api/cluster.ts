@@ -30,8 +30,8 @@ export const clusterReads: Pick<ReadRoutes, 'status' | 'cluster'> = {
       return { ...memberOf(member), version, liveBytes: sees('') ? liveBytes : undefined };
     });
     const [problems, quotas] = [problemsOf(status, members, sees), status.quotas.filter(({ prefix }) => sees(prefix))];
-    const { leaders, samples } = recorder;
-    return { ...statusOf(call), now: wallNow(), members, quotas, problems, leaders, samples };
+    const { backups, leaders, samples } = recorder;
+    return { ...statusOf(call), now: wallNow(), members, quotas, problems, backups, leaders, samples };
   },
 };
 

@@ -3,7 +3,7 @@ import type { Peer, PeerMetrics } from '@coterie/peer';
 import type { GatewayEngine, RosterMember } from '@coterie/peer/gateway';
 import { clearInterval, monotonicNow, setInterval, wallNow } from '@coterie/system';
 import { limits } from '../limits.js';
-import type { LeaderChange, Sample } from '../protocol.js';
+import type { Cluster, LeaderChange, Sample } from '../protocol.js';
 
 /** The time between samples while no page is open, and the least time while one is. */
 const idleSampleMs = 5_000;
@@ -23,6 +23,7 @@ export class Recorder {
   readonly leaders: LeaderChange[] = [];
   readonly samples: Sample[] = [];
   clusterId = '';
+  backups: Cluster['backups'] = { lastAt: 0, dueAt: 0 };
   #roster: readonly RosterMember[] = [];
   #polledAtMs = -Infinity;
   #polling: Promise<void> = Promise.resolve();
@@ -68,6 +69,8 @@ export class Recorder {
     this.clusterId = clusterId;
     const total = (name: string): number =>
       [...(metrics[name]?.samples ?? [])].reduce((sum, each) => sum + ('value' in each ? each.value : 0), 0);
+    const backupAt = (name: string): number => Math.round(1000 * total(`coterie_backup_${name}_timestamp_seconds`));
+    this.backups = { lastAt: backupAt('last_success'), dueAt: backupAt('due') };
     const histogram = metrics['coterie_commit_duration_seconds'];
     const commits = histogram?.type === 'histogram' ? histogram.samples[0] : undefined;
     const now = {

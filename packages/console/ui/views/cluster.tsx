@@ -25,14 +25,21 @@ export function ClusterView({ user }: { user: SessionUser }): VNode {
 }
 
 function Overview({ cluster, user }: { cluster: Cluster; user: SessionUser }): VNode {
-  const { leader, members, term, revision, quotas, problems, samples } = cluster;
+  const { leader, members, term, revision, quotas, problems, samples, backups, now } = cluster;
   const voters = members.filter(({ role }) => role !== 'learner');
   const healthy = `${voters.filter((each) => each.healthy).length} of ${voters.length}`;
+  const lastBackup = backups.lastAt === 0 ? 'none yet' : `${duration(Math.max(0, now - backups.lastAt))} ago`;
   return (
     <>
       <div class="figures">
         <Facts
-          facts={{ Leader: leader ?? 'none', 'Healthy voters': healthy, Term: count(term), Revision: count(revision) }}
+          facts={{
+            Leader: leader ?? 'none',
+            'Healthy voters': healthy,
+            Term: count(term),
+            Revision: count(revision),
+            ...(backups.dueAt > 0 && { 'Last backup': lastBackup }),
+          }}
         />
       </div>
       <Card title="Members">

@@ -186,6 +186,7 @@ const faults: Record<string, Record<string, string>> = {
   },
   EventLoopBlocked: { event_loop_delay_seconds_sum: '0+30x60' },
   LocksLost: { 'locks_lost_total{kind="mutex"}': '0x55 1x5' },
+  BackupOverdue: { backup_due_timestamp_seconds: '60x60' },
   ConfigStale: { 'config_stale{config="pay"}': '1x60' },
 };
 
@@ -212,6 +213,23 @@ test.skipIf(lacks({ Prometheus: installed }))('each unmodified rule fires for it
         },
       ],
     }));
+  fs.writeFileSync(file, JSON.stringify({ rule_files: [rules], tests }));
+  promtool(['test', 'rules', file]);
+});
+
+test.skipIf(lacks({ Prometheus: installed }))('backups that are on time, or not scheduled, raise no alert', () => {
+  const directory = temporaryDirectory();
+  const [rules, file] = [path.join(directory, 'alerts.yml'), path.join(directory, 'tests.yml')];
+  fs.writeFileSync(rules, shipped('alerts.yml'));
+  // Weekly; running for half an hour; removed; and on time, with a partitioned member that has an old value.
+  const tests = [['604800x60'], ['1800x60'], ['0x60'], ['60+60x60', '60x60']].map((members) => ({
+    interval: '1m',
+    input_series: members.map((values, peer) => ({
+      series: `coterie_backup_due_timestamp_seconds{cluster_id="shop",peer="${peer}"}`,
+      values,
+    })),
+    promql_expr_test: [{ expr: 'ALERTS', eval_time: '1h', exp_samples: [] }],
+  }));
   fs.writeFileSync(file, JSON.stringify({ rule_files: [rules], tests }));
   promtool(['test', 'rules', file]);
 });

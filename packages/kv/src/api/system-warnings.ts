@@ -13,6 +13,7 @@ const remedies = {
   HANDLER: 'Fix the handler, or catch the error in it',
   CONFIG:
     "A logger and the namespace's instances() get the details. Publish a valid release, or restore the connection",
+  BACKUP: 'Check the destination, its credentials, and the free space in TMPDIR',
   FAULT: 'Pass a logger to see every occurrence',
 } as const;
 

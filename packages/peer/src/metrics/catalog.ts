@@ -51,6 +51,8 @@ export const catalog = {
   coterie_watches: gauge('Open watches on this peer.'),
   coterie_leases: gauge('Leases in the cluster.'),
   coterie_sessions: gauge('Write sessions in the cluster.'),
+  coterie_backup_last_success_timestamp_seconds: gauge('When the last scheduled backup was taken. 0 before the first.'),
+  coterie_backup_due_timestamp_seconds: gauge('The first scheduled time that has no backup yet.'),
 
   coterie_clients: gauge('Remote clients connected to this peer.'),
   coterie_connections_refused_total: counter('Incoming connections refused by a limit, by TLS or by authentication.'),

@@ -7,6 +7,7 @@ import type { PeerStatus } from '../api/engine.js';
 import type { PeerMetrics } from '../api/metrics.js';
 import { slowMs } from '../network/peer-problems.js';
 import type { Replica } from '../replica/replica.js';
+import { BackupMeter } from './backup-meter.js';
 import { CallMeter } from './call-meter.js';
 import { describe, sample, type Readings } from './catalog.js';
 import { isRunning, replicaGauges, stateGauges, transportGauges } from './gauges.js';
@@ -35,6 +36,7 @@ export interface MeterParts {
  */
 export class EngineMeter {
   readonly calls = new CallMeter();
+  readonly backups = new BackupMeter();
   readonly raft: RaftMeter;
   readonly log: StatusLog;
   readonly #eventLoop = new EventLoopMeter();
@@ -97,5 +99,9 @@ export async function collectMetrics(
 ): Promise<PeerMetrics> {
   const gauges = { ...stateGauges(status), ...(replica && isRunning(status) ? replicaGauges(status, replica) : {}) };
   const budget = memory && { coterie_memory_budget_bytes: [sample(memory.memoryBytes)] };
-  return { clusterId, peer: status.name, metrics: describe({ ...gauges, ...budget, ...(await meter?.read()) }) };
+  const [counted, backups] = await Promise.all([
+    meter?.read(),
+    replica && isRunning(status) ? meter?.backups.read(replica) : {},
+  ]);
+  return { clusterId, peer: status.name, metrics: describe({ ...gauges, ...budget, ...counted, ...backups }) };
 }

@@ -1,0 +1,97 @@
+import { readBackup, type BackupHeader } from '@coterie/mvcc';
+import type { Peer } from '@coterie/peer';
+import { addAbortSignal, PassThrough, Readable } from 'node:stream';
+import { finished } from 'node:stream/promises';
+import { expired, isAbandoned, listBackups, nameOf, parseName, type StoredBackup } from './catalog.js';
+import type { BackupPlan } from './options.js';
+import { TemporaryFile } from './temporary-file.js';
+import type { Step } from './watchdog.js';
+
+/** What one run works with. */
+export interface Run extends BackupPlan {
+  readonly peer: Pick<Peer, 'backup'>;
+  /** Runs a step under the watchdog and the run's signal. */
+  readonly step: <T>(what: string, step: (step: Step) => Promise<T>) => Promise<T>;
+  /** Reports a failure that does not affect the new backup. */
+  readonly cleanupFailed: (error: unknown) => void;
+}
+
+/** Resolves when a verified backup is stored. */
+export async function takeBackup(run: Run): Promise<StoredBackup> {
+  const { step, destination } = run;
+  using file = new TemporaryFile();
+  const name = await step('writing the backup to TMPDIR', (control) => write(run, file, control));
+  const backup = { ...parseName(name)!, address: destination.prefix + name };
+  // First, because they may have filled the destination.
+  await step('deleting unfinished uploads', async ({ signal }) =>
+    destination.clearUploads?.((other) => isAbandoned(other, backup), signal),
+  ).catch(run.cleanupFailed);
+  await upload(run, file, backup);
+  return backup;
+}
+
+/** @returns the backup's name, which comes from the verified bytes alone */
+async function write({ peer, encrypt }: Run, file: TemporaryFile, { signal, progress }: Step): Promise<string> {
+  // In object mode, waiting chunks are not copied into one.
+  const source = endingWith(signal, new PassThrough({ objectMode: true, highWaterMark: 1 }));
+  const unverified: Uint8Array[] = [];
+  let header: BackupHeader | undefined;
+  let keys = 0;
+  async function* recorded(): AsyncGenerator<Uint8Array> {
+    for await (const chunk of source as AsyncIterable<Uint8Array>) {
+      unverified.push(chunk);
+      yield chunk;
+    }
+  }
+  async function* verified(): AsyncGenerator<Uint8Array> {
+    for await (const part of readBackup(recorded())) {
+      if (part.kind === 'state') header = part.header;
+      else if (part.kind === 'end') keys = part.keys;
+      yield* unverified.splice(0);
+    }
+  }
+  await Promise.all([peer.backup(source, { signal }), file.write(encrypt?.(verified()) ?? verified(), progress)]);
+  return nameOf(header!, keys, encrypt !== undefined);
+}
+
+async function upload({ step, destination }: Run, file: TemporaryFile, { name, address }: StoredBackup): Promise<void> {
+  const { files, needsReadBack } = destination;
+  try {
+    await step(`storing ${address}`, ({ signal, progress }) => {
+      const data = Readable.from(file.checked(file.read(), progress), { objectMode: false });
+      return files.put(name, endingWith(signal, data), { signal, bytes: file.bytes });
+    });
+    if (!needsReadBack) return;
+    await step(`reading back ${address}`, async ({ signal, progress }) => {
+      const copy = file.checked(await files.get(name, { signal }), progress);
+      await finished(endingWith(signal, Readable.from(copy)).resume());
+    });
+  } catch (error) {
+    // A file in doubt would count as the newest backup, and each retry would add one. Usually there is none.
+    await step(`deleting ${address}`, ({ signal }) => files.delete(name, { signal })).catch(() => undefined);
+    throw error;
+  }
+}
+
+/** The stream may have no reader when it fails, which must not crash the process. */
+const endingWith = <S extends Readable>(signal: AbortSignal, stream: S): S =>
+  addAbortSignal(signal, stream).on('error', () => undefined);
+
+/** Deletes the backups that `newest` has made unnecessary. */
+export async function prune({ step, destination, keep }: Run, newest: StoredBackup): Promise<void> {
+  const listed = await step('listing the backups', async ({ signal }) => {
+    const found = await listBackups(destination, signal);
+    if (!found.some(({ name }) => name === newest.name)) throw new Error(`${newest.name} is missing`);
+    return found;
+  });
+  const errors: unknown[] = [];
+  await step('deleting old backups', async ({ signal, progress }) => {
+    for (const { name } of expired(listed, newest, keep)) {
+      signal.throwIfAborted();
+      // One protected file must not keep all the others.
+      await Promise.resolve(destination.files.delete(name, { signal })).catch((error: unknown) => errors.push(error));
+      progress();
+    }
+    if (errors.length > 0) throw errors[0];
+  });
+}

@@ -1,0 +1,44 @@
+import { retryWhileBusy, syncFile } from '@coterie/system';
+import fs from 'node:fs/promises';
+import { dirname, join, resolve, sep } from 'node:path';
+import type { Destination } from './destination.js';
+
+const unfinished = '.partial';
+
+/** A directory, which is created at the first backup. */
+export function directoryDestination(path: string): Destination {
+  const prefix = join(resolve(path), sep);
+  return {
+    prefix,
+    files: {
+      put: (name, data) => writeAtomically(prefix + name, data),
+      get: async (name) => (await fs.open(prefix + name)).createReadStream(),
+      list: () => fs.readdir(prefix),
+      delete: (name) => fs.rm(prefix + name, { force: true }),
+    },
+    async clearUploads(select) {
+      // The upload that follows creates a missing directory, and the listing after it reports an unreadable one.
+      for (const name of await fs.readdir(prefix).catch(() => [])) {
+        if (name.endsWith(unfinished) && select(name.slice(0, -unfinished.length)))
+          await fs.rm(prefix + name, { force: true });
+      }
+    },
+  };
+}
+
+async function writeAtomically(path: string, data: AsyncIterable<Uint8Array>): Promise<void> {
+  await fs.mkdir(dirname(path), { recursive: true });
+  const file = await fs.open(path + unfinished, 'wx', 0o600);
+  try {
+    for await (const chunk of data) await file.writeFile(chunk);
+    await syncFile(file);
+    await retryWhileBusy(() => fs.rename(path + unfinished, path));
+    // Windows and some network file systems cannot sync a directory. There, this makes the name durable.
+    await syncFile(file);
+  } finally {
+    await file.close().finally(() => fs.rm(path + unfinished, { force: true }));
+  }
+  const directory = await fs.open(dirname(path)).catch(() => undefined);
+  await syncFile(directory).catch(() => undefined);
+  await directory?.close();
+}

@@ -1,0 +1,24 @@
+import { invalid } from '@coterie/errors';
+import { checkObject } from '@coterie/recipes/runtime';
+import type { BackupDestination, Destination } from './destination.js';
+import { directoryDestination } from './directory.js';
+import { s3Destination } from './s3.js';
+
+/**
+ * Does not contact the destination, whose outage must not keep an application from starting. Errors never quote the
+ * address, because a wrong one may contain a password.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
+export async function openDestination(argument: string, to: unknown, s3?: object): Promise<Destination> {
+  const [, bucket, path = ''] = (typeof to === 'string' && /^s3:\/\/([\w.-]+)(\/[^?#]*)?$/.exec(to)) || [];
+  if (bucket !== undefined) return s3Destination(bucket, `${path}/`.replace(/\/+/g, '/').slice(1), s3);
+  if (s3 !== undefined) throw invalid('s3', 'needs a destination of the form s3://BUCKET/FOLDER');
+  if (typeof to === 'object') {
+    checkObject(to, argument, ['put', 'get', 'list', 'delete']);
+    return { files: to as BackupDestination, prefix: '', needsReadBack: true };
+  }
+  // A mistyped URL or an unexpanded ~ would become a local directory. One letter before a colon is a Windows drive.
+  if (typeof to === 'string' && !/^\s|^$|^~|^[\w+.@-]{2,}:|:\/\/|\0/.test(to)) return directoryDestination(to);
+  throw invalid(argument, 'must be s3://BUCKET/FOLDER without credentials, or the path of a directory without ~');
+}

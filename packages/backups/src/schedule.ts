@@ -1,0 +1,188 @@
+import { CoterieError, hasCode } from '@coterie/errors';
+import { onceAborted, type AnyKv, type CallOptions, type Closable, type Kv } from '@coterie/kv';
+import type { Peer } from '@coterie/peer';
+import { backupStatusKey, type BackupStatus } from '@coterie/peer/parts';
+import { createCron, createLocks, type CronJob, type RecipeClock } from '@coterie/recipes';
+import { callOptions, checkObject, loggerOf, sleep, TaskScope, waitLimits, within } from '@coterie/recipes/runtime';
+import { Backoff, inRootContext, SystemClock, systemRandom, wallNow } from '@coterie/system';
+import { prune, takeBackup, type Run } from './backup-run.js';
+import type { StoredBackup } from './catalog.js';
+import { planBackups, type BackupPlan, type ScheduleBackupsOptions } from './options.js';
+import { Watchdog } from './watchdog.js';
+
+/** This process's part in the schedule. `close()` ends it, and aborts its run. So does closing the peer. */
+export interface Backups extends Closable {
+  /**
+   * Takes a backup in this process, after any run in progress. It is not retried. By default there is no timeout.
+   *
+   * @throws CoterieError ERR_STORAGE, ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED, ERR_LOCK_LOST; the errors of `peer.backup`
+   */
+  run(opts?: CallOptions): Promise<StoredBackup>;
+}
+
+type Source = AnyKv & Pick<Peer, 'backup'>;
+
+/** The name of the cron job and of the mutex. */
+const recipeName = 'coterie-backups';
+const retryMsMin = 1_000;
+const retryMsMax = 600_000;
+/** How long after a failure any process may retry. It is below `retryMsMax`, so that others get their chance. */
+const standInMs = 120_000;
+
+/**
+ * Backs up the cluster on a schedule. Call it in every process: one of them executes each run. A missed run is made up,
+ * and a failed one is reported as a warning and retried.
+ *
+ * @param peer a peer or a shared peer
+ * @throws CoterieError ERR_INVALID_ARGUMENT, also for a missing library; the errors of any write
+ */
+export async function scheduleBackups(
+  peer: AnyKv & Pick<Peer, 'backup'>,
+  opts: ScheduleBackupsOptions,
+): Promise<Backups> {
+  checkObject(peer, 'peer', ['backup', 'withEncoding']);
+  return startBackups(peer, await planBackups(opts));
+}
+
+/** @param clock times retries and stalls */
+export async function startBackups(peer: Source, plan: BackupPlan, clock?: RecipeClock): Promise<Backups> {
+  const idleClock = new SystemClock();
+  idleClock.unref();
+  return new Schedule(peer, plan, clock ?? idleClock).start();
+}
+
+const statusIn = (kv: AnyKv): Kv<string, BackupStatus> =>
+  kv.withEncoding<BackupStatus>({ value: 'json' }).withEncoding({ key: 'utf8' });
+
+class Schedule implements Backups {
+  readonly #peer: Source;
+  readonly #plan: BackupPlan;
+  readonly #clock: RecipeClock;
+  readonly #watchdog: Watchdog;
+  readonly #scope = new TaskScope();
+  #job: CronJob | undefined;
+
+  constructor(peer: Source, plan: BackupPlan, clock: RecipeClock) {
+    this.#peer = peer;
+    this.#plan = plan;
+    this.#clock = clock;
+    this.#watchdog = new Watchdog(clock);
+  }
+
+  async start(): Promise<this> {
+    // The alert needs a due time before the first success. A restart must not postpone one that has passed.
+    await statusIn(this.#peer).update(backupStatusKey, (status) => {
+      const dueMs = this.#plan.next(wallNow());
+      return status?.dueMs === dueMs || isOverdue(status) ? undefined : { ...status, dueMs };
+    });
+    this.#job = await createCron(this.#peer).schedule(
+      recipeName,
+      this.#plan.schedule,
+      ({ scheduledAt, signal }) => this.#untilStored(scheduledAt.getTime(), signal),
+      { claim: 'after', misfire: 'once' },
+    );
+    this.#scope.closeWith(this.#peer, 'work');
+    inRootContext(() => void this.#standBy());
+    return this;
+  }
+
+  async run(opts?: CallOptions): Promise<StoredBackup> {
+    const limits = waitLimits(callOptions(opts));
+    const abort = new AbortController();
+    return (await within(this.#attempt(abort.signal), limits, this.#clock).finally(() => abort.abort()))!;
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#job?.close(), this.#scope.close()]);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** The cron run lasts until there is a backup. If this process stops first, cron repeats the run in another. */
+  async #untilStored(scheduledMs: number, signal: AbortSignal): Promise<void> {
+    const backoff = new Backoff(retryMsMin, retryMsMax);
+    // A success in the future comes from a wrong clock, and must not suspend the backups.
+    const isNeeded = ({ lastMs = 0 }: BackupStatus): boolean => lastMs < scheduledMs || lastMs > wallNow();
+    while (!(await this.#tryIf(isNeeded, signal))) {
+      await sleep(backoff.next(), this.#clock, signal);
+      signal.throwIfAborted();
+    }
+  }
+
+  /** Retries a run that keeps failing in another process, because the fault may be that host's alone. */
+  async #standBy(): Promise<void> {
+    const { signal } = this.#scope;
+    const isNeeded = (status: BackupStatus): boolean =>
+      isOverdue(status) && wallNow() - (status.failedMs ?? Infinity) > standInMs;
+    for (;;) {
+      await sleep(standInMs + systemRandom.nextInt(standInMs), this.#clock, signal);
+      // A hot reload closes only the job.
+      if (signal.aborted || this.#job?.next() === undefined) break;
+      if (isNeeded(await this.#status().catch(() => ({})))) await this.#tryIf(isNeeded, signal);
+    }
+    this.#scope.detach();
+  }
+
+  async #status(): Promise<BackupStatus> {
+    return (await statusIn(this.#peer).get(backupStatusKey))?.value ?? {};
+  }
+
+  /** @returns false after a failure, which it reports */
+  async #tryIf(isNeeded: (status: BackupStatus) => boolean, signal: AbortSignal): Promise<boolean> {
+    try {
+      await this.#attempt(signal, isNeeded);
+      return true;
+    } catch (error) {
+      this.#warn('a scheduled backup failed, and is retried', error, signal);
+      return false;
+    }
+  }
+
+  /** One run, under the mutex that keeps scheduled runs, retries and calls of `run()` apart. */
+  async #attempt(outer: AbortSignal, isNeeded?: (status: BackupStatus) => boolean): Promise<StoredBackup | undefined> {
+    const abort = new AbortController();
+    const { signal } = abort;
+    const abortWith = (cause: AbortSignal): (() => void) => {
+      if (cause.aborted) abort.abort(cause.reason);
+      return onceAborted(cause, () => abort.abort(cause.reason));
+    };
+    const listeners = [outer, this.#scope.signal].map(abortWith);
+    const locked = async (lock: { kv: AnyKv; signal: AbortSignal }): Promise<StoredBackup | undefined> => {
+      listeners.push(abortWith(lock.signal));
+      return isNeeded?.(await this.#status()) === false ? undefined : this.#backUp(statusIn(lock.kv), signal);
+    };
+    try {
+      return await createLocks(this.#peer).mutex(recipeName).run(locked, { signal });
+    } catch (error) {
+      throw this.#scope.closed ? new CoterieError('ERR_CLOSED', { message: 'the backups are closed' }) : error;
+    } finally {
+      for (const unlisten of listeners) unlisten();
+    }
+  }
+
+  async #backUp(fenced: Kv<string, BackupStatus>, signal: AbortSignal): Promise<StoredBackup> {
+    const run: Run = {
+      ...this.#plan,
+      peer: this.#peer,
+      step: (what, step) => this.#watchdog.run(what, signal, step),
+      cleanupFailed: (error) => this.#warn('old files remain at the destination of the backups', error, signal),
+    };
+    const backup = await takeBackup(run).catch(async (error: unknown) => {
+      const failed = (status?: BackupStatus): BackupStatus => ({ ...status, failedMs: wallNow() });
+      await fenced.update(backupStatusKey, failed, { signal }).catch(() => undefined);
+      throw error;
+    });
+    await fenced.put(backupStatusKey, { lastMs: backup.wallMs, dueMs: this.#plan.next(backup.wallMs) }, { signal });
+    await prune(run, backup).catch(run.cleanupFailed);
+    return backup;
+  }
+
+  #warn(message: string, error: unknown, signal: AbortSignal): void {
+    if (signal.aborted || hasCode(error, 'ERR_CLOSED')) return;
+    loggerOf(this.#peer)?.warn({ warning: 'BACKUP', error: String(error) }, message);
+  }
+}
+
+const isOverdue = (status: BackupStatus | undefined): boolean => (status?.dueMs ?? Infinity) <= wallNow();
