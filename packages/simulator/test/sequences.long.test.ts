@@ -40,11 +40,56 @@ test.each([
 });
 
 test.each([
-  ['a wiped member finds a leader that is behind a proxy', 4444],
-  ['a notice from before a restart does not leave two voters', 8153],
-  ['a spare learner takes the vote of a demoted leader in the same change', 10_292],
-  ['a spare learner takes the vote of a member that leaves in the same change', 8263],
-  ['a learner that has just restarted counts as a spare', 1443],
-])('%s', async (_, seed) => {
-  expect((await runSeed(seed, { sequence: sequenceOf(seed, 3) })).problems).toEqual([]);
+  [
+    'a wiped member finds a leader that is behind a proxy',
+    4444,
+    'solo',
+    true,
+    'moveByCall follower, promote previous, replaceDisk leader',
+  ],
+  [
+    'a notice from before a restart does not leave two voters',
+    8153,
+    'promoted',
+    true,
+    'restart follower, newName previous, newName leader',
+  ],
+  [
+    'a spare learner takes the vote of a demoted leader in the same change',
+    10_292,
+    'discovery',
+    true,
+    'addVoter, demote leader, newName leader',
+  ],
+  [
+    'a spare learner takes the vote of a member that leaves in the same change',
+    8263,
+    'promoted',
+    true,
+    'addVoter, leave leader, newName leader',
+  ],
+  [
+    'a learner that has just restarted counts as a spare',
+    1443,
+    'promoted',
+    true,
+    'addVoter, demote previous, newName leader',
+  ],
+  [
+    'founders that a restored member has called do not bootstrap',
+    2530,
+    'static',
+    false,
+    'addLearnerByOption, restoreOn previous',
+  ],
+  [
+    'a restore revives no former address',
+    140_630,
+    'static',
+    false,
+    'remove follower, replaceDisk previous, restoreOn previous',
+  ],
+])('%s', async (_, seed, beginning, autopilot, steps) => {
+  const sequence = { beginning, autopilot, steps: steps.split(', ').map((step) => step.split(' ')) };
+  expect((await runSeed(seed, { sequence: sequence as unknown as Sequence })).problems).toEqual([]);
 });

@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { NodeId, TransportCaller } from '@coterie/raft';
+import { isRestoredUid } from '@coterie/session';
 import type { Identity } from '../data-dir/identity.js';
 import { mayBootstrap } from '../membership/identity-check.js';
 import { Joiner, type JoinerHost } from '../membership/joiner.js';
@@ -73,11 +74,14 @@ export class Joining {
 
   /**
    * A leader calls its silent members. So a wiped member finds its cluster even if its options name only former ones.
+   * A restored member calls the addresses of its `cluster.join`. It may be only a trial, so this peer does not join it.
    */
   onRequest({ credential }: TransportCaller, message: ControlMessage): undefined {
     const { name } = this.#host.parts;
+    if (credential === 'none' || message.type !== 'who' || message.url === undefined) return;
+    if (this.#joiner !== undefined && isRestoredUid(message.uid ?? 0)) this.#joiner.restored = message;
     const wanted = credential === 'cluster' && message.book?.members.some((member) => member.name === name) === true;
-    if (!wanted || message.type !== 'who' || message.url === undefined) return;
+    if (!wanted) return;
     const recorded = message.book?.members.find(({ incarnation }) => incarnation === message.incarnation)?.url;
     this.#caller = [message.url, recorded || message.url].map((address) => ({ name: message.name, address }));
   }

@@ -52,6 +52,8 @@ export class Joiner {
   #done = false;
   /** Whether a member has reported a change of the members. The leader may then be missing from the static list. */
   changed = false;
+  /** A member of a restored or recovered cluster that has called. A bootstrap would start a second cluster. */
+  restored: Pick<ControlMessageOf<'who'>, 'name' | 'url'> | undefined;
 
   constructor(host: JoinerHost, identity: Identity, url: string) {
     this.#host = host;
@@ -71,6 +73,12 @@ export class Joiner {
     const member = this.#freshMember();
     if (member !== undefined) this.#requestJoin(member);
     else if (directory.self.id === 1 && this.#mayBootstrap) this.#bootstrap();
+    else if (this.restored !== undefined && this.#host.joinOnly !== true && !this.changed) {
+      const { name, url } = this.restored;
+      const message = `'${name}' has a restored or recovered cluster, so this peer does not bootstrap one: restart it with cluster.join: ['${url}']`;
+      const error = new CoterieError('ERR_NO_LEADER', { message });
+      this.#host.report(error, { name: this.#identity.name, reason: 'not-admitted' });
+    }
   }
 
   onControl(link: NodeId, message: ControlMessage): void {
@@ -86,7 +94,7 @@ export class Joiner {
   }
 
   get #mayBootstrap(): boolean {
-    return this.#host.joinOnly !== true && !this.changed;
+    return this.#host.joinOnly !== true && !this.changed && this.restored === undefined;
   }
 
   #me(): Sender {

@@ -26,7 +26,7 @@ interface Outsider {
   readonly link: NodeId;
   readonly uid: number;
   readonly heardAtMs: number;
-  /** Set if its cluster was restored separately and can accept writes: with one voter, or with several. */
+  /** Set if its cluster was started separately and can accept writes: with one voter, or with several. */
   readonly rival: 'alone' | 'grown' | undefined;
 }
 
@@ -126,7 +126,9 @@ export class OtherClusters {
   /** Whether the sender's cluster is a rival. The first verdict is stored, because its members can change. */
   #assess(uid: number, message: ControlMessageOf<'iam'>, before: Outsider['rival']): Outsider['rival'] {
     const { name, leader, members = [] } = message;
-    if (!isRestoredUid(uid) || this.#known.replaces.includes(uid)) return undefined;
+    // Empty founders may bootstrap beside a restore. Early releases did not record which cluster a restore replaced.
+    if (!isRestoredUid(uid) && this.#host.identity.replaces === undefined) return undefined;
+    if (this.#known.replaces.includes(uid)) return undefined;
     // A backup names only the cluster that it came from, not one that an earlier restore of it started. That one shows
     // by having a member with this name, unless that was only announced or joined later.
     if (!this.#known.rivals.includes(uid)) {

@@ -1,4 +1,5 @@
 import type { Clock, TransportCaller } from '@coterie/raft';
+import { isRestoredUid } from '@coterie/session';
 import type { ProblemReason } from '../api/engine.js';
 import type { Identity } from '../data-dir/identity.js';
 import { senderOf, type ControlMessage } from '../network/control-message.js';
@@ -90,7 +91,7 @@ export class Reconnector {
     const link = directory.book.members.find((each) => each.incarnation === incarnation)?.link ?? 0;
     if (!addressFaults.has(problems.dialFaultOf(link))) return;
     if (whyBadUrl(url, (address) => transport.checkAddress(address)) === undefined)
-      directory.hint(name, incarnation, url);
+      directory.hint(name, incarnation, url, isRestoredUid(this.#host.identity()!.uid!));
   }
 
   /** A certificate proves only a name, so its holder must also be a known member. */

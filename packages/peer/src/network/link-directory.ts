@@ -231,14 +231,16 @@ export class LinkDirectory {
    * address fails too, a later call returns to the configured one. Each gets the same time: the fault of the other one
    * is still known at first, and a member behind a proxy can be reached only at the configured one.
    *
-   * The static list is overridden only where it still has a founder's first address.
+   * The static list is overridden only where it still has a founder's first address, or is left from the cluster
+   * that a restore has replaced.
    */
-  hint(name: string, incarnation: string, url: string): void {
+  hint(name: string, incarnation: string, url: string, isRestored = false): void {
     const entry = this.#entry(name, incarnation);
     if (entry === undefined || entry.link === this.#self.id) return;
     const founders = this.#foundersOrList;
     const configured = configuredAddress(entry, { listed: this.listed, founders });
-    const outdated = founders.some((each) => each.name === name && each.url === configured);
+    const leftOver = isRestored && !this.isSameList(Object.keys(this.listed).sort());
+    const outdated = leftOver || founders.some((each) => each.name === name && each.url === configured);
     const listed = Object.hasOwn(this.listed, name) && configured === this.listed[name];
     const past = this.#hints.get(entry.link);
     if (past?.reported === url && this.#ticks - past.sinceTick < hintTicks) return;

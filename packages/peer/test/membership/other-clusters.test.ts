@@ -42,6 +42,14 @@ test('a cluster that has only announced a member with this name is a rival', () 
   expect(new Restored().refusesBeside('')).toBe(true);
 });
 
+test('founders that have bootstrapped beside a restore are a rival, unlike the source of the backup', () => {
+  const b = new Restored();
+  expect(b.refusesBeside(undefined, 7)).toBe(false);
+  b.identity = { ...b.identity, replaces: [7] };
+  b.restart();
+  expect([b.refusesBeside(undefined, 7), b.refusesBeside(undefined, 8)]).toEqual([false, true]);
+});
+
 test('a rival stays one when another process joins it under this name, also after a restart', () => {
   const b = new Restored();
   expect([b.refusesBeside(), b.refusesBeside('later')]).toEqual([true, true]);

@@ -17,8 +17,10 @@ export interface Intent {
   /** Set by `members.add`, `promote` and `demote`. */
   role?: 'voter' | 'learner' | undefined;
   isMember: boolean;
-  /** Its cluster comes from a forced recovery, where a list of one name does not count as a static list. */
+  /** Its cluster comes from a restore or a recovery, where a list of one name does not count as a static list. */
   isRecovered?: true;
+  /** Its list is not that of the restored member, so it is no founder of that cluster. */
+  hasOtherList?: boolean;
 }
 
 /** A member as the cluster reports it. */
@@ -37,7 +39,8 @@ export const mayVote = ({ role, options }: Intent): boolean =>
 /** Autopilot may take the vote of any other member. */
 const isPinned = (member: Intent): boolean =>
   mayVote(member) &&
-  (member.role === 'voter' || Object.keys(member.options.peers ?? {}).length > (member.isRecovered ? 1 : 0));
+  (member.role === 'voter' ||
+    (member.hasOtherList !== true && Object.keys(member.options.peers ?? {}).length > (member.isRecovered ? 1 : 0)));
 
 /** How a list of members differs from the intent, if it does. */
 export function difference(

@@ -10,6 +10,8 @@ import type { SequenceWorld } from './sequence-world.js';
 import type { Addition, Beginning, Change } from './sequence.js';
 
 const control = { timeoutMs: 20_000 };
+/** How long the operator takes from one machine to the next. */
+const nextMachineMs = 3000;
 
 /**
  * The procedures of `docs/membership.md`. The operator waits only for what the manual says, changes options only where
@@ -111,8 +113,11 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
     await this.#maybeDieLeaving(member);
     if (random.chance(0.5)) await this.#close(member);
     this.#loseDisk(member);
+    // The other founders' lists keep its old address.
+    const returnsElsewhere = !member.isMember && member.options.peers !== undefined && random.chance(0.5);
+    if (returnsElsewhere) delete member.options.peers;
     if (member.options.peers === undefined) {
-      if (random.chance(0.3)) {
+      if (returnsElsewhere || random.chance(0.3)) {
         // Nobody dials the new address, so its own `join` must be current.
         this.#relocate(member);
         Object.assign(member.options, this.#joinOptions());
@@ -174,27 +179,36 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
   async recover(): Promise<Intent> {
     const [world, { voters }] = [this.#world, this];
     const survivor = world.random.pick(world.members.filter(({ name }) => voters.includes(name)));
-    const others = world.members.filter((member) => member !== survivor);
     await this.start(survivor);
     // The manual chooses the longest log. A follower may lack the latest writes, but none before its own.
     await this.#process(survivor).engine.write(putOf('survivor', ''), control);
-    for (const member of world.intents) member.isRecovered = true;
-    world.histories.current.abandoned = true;
-    world.die(survivor.name, 'kill');
+    const others = this.#abandonCluster(survivor);
     // The manual's way to continue with other names than the founders'.
     for (const { options } of world.members)
       if (world.intents.some(({ name, isMember }) => !isMember && options.peers?.[name] !== undefined))
         Object.assign(options, { peers: undefined }, this.#joinOptions());
-    for (const member of others) {
-      this.#loseDisk(member);
-      this.#advertise(member);
-      member.role = undefined;
-      if (!member.options.discovery && !member.options.peers?.[survivor.name]) member.options.join = [survivor.address];
-    }
     world.histories.of(await new OfflineTools(world, world.random).recover(survivor.name, true));
-    await this.start(survivor);
-    await this.start(...others);
+    await this.#regroup(
+      survivor,
+      others.filter(({ options }) => !options.peers?.[survivor.name]),
+    );
     return survivor;
+  }
+
+  /** All disks are lost, and a backup is restored under this member's name. */
+  async restoreOn(member: Intent): Promise<void> {
+    const world = this.#world;
+    const backup = await readBackup(this.any);
+    const others = this.#abandonCluster(member);
+    this.#startOver(member);
+    // It is the only voter, whatever its options say.
+    member.options.learner = undefined;
+    const isCurrent = ([name]: readonly string[]): boolean => world.members.some((each) => each.name === name);
+    member.options.peers &&= Object.fromEntries(Object.entries(member.options.peers).filter(isCurrent));
+    const listOf = ({ options }: Intent): string => String(Object.keys(options.peers ?? {}));
+    for (const each of world.intents) each.hasOtherList = listOf(each) !== listOf(member);
+    world.histories.of(await new OfflineTools(world, world.random).restore(member.name, backup));
+    await this.#regroup(member, others);
   }
 
   // ------------------------------------------------------------------------------------------------------------- parts
@@ -214,6 +228,40 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
   async start(...members: readonly Intent[]): Promise<void> {
     for (const { name } of members) this.#world.bootIfDown(name);
     for (const member of members) await this.#process(member).engine.ready(null, control);
+  }
+
+  /** Stops all members. @returns the others, whose disks are lost */
+  #abandonCluster(first: Intent): readonly Intent[] {
+    const world = this.#world;
+    const others = world.members.filter((member) => member !== first);
+    for (const member of world.intents) member.isRecovered = true;
+    world.histories.current.abandoned = true;
+    world.die(first.name, 'kill');
+    for (const member of others) this.#startOver(member);
+    return others;
+  }
+
+  #startOver(member: Intent): void {
+    this.#loseDisk(member);
+    this.#advertise(member);
+    member.role = undefined;
+  }
+
+  /** Starts a restored or recovered member, and then all others. @param joining those that need its address */
+  async #regroup(first: Intent, joining: readonly Intent[]): Promise<void> {
+    const world = this.#world;
+    await this.start(first);
+    // The operator forgets `join` at first. Founders that this member calls must wait, and bootstrap nothing.
+    const founders = joining.filter(({ options }) => options.peers !== undefined && options.join === undefined);
+    if (founders.every(({ address }) => first.options.join?.includes(address)) && world.random.chance(0.5)) {
+      for (const { name } of founders) {
+        world.boot(name);
+        await world.sleep(nextMachineMs);
+      }
+      for (const member of founders) await this.#close(member);
+    }
+    for (const { options } of joining) if (!options.discovery) options.join = [first.address];
+    await this.start(...world.members);
   }
 
   async #addLearner(member: Intent): Promise<void> {

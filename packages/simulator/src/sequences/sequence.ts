@@ -4,7 +4,7 @@ const beginnings = ['static', 'solo', 'promoted', 'discovery', 'restore'] as con
 const additions = ['addVoter', 'addLearnerByOption', 'addLearnerByCall', 'recover'] as const;
 const changes = [
   ...(['promote', 'demote', 'remove', 'leave', 'restart', 'replaceDisk'] as const),
-  ...(['moveByList', 'moveByCall', 'newName', 'outage'] as const),
+  ...(['moveByList', 'moveByCall', 'newName', 'outage', 'restoreOn'] as const),
 ];
 /** `previous` is the member of the previous step, and `follower` any other member that does not lead. */
 const targets = ['leader', 'follower', 'previous'] as const;
