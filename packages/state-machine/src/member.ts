@@ -95,6 +95,7 @@ export class Member<Result> implements ReplicatedStateMachine<Result> {
     disk.files.mkdir(disk.dir);
     const lock = await disk.lock?.take(disk.dir);
     this.#releases.push(() => lock?.release());
+    disk.guard?.watch(disk.dir);
     // A killed process may have renamed a file without making the name durable.
     disk.files.syncDirectory(disk.dir);
     this.#roster = new Roster(this.#options, disk, this.#parts.random);

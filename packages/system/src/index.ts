@@ -22,6 +22,7 @@ export { Pacer } from './pacer.js';
 export { parseUrl } from './parse-url.js';
 export { answerAfterHalfClose, discardBody, limitPipelining, piecesMax } from './pipelining.js';
 export { inRootContext } from './root-context.js';
+export { sameFile, sameLock } from './same-file.js';
 export { syncFile } from './sync-file.js';
 export { isBusy, retryWhileBusy, retryWhileBusySync } from './system-busy-files.js';
 export {

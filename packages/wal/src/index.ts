@@ -38,3 +38,4 @@ export {
   storageError,
   systemErrorCode,
 } from './files/storage-error.js';
+export { DirectoryGuard } from './files/directory-guard.js';

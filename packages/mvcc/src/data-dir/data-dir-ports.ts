@@ -2,11 +2,10 @@ import { CoterieError } from '@coterie/errors';
 import path from 'node:path';
 import {
   type BackgroundFiles,
+  DirectoryGuard,
   type FileSystem,
   InlineWalRunner,
   MemoryDisk,
-  nodeBackgroundFiles,
-  nodeFileSystem,
   storageError,
   ThreadWalRunner,
   type WalRunner,
@@ -34,6 +33,8 @@ export interface DataDirPorts {
   /** Size of a log segment. Default: the log's own. */
   readonly segmentBytes?: number;
   readonly storeLimits?: Partial<StoreLimits>;
+  /** Notices that the locked directory was deleted or replaced. Omitted if that cannot happen. */
+  readonly guard?: { watch(dir: string): void; checked<T>(value: T): T };
   /** Guards the directory against other users. Omitted if there can be none. */
   readonly lock?: {
     check(dir: string): void;
@@ -49,12 +50,18 @@ export interface DataDirPorts {
  * @param memoryBytes default: as for the option
  */
 export function diskPorts(dir: string, checkpointBytes: number | undefined, memoryBytes?: number): DataDirPorts {
+  const guard = new DirectoryGuard();
+  const guarded = (stores: OrderedStores): OrderedStores => ({
+    open: async (...args) => guard.checked(stores).open(...args),
+    destroy: async (...args) => guard.checked(stores).destroy(...args),
+  });
   return {
     dir: absolute(dir),
-    files: nodeFileSystem,
-    background: nodeBackgroundFiles,
-    ordered: classicOrderedStores,
-    newRunner: () => new ThreadWalRunner(),
+    guard,
+    files: guard.files,
+    background: guard.background,
+    ordered: { ...guarded(classicOrderedStores), afterCrash: guarded(classicOrderedStores.afterCrash!) },
+    newRunner: () => new ThreadWalRunner(guard.dir),
     defer: (fn) => systemScheduler.defer(fn),
     lock: { check: checkUnlocked, take: lockDataDir, untilLeft: (dir) => untilLeft(dir) },
     storeLimits: {

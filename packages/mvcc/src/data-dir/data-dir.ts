@@ -113,6 +113,7 @@ export class DataDir {
     try {
       files.mkdir(dir);
       this.#lock = await lock?.take(dir);
+      if (lock !== undefined) this.#ports.guard?.watch(dir);
     } catch (error) {
       throw directoryError(dir, error);
     }
@@ -124,6 +125,11 @@ export class DataDir {
       await this.release();
       throw directoryError(dir, error);
     }
+  }
+
+  /** @throws CoterieError ERR_STORAGE if the directory was deleted or replaced since it was locked */
+  checkInPlace?(): void {
+    this.#ports.guard?.checked(this);
   }
 
   /** Durable when it returns. */
@@ -217,7 +223,7 @@ export class DataDir {
 
   /** The files and folders that a reader of the data needs. */
   dataNames?(): readonly string[] {
-    const names = [identityName, condemnedName, storeName, ...this.logs()];
+    const names = [identityName, condemnedName, timeName, storeName, ...this.logs()];
     return names.filter((name) => this.#ports.files.exists(this.#path(name)));
   }
 

@@ -145,6 +145,10 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     return this.#log.submit(commands);
   }
 
+  checkInPlace?(): void {
+    this.#parts.dir.checkInPlace?.();
+  }
+
   noteTime(): void {
     const note = { stampMs: this.machine.logTimeMs(), logTimeMs: this.logTimeMs() };
     if (!isNoteDue(note, this.#notedMs, this.machine.nextLeaseEndMs)) return;

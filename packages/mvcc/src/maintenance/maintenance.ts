@@ -24,6 +24,8 @@ export interface MaintenanceHost extends ExpiryHost {
   follow?(): void;
   /** Called several times a second to save log time, so that it survives a killed process. */
   noteTime?(): void;
+  /** Throws if the data directory is gone. Even without writes, LevelDB would compact into one that replaced it. */
+  checkInPlace?(): void;
 }
 
 /**
@@ -68,6 +70,7 @@ export class Maintenance {
   /** Runs the tasks of each second. Only the leader proposes anything. */
   perform(): void {
     const { machine, proposer } = this.#host;
+    this.#host.checkInPlace?.();
     machine.look?.();
     this.#checkpointRetry.tick();
     this.#memoryWarning?.check(machine.counts?.ttlKeyBytes, machine.featureLevel);

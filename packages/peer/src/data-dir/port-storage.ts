@@ -2,7 +2,6 @@ import { DataDir, diskPorts, memoryPorts, type Condemned, type DataDirPorts, typ
 import type { Store, StoreBuilder } from '@coterie/store';
 import { logMetadata, logName, parseIdentity, type Identity } from './identity.js';
 import type { MemberLog, PeerStorage } from './storage.js';
-import { sameLock } from '@coterie/transport-ws/local';
 import { TimeAnchor } from './time-anchor.js';
 
 /** The data directory of a peer over the file ports: a real disk, memory, or a simulated disk. */
@@ -89,6 +88,10 @@ export class PortStorage implements PeerStorage {
     return this.#dir.notedTime?.(identity && String(identity.uid));
   }
 
+  checkInPlace?(): void {
+    this.#dir.checkInPlace?.();
+  }
+
   leaving(): void {
     this.#dir.leaving?.();
   }
@@ -116,21 +119,11 @@ export function memoryStorage(memoryBytes?: number): PeerStorage {
   return new PortStorage({ ...memoryPorts(), storeLimits: memoryBytes === undefined ? {} : { memoryBytes } }, true);
 }
 
-/**
- * The disk of a shared peer, whose lock is already held. Once the directory is replaced, a checkpoint would damage the
- * new host's store. It writes the history first, so these two calls stop it.
- */
+/** The disk of a shared peer. */
 export function sharedPorts(
   dir: string,
   checkpointBytes: number | undefined,
   memoryBytes?: number,
 ): DataDirPorts & { anchor: TimeAnchor } {
-  const [ports, locked] = [diskPorts(dir, checkpointBytes, memoryBytes), sameLock(dir)];
-  const gone = (): Error => new Error(`${dir} was deleted or replaced`);
-  const background: DataDirPorts['background'] = {
-    ...ports.background,
-    open: (path, mode, done) => (locked() ? ports.background.open(path, mode, done) : done(gone())),
-    write: (file, bytes, at, done) => (locked() ? ports.background.write(file, bytes, at, done) : done(gone())),
-  };
-  return { ...ports, background, anchor: new TimeAnchor(dir) };
+  return { ...diskPorts(dir, checkpointBytes, memoryBytes), anchor: new TimeAnchor(dir) };
 }

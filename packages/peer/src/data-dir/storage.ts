@@ -37,6 +37,8 @@ export interface PeerStorage {
   inspect(): Identity | undefined;
   /** Creates and locks the directory. @throws CoterieError ERR_DATA_DIR_IN_USE, ERR_STORAGE */
   open(): Promise<void>;
+  /** @throws CoterieError ERR_STORAGE if the directory was deleted or replaced since it was locked */
+  checkInPlace?(): void;
   /** Durable when it returns. */
   saveIdentity(identity: Identity): void;
   /** Removes the log, the store and the recorded log time, before the directory becomes a new member. */

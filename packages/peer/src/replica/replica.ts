@@ -217,6 +217,10 @@ export class Replica implements MaintenanceHost {
     this.#storage.noteTime(note, this.identity);
   }
 
+  checkInPlace?(): void {
+    this.#storage.checkInPlace?.();
+  }
+
   follow(): void {
     this.#logTime.tick();
   }

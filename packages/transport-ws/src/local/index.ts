@@ -9,6 +9,7 @@
  * export const diallerOf = (dataDir: string): LocalDialler => new LocalDialler({ dataDir, keepAliveMs: 1_000 });
  * ```
  */
-export { readEndpoint, sameLock } from './endpoint.js';
+export { sameLock } from '@coterie/system';
+export { readEndpoint } from './endpoint.js';
 export { LocalDialler, type ExpectedPeer } from './local-dialler.js';
 export { LocalServer } from './local-server.js';

@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import { createServer, type IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { CoterieError } from '@coterie/errors';
-import { clearTimeout, setTimeout } from '@coterie/system';
+import { clearTimeout, sameFile, sameLock, setTimeout } from '@coterie/system';
 import type { RawData, WebSocket } from 'ws';
 import { ws as library } from '#libraries';
 import { ClusterSecret } from '../auth/cluster-secret.js';
@@ -17,7 +17,7 @@ import { Keepalive } from '../connection/keepalive.js';
 import { Sockets } from '../connection/sockets.js';
 import { closeCodes, decodeHello } from '../wire/hello.js';
 import { agree, formatOffer, parseOffer, protocolHeader } from '../wire/protocol-header.js';
-import { fileName, newAddresses, sameFile, sameLock, socketPath, standbyName, writeEndpoint } from './endpoint.js';
+import { fileName, newAddresses, socketPath, standbyName, writeEndpoint } from './endpoint.js';
 
 /** Two for each attached process. */
 const connectionsMax = 4_096;

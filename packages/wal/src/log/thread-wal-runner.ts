@@ -50,6 +50,12 @@ export class ThreadWalRunner implements WalRunner {
   #ended = false;
   #closing = false;
   #exited: Promise<void> = Promise.resolve();
+  readonly #dataDir: string | undefined;
+
+  /** @param dataDir a locked data directory. The log fails once that is deleted or replaced */
+  constructor(dataDir?: string) {
+    this.#dataDir = dataDir;
+  }
 
   get syncCount(): number {
     return this.#ring?.syncCount ?? 0;
@@ -66,7 +72,7 @@ export class ThreadWalRunner implements WalRunner {
     const workerData: WalThreadData = { coterieWal: true, ring, blocks: port2, reads: reads.port2, init };
     const worker = new Worker(threadProgram ?? createRequire(import.meta.url).resolve(threadModule), {
       eval: threadProgram !== undefined,
-      workerData,
+      workerData: { ...workerData, dataDir: this.#dataDir },
       transferList: [port2, reads.port2],
       name: 'coterie-wal',
       // Loaders and hooks of the application have no business on this thread.

@@ -5,7 +5,7 @@
  * file work: beside those a sync that takes 0.2 ms waits for hundreds.
  */
 import { parentPort, receiveMessageOnPort, workerData, type MessagePort } from 'node:worker_threads';
-import { nodeFileSystem } from '../files/node-files.js';
+import { DirectoryGuard } from '../files/directory-guard.js';
 import { isOutOfDescriptors, systemErrorCode } from '../files/storage-error.js';
 import { BorrowedBlocks } from './lent-blocks.js';
 import type { LogPosition } from './payloads.js';
@@ -20,6 +20,7 @@ export interface WalThreadData {
   /** Carries the read requests. The thread never yields, and Deno cannot poll `parentPort`. */
   readonly reads: MessagePort;
   readonly init: WriterInit;
+  readonly dataDir?: string | undefined;
 }
 
 /** Asks the thread for entries. */
@@ -46,10 +47,12 @@ export interface WalThreadFailure {
 const openTriesMax = 600;
 const openRestMs = 100;
 
+const guard = new DirectoryGuard();
+
 function openWriter(init: WriterInit): SegmentWriter {
   for (let tries = 1; ; tries++) {
     try {
-      return new SegmentWriter(nodeFileSystem, init);
+      return new SegmentWriter(guard.files, init);
     } catch (error) {
       if (tries >= openTriesMax || !isOutOfDescriptors(error)) throw error;
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, openRestMs);
@@ -71,7 +74,8 @@ function answerRead(writer: SegmentWriter, reads: MessagePort, port: MessagePort
   return true;
 }
 
-function run(ring: RingConsumer, { init, reads }: WalThreadData, port: MessagePort): void {
+function run(ring: RingConsumer, { init, reads, dataDir }: WalThreadData, port: MessagePort): void {
+  if (dataDir !== undefined) guard.watch(dataDir);
   const writer = openWriter(init);
   let answered = 0;
   /** One question at a time: batches wait for it. @returns whether there was one */
@@ -106,7 +110,8 @@ function writeGroup(writer: SegmentWriter, ring: RingConsumer, group: RingGroup)
   for (const region of group.regions) writer.write(region);
   ring.written(group);
   if (group.mustSync) writer.sync();
-  ring.completed(group, writer.syncCount);
+  // After the write, so that nothing is acknowledged that went to a deleted file.
+  guard.checked(ring).completed(group, writer.syncCount);
   while (writer.maintain(false) === 'more');
   ring.reportSpace(writer.outOfSpace);
 }
