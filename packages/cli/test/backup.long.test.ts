@@ -103,6 +103,16 @@ test('a backup passes through pipes, and keeps its cluster id', async () => {
   expect(await run({}, restore, bytes)).toMatchObject({ code: 2, err: expect.stringMatching(/--data-dir .* data/) });
 });
 
+test.each([0, 2_000_000])('a pipe that ends after %i bytes fails a backup and a restore', async (bytes) => {
+  const { child, ended } = start(env, ['backup', '-']);
+  let left = bytes;
+  child.stdout.on('data', ({ length }: string) => (left -= length) < 0 && child.stdout.destroy());
+  const { code, out } = await ended;
+  expect(code).not.toBe(0);
+  const restored = await run({}, ['restore', '-', '--data-dir', directory()], Buffer.from(out, 'latin1'));
+  expect(restored).toMatchObject({ code: 1, err: expect.stringContaining('truncated') });
+});
+
 test.skipIf(lacks('linux'))('another name of standard output receives only the backup', async () => {
   const { out } = await start(env, ['backup', '/dev/fd/1'], ['sh', '-c', '"$@" | cat', 'sh']).ended;
   expect((await run({}, ['verify', '-'], Buffer.from(out, 'latin1'))).code).toBe(0);

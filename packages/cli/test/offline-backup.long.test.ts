@@ -89,6 +89,15 @@ describe.each(Object.keys(open) as (keyof typeof open)[])('%s', (kind) => {
   });
 });
 
+test('two backups of a directory without a write in its log have the same time', async () => {
+  await stopped('a store');
+  await command('a');
+  await restoreStore(fs.createReadStream(at('backup')), { dir: at('b') });
+  const { out } = await command('b', '--json');
+  expect(out).toContain('wallMs');
+  expect((await command('b', '--json')).out).toBe(out);
+});
+
 test('one of several voters leaves out uncommitted entries, unless they are asked for', async () => {
   const [a, b] = (await freePorts(2)) as [number, number];
   const cluster = { id: 'x', peers: { a: `ws://127.0.0.1:${a}`, b: `ws://127.0.0.1:${b}` } };

@@ -193,12 +193,14 @@ export class MvccStateMachine implements Required<StateMachine>, SnapshotStore, 
 
   /**
    * Streams a backup of the current state.
+   * @param nowMs log time. A quiet store writes no entries, so the time of its last one would extend every TTL
    * @throws CoterieError ERR_CLOSED, ERR_OVERLOADED; errors of the view and the disk come from the stream
    */
-  backup(origin: BackupOrigin): EngineStream<BackupChunk> {
+  backup(origin: BackupOrigin, nowMs: number = this.#host?.logTimeMs?.() ?? 0): EngineStream<BackupChunk> {
     // Taken between two applies, so the state and the keys are of the same entry.
     const view = this.#store.view();
-    return backupStream({ origin, state: this.#state.freezeSliced(), view, defer: this.#defer });
+    const state = { ...this.#state.freezeSliced(), logTimeMs: Math.max(this.logTimeMs(), Math.floor(nowMs)) };
+    return backupStream({ origin, state, view, defer: this.#defer });
   }
 
   openSnapshot(): ReturnType<SnapshotStore['openSnapshot']> {

@@ -6,6 +6,8 @@ import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import { openStore, restoreStore } from '@coterie/mvcc';
+import { backUpOffline } from '@coterie/peer/parts';
+import { lacks } from '@coterie/test-support/requirements';
 import { describe, expect, test } from 'vitest';
 import { restoreBackup, type ByteSource } from '../../src/index.js';
 import { kinds, Site, type Handle, type Kind } from '../handles/handles.js';
@@ -61,6 +63,23 @@ test.each(kinds.filter((kind) => kind !== 'client'))(
   },
 );
 
+test('an offline backup reports each fault of its sink', async () => {
+  await using site = await Site.of(1);
+  await (await filled(site, 'store', 1)).close();
+  const backUp = (plan: Plan): Promise<object> =>
+    backUpOffline(site.options(0).dataDir, {}, async (chunks) => {
+      for await (const chunk of chunks) {
+        await plan.call('write', () => undefined);
+        plan.written.push(chunk);
+      }
+      return {};
+    });
+  const whole = new Plan();
+  await backUp(whole);
+  expect(await keysIn(site, Readable.from(whole.written))).toBe(keys);
+  for (const at of whole.calls.keys()) await expect(backUp(new Plan('fails', at))).rejects.toThrow('injected');
+});
+
 const restores: Record<string, (from: ByteSource, dir: string, options?: object) => Promise<{ keys: number }>> = {
   restoreStore: (from, dir, options) => restoreStore(from, { dir, ...options }),
   restoreBackup: (from, dataDir, options) =>
@@ -99,7 +118,7 @@ describe('streams that do not close at their end', () => {
     expect(await keysIn(site, stream)).toBe(keys);
   });
 
-  test.each(['>', '| cat >'])('standard output with %s', async (redirection) => {
+  test.skipIf(lacks('shell')).each(['>', '| cat >'])('standard output with %s', async (redirection) => {
     await using site = await Site.of(1);
     const program = `import { openStore } from '${new URL('../../../mvcc/dist/index.js', import.meta.url).href}';
       const store = await openStore({ dir: 'data' });

@@ -2,7 +2,7 @@ import { invalid } from '@coterie/errors';
 import { throwIfAborted } from '@coterie/kv';
 import { DataDir, diskPorts, readLocalLog, type BackupHeader, type DataDirPorts } from '@coterie/mvcc';
 import type { ClusterState } from '@coterie/raft';
-import { cp, mkdtemp, rm } from 'node:fs/promises';
+import { cp, mkdtemp, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { wholeLog } from '../data-dir/member-log.js';
@@ -10,7 +10,7 @@ import { PortStorage } from '../data-dir/port-storage.js';
 import { asCoterieError } from '../replica/peer-errors.js';
 import type { SystemPorts } from '../replica/replica.js';
 import { readDataDir, systemPorts, whileLocked } from './read-data-dir.js';
-import { backupOf, EntryFailure, withReplayed, type ReplaySource } from './replay.js';
+import { backupOf, EntryFailure, lastWriteWallMs, withReplayed, type ReplaySource } from './replay.js';
 
 /** What an offline backup has of the log. */
 export interface OfflineBackupReport {
@@ -25,6 +25,8 @@ export interface OfflineBackupReport {
 interface OfflineBackupOptions {
   readonly includeUncommitted?: boolean | undefined;
   readonly signal?: AbortSignal;
+  /** Dates the backup if the log has no write. Default: the present. */
+  readonly savedWallMs?: number;
 }
 
 type Write<T> = (chunks: AsyncIterable<Uint8Array>) => Promise<T>;
@@ -46,7 +48,8 @@ export async function backUpOffline<T extends object>(
   let copy: string | undefined;
   try {
     copy = await mkdtemp(join(tmpdir(), 'coterie-backup-'));
-    return await backUpOfflineAt(await copyTo(copy, original, options), systemPorts(), options, write);
+    const dated = { ...options, savedWallMs: Math.floor((await stat(join(dataDir, 'IDENTITY'))).mtimeMs) };
+    return await backUpOfflineAt(await copyTo(copy, original, options), systemPorts(), dated, write);
   } catch (error) {
     throw asCoterieError(error, `cannot work on a copy of ${dataDir} in ${tmpdir()} (TMPDIR)`);
   } finally {
@@ -75,14 +78,18 @@ async function copyTo(copy: string, original: DataDirPorts, { signal }: OfflineB
 export async function backUpOfflineAt<T extends object>(
   disk: DataDirPorts,
   ports: SystemPorts,
-  { includeUncommitted = false }: OfflineBackupOptions,
+  { includeUncommitted = false, savedWallMs = ports.wall.wallMs() }: OfflineBackupOptions,
   write: Write<T>,
 ): Promise<T & OfflineBackupReport> {
   const { origin, ...source } = await readSource(disk, ports, includeUncommitted);
+  // A restore jumps by the backup's age. Dated today, a second backup of this data would restore to lower revisions.
+  const wallMs = lastWriteWallMs(source) ?? savedWallMs;
+  const note = new DataDir(disk).notedTime!(origin.uid);
   const backUp = (from: ReplaySource): Promise<T & OfflineBackupReport> =>
     withReplayed(from, ports, async (machine) => {
       const { index } = machine.applied();
-      const written = await write(backupOf(machine, { ...origin, wallMs: ports.wall.wallMs() }));
+      const logTimeMs = note?.stampMs === machine.logTimeMs() ? note.logTimeMs : undefined;
+      const written = await write(backupOf(machine, { ...origin, wallMs }, logTimeMs));
       return { ...written, index, omittedEntries: wholeLog(from.loaded).lastIndex - index };
     });
   try {

@@ -1,6 +1,6 @@
 import { CoterieError, hasCode, invariant } from '@coterie/errors';
 import { drawGenerationGap, readBackup, revisionJump, type MvccStateMachine } from '@coterie/mvcc';
-import { decodeEntryBatch, everybodyIn, forcedBatch, type AppendBatch, type Random } from '@coterie/raft';
+import { everybodyIn, forcedBatch, type AppendBatch, type Random } from '@coterie/raft';
 import { drawRestoredUid } from '@coterie/session';
 import { leasePages, type StoreBuilder, type StoreState, withLeasePages } from '@coterie/store';
 import { logName, type Identity } from '../data-dir/identity.js';
@@ -8,7 +8,7 @@ import { append, withLog } from '../data-dir/member-log.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import type { SystemPorts } from '../replica/replica.js';
 import { readDataDir, systemPorts, whileLocked, type DataDirContents, type DataDirReport } from './read-data-dir.js';
-import { backupOf, EntryFailure, withReplayed } from './replay.js';
+import { backupOf, EntryFailure, lastWriteWallMs, withReplayed } from './replay.js';
 
 /** The operator's choices for a forced recovery. */
 export interface RecoveryChoices {
@@ -161,15 +161,4 @@ async function undo(storage: PeerStorage, builder: StoreBuilder, next: Identity,
   } catch {
     // Either identity has a complete log and store. The original error is the one to report.
   }
-}
-
-/** When the log's last write was made, in ms since the Unix epoch. Undefined if the log has none. */
-function lastWriteWallMs({ loaded: { entries } }: DataDirContents): number | undefined {
-  for (let at = entries.length - 1; at >= 0; at--) {
-    const { kind, data } = entries[at]!;
-    // The entry of an earlier recovery has no time.
-    const wallMs = kind === 'normal' ? decodeEntryBatch(data).wallMs : 0;
-    if (wallMs > 0) return wallMs;
-  }
-  return undefined;
 }

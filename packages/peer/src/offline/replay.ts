@@ -75,13 +75,28 @@ export async function withReplayed<T>(
 export async function* backupOf(
   machine: MvccStateMachine,
   origin: Omit<BackupHeader, 'revision'>,
+  logTimeMs?: number,
 ): AsyncGenerator<Uint8Array> {
-  const stream = machine.backup(origin);
+  const stream = machine.backup(origin, logTimeMs);
   try {
     for (let chunks; (chunks = await stream.next()) !== undefined;) for (const { bytes } of chunks) yield bytes;
   } finally {
     stream.close();
   }
+}
+
+/** When the log's last write was made, in ms since the Unix epoch. Undefined if the log has none. */
+export function lastWriteWallMs({ loaded, decode = decodeEntry }: Omit<ReplaySource, 'dir'>): number | undefined {
+  for (const entry of loaded.entries.toReversed()) {
+    try {
+      // The entry of an earlier recovery has no time.
+      const wallMs = entry.kind === 'normal' ? decode(entry).wallMs : 0;
+      if (wallMs > 0) return wallMs;
+    } catch {
+      // The replay reports an entry that cannot be decoded.
+    }
+  }
+  return undefined;
 }
 
 function decodeEntry({ index, term, kind, data }: Entry): CommittedEntry {

@@ -36,3 +36,13 @@ test.each([
   await expect(machine.done(machine.recover(options))).rejects.toMatchObject(refusal);
   expect(await machine.done(inspectStorage(machine.storage()))).toEqual(before);
 });
+
+test('a later offline backup of one directory restores to higher revisions', async () => {
+  const machine = await new OfflineMachine().survivor(keys);
+  for (const ageMs of [60_000, 120_000]) {
+    const target = new OfflineMachine();
+    target.wallMs = machine.wallMs = writtenAtMs + ageMs;
+    const { backup } = await machine.done(machine.backUp());
+    expect((await target.done(target.restore(backup))).revision).toBe(survivorRevision + 1_000_000_000 + 1000 * ageMs);
+  }
+});
