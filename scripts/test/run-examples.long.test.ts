@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
-import { afterAll, expect, it } from 'vitest';
+import { afterAll, expect, it, onTestFinished } from 'vitest';
 import { runnableExamples } from '../tidy/examples.js';
 import { root } from '../tidy/source-tree.js';
 
@@ -18,8 +18,11 @@ afterAll(() => {
 
 it.each(runnableExamples())('runs and ends by itself: $at', async ({ at, code }) => {
   const name = at.replace(/\W+/g, '-');
-  const file = path.join(programs, `${name}.mjs`);
   fs.mkdirSync(programs, { recursive: true });
+  // An example may keep its data beside itself.
+  const folder = fs.mkdtempSync(path.join(programs, name));
+  onTestFinished(() => fs.rmSync(folder, { recursive: true, force: true }));
+  const file = path.join(folder, `${name}.mjs`);
   fs.writeFileSync(file, code);
   const cwd = path.join(scratch, name);
   fs.mkdirSync(cwd);
