@@ -83,20 +83,13 @@ export function isOnlyVoter(s: CoreState): boolean {
 }
 
 function requestVotes(s: CoreState, type: 'vote' | 'preVote', term: number, transfer: boolean): void {
-  const { log } = s;
-  for (const { id } of s.members.all) {
-    if (id === s.id || !s.members.isVoter(id)) continue;
-    s.send({
-      type,
-      group: s.config.group,
-      from: s.id,
-      to: id,
-      term,
-      lastIndex: log.lastIndex,
-      lastTerm: log.lastTerm,
-      ...(transfer ? { transfer } : {}),
-    });
-  }
+  for (const { id } of s.members.all)
+    if (id !== s.id && s.members.isVoter(id)) requestVote(s, id, type, term, transfer);
+}
+
+function requestVote(s: CoreState, to: NodeId, type: 'vote' | 'preVote', term: number, transfer: boolean): void {
+  const { lastIndex, lastTerm } = s.log;
+  s.send({ type, group: s.config.group, from: s.id, to, term, lastIndex, lastTerm, ...(transfer ? { transfer } : {}) });
 }
 
 /**
@@ -146,6 +139,21 @@ export function onVoteRequest(s: CoreState, message: VoteRequest): void {
     term: granted ? message.term : s.term,
     reject: !granted,
   });
+  if (pre && s.role === 'preCandidate' && message.term === s.term + 1) onRivalPreVote(s, message);
+}
+
+/**
+ * Keeps two pre-candidates for one term from both failing, which costs an election timeout. Safety never depends on
+ * pre-votes.
+ *
+ * - With equal logs, each grants the other's pre-vote and then votes for itself. So the higher id withdraws.
+ * - A rival with an older log cannot get our vote, and may have ignored our request while it still had a leader. So it
+ *   is asked again. It must not withdraw on that request: it may be the only one that reaches a quorum.
+ */
+function onRivalPreVote(s: CoreState, { from, term, lastIndex, lastTerm }: VoteRequest): void {
+  if (!s.members.isVoter(from)) return;
+  if (!s.log.isUpToDate(lastIndex, lastTerm)) requestVote(s, from, 'preVote', term, false);
+  else if (from < s.id && lastIndex === s.log.lastIndex && lastTerm === s.log.lastTerm) becomeFollower(s, s.term, 0);
 }
 
 export function onVoteResponse(s: CoreState, message: VoteResponse): void {

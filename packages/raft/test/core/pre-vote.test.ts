@@ -58,12 +58,34 @@ describe('an election with pre-vote (thesis §9.6)', () => {
     expect(ids.map((id) => cluster.core(id).term)).toEqual([1, 1, 1]);
   });
 
+  test('whose requests cross is won by the lower id in the first round', () => {
+    const cluster = ScriptedCluster.of(3, lax);
+    cluster.elect(1);
+    cluster.isolate(1);
+    for (const id of [3, 2]) cluster.core(id).campaign();
+    cluster.pump();
+    expect(cluster.rolesAndTerms(2, 3)).toEqual(['leader 2', 'follower 2']);
+  });
+
+  test.each([1, 2])('is not blocked by a pre-candidate with %i entries that reaches no quorum', (length) => {
+    const five = [1, 2, 3, 4, 5];
+    const entriesOf = (id: number) => logOf(1, 1).slice(0, id === 1 ? length : 1);
+    const cluster = new ScriptedCluster(...five.map((id) => initOf(id, confOf(five), { entries: entriesOf(id) })));
+    cluster.cut([1], [3, 4, 5]);
+    cluster.core(1).campaign();
+    cluster.pump();
+    expect(cluster.elect(2).term).toBe(2);
+  });
+
   test('that splits the votes is decided in the next round', () => {
     const cluster = ScriptedCluster.of(3, lax);
     cluster.elect(1);
     cluster.isolate(1);
     cluster.core(2).campaign();
     cluster.core(3).campaign();
+    // The response overtakes the rival's request, so member 3 does not withdraw.
+    cluster.core(3).step({ type: 'preVoteResponse', group: 0, from: 2, to: 3, term: 2, reject: false });
+    cluster.core(2).step({ type: 'preVoteResponse', group: 0, from: 3, to: 2, term: 2, reject: false });
     cluster.pump();
     // Each asked first and was told yes, then voted for itself.
     expect(cluster.rolesAndTerms(2, 3)).toEqual(['candidate 2', 'candidate 2']);

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { DriverWorld } from './driver-world.js';
+import { command, DriverWorld } from './driver-world.js';
 
 const seeds = Array.from({ length: 20 }, (_, i) => i + 1);
 /** Long beside the moments that are drawn for a campaign, well below an election timeout. */
@@ -32,4 +32,30 @@ describe('members whose votes take a while, as their disks are slow', () => {
       expect(members.time.now - died, `seed ${seed}`).toBeLessThan(500);
     }
   });
+});
+
+describe('the two survivors of a killed leader', () => {
+  it.each([2, 40])(
+    'need one election and no timeout, %i ms apart, whichever notices first or has more entries',
+    (rttMs) => {
+      const slow = seeds.filter((seed) => {
+        const members = new DriverWorld(3, seed);
+        members.network.setFaults({ minLatencyMs: rttMs / 2, maxLatencyMs: rttMs / 2 });
+        members.run(2_500);
+        const leader = members.leader();
+        const survivors = members.members.filter((member) => member !== leader);
+        if (seed % 2 === 0) members.network.cut(leader.id, survivors[0]!.id);
+        leader.node.submit([command('last')]);
+        members.run(rttMs);
+        // Its transport stays open, so that each survivor notices at its own time.
+        leader.dead = true;
+        const died = members.time.now;
+        for (const { node } of survivors) {
+          members.time.schedule(rttMs + members.random.nextInt(200), () => node.unreachable(leader.id, 'refused'));
+        }
+        return members.leader().node.term > leader.node.term + 1 || members.time.now - died > 400 + 5 * rttMs;
+      });
+      expect(slow).toEqual([]);
+    },
+  );
 });
