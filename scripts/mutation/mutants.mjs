@@ -2,7 +2,8 @@ import { configMutants } from './config-mutants.mjs';
 import { membershipMutants } from './membership-mutants.mjs';
 import { operationsMutants } from './operations-mutants.mjs';
 import { queueMutants } from './queue-mutants.mjs';
-import { calm, idle, shortElections } from './shared-parts.mjs';
+import { readMutants } from './read-mutants.mjs';
+import { calm, idle, practising, reading, shortElections } from './shared-parts.mjs';
 
 /** @typedef {import('./shared-parts.mjs').World} World */
 
@@ -21,23 +22,6 @@ import { calm, idle, shortElections } from './shared-parts.mjs';
  */
 
 const kib = 1024;
-const drilling = { ...calm, simulatedMs: 8000, paceMs: 30, clients: 4, drillEveryMs: 200 };
-
-/**
- * Short elections, and no faults but drills (packages/simulator/src/faults/drills.ts).
- *
- * @param {NonNullable<World['drills']>} drills
- * @param {World} [more]
- * @returns {World}
- */
-const practising = (drills, { options, ...more } = {}) => ({
-  ...drilling,
-  drills,
-  ...more,
-  options: { ...shortElections, leaseReads: false, ...options },
-});
-
-const reading = { paceMs: 10, clients: 6 };
 const lagging = practising(['lag'], {
   checkpointBytes: 4 * kib,
   options: { trailingEntries: 0, heldLogBytes: 4 * kib },
@@ -164,32 +148,6 @@ const consensus = [
     why: 'a member says that it has a snapshot before the mark of it is durable (async-raft; tikv issue 1287)',
     seed: 1,
     world: lagging,
-  },
-];
-
-/** @type {readonly Mutant[]} */
-const reads = [
-  {
-    name: 'read-position-reused',
-    place: ['raft/core/read-index', 'beginReadRound'],
-    broken: (beginReadRound) => (s) => {
-      s.reads.position = 0;
-      return beginReadRound(s);
-    },
-    why: 'an answer to an earlier round of heartbeats confirms a later read (etcd issue 20418)',
-    seed: 1,
-    world: practising(['deposed', 'parting'], reading),
-  },
-  {
-    name: 'lease-too-long',
-    place: ['raft/node/leader-lease', 'LeaderLease'],
-    broken: (LeaderLease) =>
-      function (core, clock, promisedMs, options) {
-        return new LeaderLease(core, clock, 2 * promisedMs, options);
-      },
-    why: 'a leader answers by promises for longer than they last (thesis §6.4.1)',
-    seed: 663407329,
-    world: practising(['standstill'], { ...reading, options: { leaseReads: true } }),
   },
 ];
 
@@ -413,7 +371,7 @@ const clients = [
 export const mutants = [
   ...durability,
   ...consensus,
-  ...reads,
+  ...readMutants,
   ...state,
   ...recipes,
   ...queueMutants,

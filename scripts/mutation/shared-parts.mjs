@@ -16,3 +16,21 @@ export const withKvMethod = (context, name, method) => {
   };
   return { ...context, kv: new Proxy(context.kv, { get }) };
 };
+
+export const reading = { paceMs: 10, clients: 6 };
+
+const drilling = { ...calm, simulatedMs: 8000, paceMs: 30, clients: 4, drillEveryMs: 200 };
+
+/**
+ * Short elections, and no faults but drills (packages/simulator/src/faults/drills.ts).
+ *
+ * @param {NonNullable<World['drills']>} drills
+ * @param {World} [more]
+ * @returns {World}
+ */
+export const practising = (drills, { options, ...more } = {}) => ({
+  ...drilling,
+  drills,
+  ...more,
+  options: { ...shortElections, leaseReads: false, ...options },
+});

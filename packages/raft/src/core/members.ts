@@ -78,6 +78,11 @@ export class Members {
     return this.ask((progress) => (progress.readAck >= position ? 1 : 0)) === 'won';
   }
 
+  /** Whether these two members alone are a quorum. */
+  areQuorum(one: NodeId, other: NodeId): boolean {
+    return this.ask(({ id }) => (id === one || id === other ? 1 : 0)) === 'won';
+  }
+
   /** The highest position that a quorum has confirmed with promises. */
   promisedPosition(): number {
     const incoming = this.majorityPromise(this.incoming);

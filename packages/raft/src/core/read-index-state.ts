@@ -13,6 +13,13 @@ interface Waiter {
   readonly token: number;
 }
 
+interface ReadRound {
+  readonly waiters: readonly Waiter[];
+  /** The commit index when the round began. */
+  readonly index: Index;
+  readonly position: number;
+}
+
 /**
  * ReadIndex reads (thesis §6.4), batched in rounds.
  *
@@ -25,10 +32,8 @@ interface Waiter {
 export class ReadIndexState {
   /** Reads for the next round. */
   waiting: Waiter[] = [];
-  /** The reads of the round in flight, and the commit index when it began. */
-  inRound: Waiter[] = [];
-  roundIndex: Index = 0;
-  roundPosition = 0;
+  /** The rounds in flight, oldest first. */
+  rounds: ReadRound[] = [];
   /** The newest position given to heartbeats. */
   position = 0;
 
@@ -43,7 +48,8 @@ export class ReadIndexState {
   }
 
   get count(): number {
-    return this.waiting.length + this.inRound.length + this.forwarded.size + this.forwardedBefore.size;
+    const inRounds = this.rounds.reduce((sum, round) => sum + round.waiters.length, 0);
+    return this.waiting.length + inRounds + this.forwarded.size + this.forwardedBefore.size;
   }
 
   makeContext(): number {

@@ -1,9 +1,12 @@
-import type { Index, NodeId } from './messages.js';
+import type { Index, NodeId, Term } from './messages.js';
 import type { ReadState } from './ready.js';
 import type { CoreState } from './state.js';
 
 /** The limit on pending reads per member, including forwarded ones. */
 export const pendingReadsMax = 65_536;
+
+/** The limit on a leader's rounds in flight. Further reads share the next round, which keeps batches large. */
+export const readRoundsMax = 4;
 
 function refused(token: number): ReadState {
   return { token };
@@ -25,10 +28,26 @@ export function readIndex(s: CoreState, token: number): void {
   }
 }
 
-/** Queues a forwarded read. The sender's term does not matter, only that this member leads now. */
-export function onReadIndex(s: CoreState, from: NodeId, context: number): void {
-  if (s.role === 'leader' && s.reads.count < pendingReadsMax) s.reads.waiting.push({ to: from, token: context });
-  else respond(s, from, context, undefined);
+/**
+ * Answers or queues a forwarded read.
+ *
+ * A request shows that its sender was in `term` after its reads began, which is all that a heartbeat response would
+ * show. So if the sender and this leader are a quorum, it needs no round (docs/adr/0012-linearizable-reads.md). It may
+ * be delayed or replayed, so it must not count for any other read, a lease or the quorum check.
+ */
+export function onReadIndex(s: CoreState, from: NodeId, context: number, term: Term): void {
+  if (term === s.term && leadsWithCommit(s) && s.members.areQuorum(s.id, from)) {
+    respond(s, from, context, s.log.commit);
+  } else if (s.role === 'leader' && s.reads.count < pendingReadsMax) {
+    s.reads.waiting.push({ to: from, token: context });
+  } else {
+    respond(s, from, context, undefined);
+  }
+}
+
+/** A leader's commit index covers all earlier terms only once an entry of its own term is committed (Raft §8). */
+function leadsWithCommit(s: CoreState): boolean {
+  return s.role === 'leader' && s.log.commit >= s.termStart;
 }
 
 /**
@@ -48,27 +67,25 @@ export function onReadIndexResponse(s: CoreState, from: NodeId, context: number,
 /** Whether a round can begin. Called on drain, so that all reads of an event-loop iteration share one round. */
 export function readRoundDue(s: CoreState): boolean {
   const { reads } = s;
-  return reads.waiting.length > 0 && reads.inRound.length === 0 && s.role === 'leader' && s.log.commit >= s.termStart;
+  return reads.waiting.length > 0 && reads.rounds.length < readRoundsMax && leadsWithCommit(s);
 }
 
 /** Begins the next round. The caller sends heartbeats with the returned position. */
 export function beginReadRound(s: CoreState): number {
   const { reads } = s;
-  reads.inRound = reads.waiting;
+  reads.rounds.push({ waiters: reads.waiting, index: s.log.commit, position: nextPosition(s) });
   reads.waiting = [];
-  reads.roundIndex = s.log.commit;
-  reads.roundPosition = nextPosition(s);
-  return reads.roundPosition;
+  return reads.position;
 }
 
 /**
- * The context of a tick's heartbeats. They repeat the position of the round in flight, so that a lost heartbeat only
+ * The context of a tick's heartbeats. They repeat the position of the newest round, so that a lost heartbeat only
  * delays its reads. Renewing a lease needs a new position on each tick. Its response also confirms the round, because
  * it was sent later.
  */
 export function heartbeatContext(s: CoreState): number {
   if (s.takesLeases) return nextPosition(s);
-  return s.reads.inRound.length > 0 ? s.reads.roundPosition : 0;
+  return s.reads.rounds.at(-1)?.position ?? 0;
 }
 
 function nextPosition(s: CoreState): number {
@@ -83,16 +100,16 @@ function nextPosition(s: CoreState): number {
   return reads.position;
 }
 
-/** Answers the round in flight if a quorum has confirmed it. */
+/** Answers the rounds that a quorum has confirmed. A response also confirms the rounds that began before its own. */
 export function maybeFinishReadRound(s: CoreState): void {
-  const { reads } = s;
-  if (reads.inRound.length === 0 || !s.members.readConfirmed(reads.roundPosition)) return;
-  const index = reads.roundIndex;
-  for (const { to, token } of reads.inRound) {
-    if (to === 0) s.outbox.reads.push({ token, index });
-    else respond(s, to, token, index);
+  const { rounds } = s.reads;
+  while (rounds.length > 0 && s.members.readConfirmed(rounds[0]!.position)) {
+    const { waiters, index } = rounds.shift()!;
+    for (const { to, token } of waiters) {
+      if (to === 0) s.outbox.reads.push({ token, index });
+      else respond(s, to, token, index);
+    }
   }
-  reads.inRound = [];
 }
 
 /**
@@ -101,9 +118,9 @@ export function maybeFinishReadRound(s: CoreState): void {
  */
 export function dropReads(s: CoreState): void {
   const { reads, outbox } = s;
-  for (const { to, token } of reads.inRound) if (to === 0) outbox.reads.push(refused(token));
-  for (const { to, token } of reads.waiting) if (to === 0) outbox.reads.push(refused(token));
-  reads.inRound = [];
+  const pending = [...reads.rounds.flatMap((round) => round.waiters), ...reads.waiting];
+  for (const { to, token } of pending) if (to === 0) outbox.reads.push(refused(token));
+  reads.rounds = [];
   reads.waiting = [];
   refuseAll(s, reads.forwardedBefore);
   refuseAll(s, reads.forwarded);

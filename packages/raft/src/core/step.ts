@@ -16,12 +16,12 @@ export function step(s: CoreState, message: Message): void {
   if (message.to !== s.id || message.from === s.id || message.group !== s.config.group || !isWellFormed(message))
     return;
   switch (message.type) {
-    // The sender's term does not matter for forwarded requests.
+    // Forwarded requests are accepted from any term, and never change ours.
     case 'propose':
       onPropose(s, message);
       return;
     case 'readIndex':
-      onReadIndex(s, message.from, message.context);
+      onReadIndex(s, message.from, message.context, message.term);
       return;
     case 'appendResponse':
     case 'heartbeatResponse':

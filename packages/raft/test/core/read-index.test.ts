@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { pendingReadsMax } from '../../src/core/read-index.js';
+import { pendingReadsMax, readRoundsMax } from '../../src/core/read-index.js';
 import type { Message } from '../../src/core/messages.js';
 import { bytes, confOf, initOf, ScriptedCluster } from './scripted-cluster.js';
 
@@ -11,19 +11,36 @@ describe('reads without the log (thesis §6.4)', () => {
     expect(cluster.core(1).ready().reads).toEqual([{ token: 7, index: 1 }]);
   });
 
-  test('reads of one turn share a round; later ones wait for the next, and only one round is in flight', () => {
+  test('reads of one turn share a round, and a bounded number of rounds overlap', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
-    for (let token = 0; token < 100; token++) cluster.core(1).readIndex(token);
     const before = cluster.sent.length;
-    cluster.drain();
-    expect(cluster.sentOf('heartbeat', before).length).toBe(2);
-    cluster.core(1).readIndex(100);
-    cluster.drain();
-    expect(cluster.sentOf('heartbeat', before).length).toBe(2);
+    for (let turn = 1; turn <= 20; turn++) {
+      for (let i = 0; i < 10; i++) cluster.core(1).readIndex(10 * turn + i);
+      cluster.drain();
+      expect(cluster.sentOf('heartbeat', before).length).toBe(2 * Math.min(turn, readRoundsMax));
+    }
     cluster.pump();
-    expect(cluster.of(1).reads.length).toBe(101);
-    expect(cluster.sentOf('heartbeat', before).length).toBe(4);
+    expect(cluster.of(1).reads.length).toBe(200);
+    expect(cluster.sentOf('heartbeat', before).length).toBe(2 * (readRoundsMax + 1));
+  });
+
+  test('a response confirms its round and earlier ones, each with its own index, and a tick repeats the last', () => {
+    const cluster = ScriptedCluster.of(3);
+    const core = cluster.elect(1);
+    cluster.only((message) => message.type !== 'heartbeatResponse');
+    const reads = [1, 2, 3, 4].map((token) => ({ token, index: token }));
+    for (const { token } of reads) {
+      core.readIndex(token);
+      cluster.propose(1);
+      cluster.pump();
+    }
+    core.step(cluster.sentOf('heartbeatResponse').filter(({ from }) => from === 2)[1]!);
+    cluster.pump();
+    expect(cluster.of(1).reads).toEqual(reads.slice(0, 2));
+    cluster.heal();
+    cluster.tickAll(1);
+    expect(cluster.of(1).reads).toEqual(reads);
   });
 
   test('nothing is answered before an entry of the leader’s own term is committed', () => {
@@ -80,7 +97,7 @@ describe('reads without the log (thesis §6.4)', () => {
 
   test('a read through a follower waits for the quorum as well', () => {
     for (const reader of [1, 2]) {
-      const cluster = ScriptedCluster.of(3);
+      const cluster = ScriptedCluster.of(5);
       cluster.elect(1);
       const index = cluster.propose(1);
       cluster.pump();
@@ -270,7 +287,7 @@ describe('reads of a follower', () => {
 });
 
 test('a leader with as many reads as it may hold refuses those of others, and they hear of it', () => {
-  const cluster = ScriptedCluster.of(3);
+  const cluster = ScriptedCluster.of(5);
   const core = cluster.elect(1);
   for (let token = 0; token < pendingReadsMax; token++) core.readIndex(token);
   cluster.core(2).readIndex(7);

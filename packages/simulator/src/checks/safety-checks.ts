@@ -63,7 +63,10 @@ export class SafetyChecks {
     if (event.type === 'role') this.#onRole(member, event);
     else if (event.type === 'applied') this.#onApplied(member, event.index);
     else if (event.type === 'hint' && event.action === 'logTime') this.#logTime.adopts(member);
-    else if (event.type === 'conf') this.#confs.inForce(member.name, event.index, event.conf);
+    else if (event.type === 'conf') {
+      this.#confs.inForce(member.name, event.index, event.conf);
+      this.#answers.confChanged();
+    }
   }
 
   /** Wraps the log that a process opens. */
@@ -121,6 +124,15 @@ export class SafetyChecks {
   /** Wraps the transport of a process. */
   watchTransport(member: SimMember, transport: Transport): Transport {
     return through(transport, {
+      start: (handler) =>
+        transport.start(
+          through(handler, {
+            onMessages: (from, messages) => {
+              for (const message of messages) this.#answers.receive(message);
+              handler.onMessages(from, messages);
+            },
+          }),
+        ),
       send: (to, messages) => {
         if (!member.dead) for (const message of messages) this.#onSend(member, message);
         transport.send(to, messages);
@@ -132,7 +144,7 @@ export class SafetyChecks {
     const expectedLog = this.#expectedLogOf(member);
     this.#leases.acts(member);
     this.#log.send(expectedLog, message);
-    this.#answers.send(expectedLog, message);
+    this.#answers.send(expectedLog, message, member.engine.replica?.node.cluster.conf);
     this.#stalls.send(expectedLog, message, member.process.now);
     this.#storeStalls.send(member, message);
     this.#leading.send(member, message);

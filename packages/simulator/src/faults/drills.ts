@@ -22,6 +22,10 @@ const stalled = 100_000;
 /** The approximate duration of a sync on a healthy disk. */
 const syncMs = 0.4;
 
+/** The reads of each member in a burst, which lasts for a few round trips. */
+const burstReads = 10;
+const burstMs = 30;
+
 /** After a segment's header, and before its unused end. */
 const flippedFrom = 300;
 const flippedBytes = 6000;
@@ -197,6 +201,18 @@ const drills: Record<DrillName, Drill> = {
     context.after(random.nextInt(t), () => nodeOf(world.leader)?.transferLeadership(0));
     context.after(3 * t, () => repairDisks(world));
     return 3 * t;
+  },
+  /** Every member starts reads faster than they are answered, so that requests and rounds overlap. */
+  reads: (context) => {
+    const { world, random } = context;
+    const { minLatencyMs, maxLatencyMs } = world.network.faults;
+    world.network.setFaults({ minLatencyMs: 1, maxLatencyMs: burstMs / 3 });
+    world.time.schedule(2 * burstMs, () => world.network.setFaults({ minLatencyMs, maxLatencyMs }));
+    for (const member of world.alive) {
+      const read = (): void => nodeOf(member)?.read({ cancelled: false, settle: () => undefined });
+      for (let i = 0; i < burstReads; i++) context.after(random.next() * burstMs, () => member.process.run(read));
+    }
+    return 3 * burstMs;
   },
   /** A leader starts a transfer and never learns its outcome. */
   parting: (context) => {

@@ -29,6 +29,7 @@ export type DrillName =
   | 'lag'
   | 'overtaken'
   | 'backlog'
+  | 'reads'
   | 'parting'
   | 'standstill'
   | 'usurper'
