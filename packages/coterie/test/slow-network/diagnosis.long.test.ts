@@ -20,12 +20,17 @@ test('a member that loses the quorum to a slow link names it in errors, its stat
   network.nearby.add('client');
   const client = await openClient(network, 'client');
   network.roundTripMs = 5000;
-  const problem = { name: 'b', url: 'ws://b', reason: 'slow', message: expect.stringMatching(slowLink) as unknown };
+  const problem = {
+    name: 'b',
+    url: 'ws://b',
+    reason: 'no-answer',
+    message: expect.stringMatching(slowLink) as unknown,
+  };
   await eventually(() => expect(a.status().problems).toContainEqual(problem));
   const { message } = await failure(a.get('k', brief));
   expect(message).toMatch(slowLink);
   expect(message).not.toMatch(/sees no problem/);
-  expect(warnings).toContainEqual(expect.objectContaining({ peer: 'b', reason: 'slow' }));
+  expect(warnings).toContainEqual(expect.objectContaining({ peer: 'b', reason: 'no-answer' }));
   await eventually(async () => expect((await failure(client.get('k', brief))).message).toMatch(slowLink));
   network.roundTripMs = 1;
 });

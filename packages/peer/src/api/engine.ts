@@ -32,11 +32,10 @@ export type PeerState = 'starting' | 'ready' | 'no-quorum' | 'rebuilding' | 'rem
  * - `rolled-back`: its data directory is older than what it acknowledged, or has different committed entries.
  * - `no-join`: it bootstrapped the cluster alone, and would bootstrap another one if it lost its disk.
  * - `unreachable`: messages to it are lost, and the transport reports no cause.
- * - `slow`: its disk, event loop or link was measured as slow, and calls time out or the quorum is lost.
  * - `discovery`: what DNS or the discovery service is waiting for. `name` is then the DNS name, the token or a URL.
  */
 export type ProblemReason =
-  LinkFaultReason | 'other-founding' | 'wiped' | 'rolled-back' | 'no-join' | 'unreachable' | 'discovery' | 'slow';
+  LinkFaultReason | 'other-founding' | 'wiped' | 'rolled-back' | 'no-join' | 'unreachable' | 'discovery';
 
 /** Why a listed peer is not participating, as far as the local peer knows. */
 export interface PeerProblem {

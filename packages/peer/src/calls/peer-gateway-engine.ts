@@ -115,8 +115,7 @@ export class PeerGatewayEngine implements GatewayEngine {
     const { clientUrls, view, deadlines } = this.#engine.network;
     const answerOf = clientUrls.poll();
     const isExpected = (id: number): boolean => view.directory.linkOfMember(id) !== undefined && !answerOf(id);
-    const isDown = (name: string): boolean =>
-      this.#engine.status.problems?.some((each) => each.name === name && each.reason !== 'slow') === true;
+    const isDown = (name: string): boolean => this.#engine.status.problems?.some((each) => each.name === name) === true;
     const answered = (): boolean =>
       !view.directory.members.some(
         ({ id, name, incarnation }) => incarnation !== '' && isExpected(id) && !isDown(name),

@@ -129,11 +129,11 @@ export class PeerProblems {
     record.wait = { part, ms, untilMs: this.#now() + waitKeptMs };
   }
 
-  /** Makes problems of the recent waits, because they have done harm. */
+  /** Makes problems of the recent waits, which have done harm. A reason of their own would break released types. */
   showWaits(): void {
     for (const [key, { wait }] of this.#records) {
       const message = (): string => slowTexts[wait!.part](wait!.ms);
-      if (wait) this.#change(key, (record) => (record.slow = { reason: 'slow', detail: wait.part, message }));
+      if (wait) this.#change(key, (record) => (record.slow = { reason: 'no-answer', detail: wait.part, message }));
     }
   }
 
@@ -280,14 +280,13 @@ export class PeerProblems {
     record.healthySinceMs = Infinity;
     const level = logged.has(detail) || logged.size >= loggedMax ? 'debug' : 'warn';
     if (level === 'warn') logged.add(detail);
-    const text = headlines[reason] ?? 'a peer is not participating';
+    const text = headlines[reason] ?? (detail in slowTexts ? 'a peer is slow' : 'a peer is not participating');
     this.#logger[level]({ peer: peer.name, url: peer.address, reason, problem: message() }, text);
   }
 }
 
 const headlines: Partial<Record<ProblemReason, string>> = {
   certificate: 'a certificate must be renewed',
-  slow: 'a peer is slow',
   'no-join': 'this peer needs cluster.join',
 };
 

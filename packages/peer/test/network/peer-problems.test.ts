@@ -159,7 +159,9 @@ test.each(['disk', 'loop', 'link'] as const)('a slow %s is shown once it does ha
   problems.showWaits();
   problems.waited('b', part, 2000);
   problems.showWaits();
-  expect(problems.shown()).toMatchObject([{ name: 'b', reason: 'slow', message: expect.stringContaining('2000 ms') }]);
+  expect(problems.shown()).toMatchObject([
+    { name: 'b', reason: 'no-answer', message: expect.stringContaining('2000 ms') },
+  ]);
   // The membership protocol must not take it for absent.
   expect([problems.list(), problems.faultOf(2), world.warned.length]).toEqual([[], undefined, 1]);
   problems.link(2, refused);

@@ -23,7 +23,7 @@ export type UnreachableReason = 'lost' | 'refused' | 'unreachable' | 'overflow';
  *
  * - `refused`: nothing is listening at the address.
  * - `unresolved`: the host name is unknown.
- * - `no-answer`: there was no response.
+ * - `no-answer`: there was no response in time.
  * - `http`: an HTTP server refused the request.
  * - `foreign`: the responder is not a transport of this kind.
  * - `tls`: TLS failed.
