@@ -73,7 +73,7 @@ export async function measure(
       heap: heapUsed / MiB,
       buffers: arrayBuffers / MiB,
       RSS: rss / MiB,
-      'table entries': await countTableEntries(),
+      'table entries': (await countTableEntries()) - ((await running.bufferedValues?.()) ?? 0),
     },
     ...{ descriptors: namesIn('/dev/fd').length, timers, keys, ...measureFiles(folder) },
     ...{
