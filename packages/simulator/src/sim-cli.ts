@@ -14,7 +14,8 @@ Runs clusters under faults in virtual time. See docs/simulator.md.
 
   --world W     static (default) has a fixed member list; in membership, members join and leave;
                 in operations, an operator follows the manual's runbooks;
-                in sequences, each seed is one sequence of runbook steps, without faults
+                in sequences, each seed is one sequence of runbook steps, without faults;
+                in capacities, links and disks are slow, without faults
   --steps N     the length of a sequence (default: 2)
   --seeds N     number of seeds (default: 20, or 1 with --seed), or "all" sequences
   --seed S      first seed (default: from the clock)
@@ -58,7 +59,12 @@ const defaultSeeds = 20;
 /** One seed in so many is run twice. */
 const repeatEvery = 20;
 /** The other worlds show all their events within this many simulated hours. */
-const batchHours: Readonly<Record<string, number>> = { membership: 4, operations: 2, sequences: Infinity };
+const batchHours: Readonly<Record<string, number>> = {
+  membership: 4,
+  operations: 2,
+  sequences: Infinity,
+  capacities: 1,
+};
 const print = (text: string): void => void process.stdout.write(`${text}\n`);
 const isStatic = values.world === 'static';
 const minutes = values.minutes ?? (isStatic ? '4' : '1');
@@ -87,9 +93,10 @@ async function main(): Promise<number> {
     ['membership', { membership: {} }],
     ['operations', { operations: {} }],
     ['sequences', { sequence: steps }],
+    ['capacities', { capacities: {} }],
   ]).get(values.world);
   if (workloads === undefined)
-    refuse(`--world must be static, membership, operations or sequences, not '${values.world}'`);
+    refuse(`--world must be static, membership, operations, sequences or capacities, not '${values.world}'`);
   if (!isStatic && recipeFlags !== '') refuse(`recipes are not available with --world ${values.world}`);
   const options =
     seconds === undefined

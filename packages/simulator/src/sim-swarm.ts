@@ -1,6 +1,7 @@
 import { completeNodeOptions, type CoreConfig, type NodeOptions } from '@coterie/raft';
 import { SeededRandom } from '@coterie/raft/testing';
 import type { IntegrityOptions } from '@coterie/peer/parts';
+import type { Capacities } from './capacities/draw-capacities.js';
 import { familyNames, type DrillName, type FamilyName } from './faults/fault-names.js';
 import type { MembershipParameters } from './membership/membership-parameters.js';
 import type { OperationsParameters } from './operations/operations-parameters.js';
@@ -60,13 +61,17 @@ export interface SimParameters {
   readonly membership?: MembershipParameters;
   /** Set in the operations world. */
   readonly operations?: OperationsParameters;
+  /** Set in the capacities world, which uses no other parameter. */
+  readonly capacities?: Capacities;
 }
 
 /**
  * The parameters of a run. Omitted ones are drawn from the seed, as are omitted fields of `options` and `core`. If
  * `simulatedMs` is omitted, `meanMs` is its mean over many seeds; default 60,000.
  */
-export interface SimOptions extends Partial<Omit<SimParameters, 'options' | 'core' | 'membership' | 'operations'>> {
+export interface SimOptions extends Partial<
+  Omit<SimParameters, 'options' | 'core' | 'membership' | 'operations' | 'capacities'>
+> {
   readonly meanMs?: number;
   /** Adds recipe clients. Default false, unless `recipeClients` is set. */
   readonly recipes?: boolean;
@@ -78,6 +83,8 @@ export interface SimOptions extends Partial<Omit<SimParameters, 'options' | 'cor
   readonly membership?: Partial<MembershipParameters>;
   /** Runs the operations world, in which an operator follows the runbooks. Omitted fields are drawn from the seed. */
   readonly operations?: Partial<OperationsParameters>;
+  /** Runs the capacities world: slow links and disks, without faults. No other option applies. */
+  readonly capacities?: Partial<Capacities>;
   /** Runs this sequence of runbook steps, or the seed's sequence of this length. No other option applies. */
   readonly sequence?: Sequence | number;
 }

@@ -1,0 +1,47 @@
+import { defaultCoreConfig } from '@coterie/raft';
+import { replicatedLimits } from '@coterie/kv/commands';
+import { diskCopies, MiB, putBytes, roundMs, type Capacities, type Capacity } from './draw-capacities.js';
+
+/** A client's window, a snapshot's, and a backup's. */
+const windows = { client: 8 * MiB, snapshot: MiB, backup: MiB };
+/** A result on its way to a client. */
+const resultBytes = 100;
+
+const worst = (machines: readonly Capacity[], of: keyof Capacity): number =>
+  Math.max(...machines.map((machine) => machine[of]));
+
+/** A write on an idle cluster: to the leader and back, to the followers and back, and two syncs. */
+function commitMs({ members, clients }: Capacities): number {
+  return 2 * worst([...members, ...clients], 'roundTripMs') + 2 * worst(members, 'syncMs');
+}
+
+/** The manual's bound for a small put beside a burst. */
+export function smallPutMsMax(drawn: Capacities): number {
+  return 3_000 + roundMs(drawn);
+}
+
+/**
+ * Twice the time that the links, disks and windows allow for all bulk work. A burst is short, so the commits of its
+ * slow start count too.
+ */
+export function bulkMsMax(drawn: Capacities, leader: number, copied: { join: number; backup: number }): number {
+  const { members, clients, writers, values, valueBytes } = drawn;
+  const [machines, latencyMs] = [[...members, ...clients], commitMs(drawn)];
+  const each = values * (valueBytes + putBytes);
+  const all = each * writers.length;
+  const results = values * resultBytes * writers.filter((at) => at >= members.length).length;
+  const joined = (at: number): number => (at === members.length - 1 ? copied.join : 0);
+  const tripMs = worst(machines, 'roundTripMs');
+  const leastMs = Math.max(
+    (all * (members.length - 1) + results + copied.join + copied.backup) / members[leader]!.linkRate,
+    ...members.map(({ linkRate }, at) => (all + joined(at)) / linkRate),
+    ...members.map(({ diskRate }, at) => (diskCopies * all + 2 * joined(at)) / diskRate),
+    ...writers.map((at) => Math.max(each, at < members.length ? 0 : values * resultBytes) / machines[at]!.linkRate),
+    copied.backup / clients[0]!.linkRate,
+    (all / defaultCoreConfig.maxInflightBytes) * (latencyMs / 2) + (copied.join / windows.snapshot) * tripMs,
+    Math.max(each / windows.client, values / replicatedLimits.openOperations) * latencyMs,
+    (copied.backup / windows.backup) * tripMs,
+  );
+  // A join takes a request, a change of the members, and the polls between them.
+  return 2 * leastMs + 6 * (latencyMs + 25) + (drawn.join ? 2_000 + 6 * latencyMs : 0);
+}

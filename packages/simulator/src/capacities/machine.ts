@@ -1,0 +1,117 @@
+import type { DataDirPorts } from '@coterie/mvcc';
+import { ModelOrderedStores } from '@coterie/mvcc/testing';
+import type { ProcessTime, VirtualTime } from '@coterie/raft/testing';
+import type { OrderedStore } from '@coterie/store';
+import { InlineWalRunner, type FileSystem, type WalRunner } from '@coterie/wal';
+import { through } from '../through.js';
+import type { Capacity } from './draw-capacities.js';
+import { Flow, Resource } from './flow.js';
+import { plainDisk } from './plain-files.js';
+
+const packetBytes = { link: 8 * 1024, disk: 128 * 1024 };
+/** Reads come from the page cache. */
+const cachedMs = 0.05;
+
+/** A computer with one process, one network interface and one disk. */
+export class Machine {
+  readonly process: ProcessTime;
+  /** While the initial data is loaded, bytes take no time. */
+  unlimited = false;
+  readonly #up = this.#resource('linkRate');
+  readonly #down = this.#resource('linkRate');
+  readonly #disk = this.#resource('diskRate');
+
+  constructor(
+    readonly time: VirtualTime,
+    readonly capacity: Capacity,
+  ) {
+    this.process = time.process(() => false);
+  }
+
+  /** One direction of a new connection. */
+  flowTo(other: Machine): Flow {
+    const delayMs = (this.capacity.roundTripMs + other.capacity.roundTripMs) / 4;
+    return new Flow(this.time, [this.#up, other.#down], delayMs, packetBytes.link);
+  }
+
+  /** An empty data directory. The log's thread, the history and LevelDB share the disk. */
+  dataDir(memoryBytes: number): DataDirPorts {
+    const { time } = this;
+    const { files, background } = plainDisk({
+      random: { nextInt: () => 0 },
+      schedule: (ms, fn) => time.schedule(ms, fn),
+      latencyMs: (operation) => (operation.includes('sync') ? this.capacity.syncMs : cachedMs),
+    });
+    const ordered = new ModelOrderedStores((fn) => time.schedule(cachedMs, fn));
+    return {
+      dir: 'data',
+      files,
+      background: through(background, {
+        write: (file, bytes, at, done) => this.#write(bytes.length, 0, () => background.write(file, bytes, at, done)),
+      }),
+      ordered: through(ordered, { open: async (dir) => this.#slowStore(await ordered.open(dir)) }),
+      newRunner: () => this.#logThread(files),
+      defer: (fn) => this.process.turns.defer(fn),
+      storeLimits: { memoryBytes },
+    };
+  }
+
+  #resource(rate: 'linkRate' | 'diskRate'): Resource {
+    return new Resource(() => (this.unlimited ? Infinity : this.capacity[rate]));
+  }
+
+  #write(bytes: number, syncs: number, done: () => void): void {
+    new Flow(this.time, bytes > 0 ? [this.#disk] : [], syncs * this.capacity.syncMs, packetBytes.disk).send(
+      bytes,
+      done,
+    );
+  }
+
+  #slowStore(store: OrderedStore): OrderedStore {
+    return through(store, {
+      batch: () => {
+        const batch = store.batch();
+        let bytes = 0;
+        return through(batch, {
+          put: (key, value) => {
+            bytes += key.length + value.length;
+            batch.put(key, value);
+          },
+          write: (options, done) =>
+            batch.write(options, (error) => this.#write(bytes, Number(options.sync), () => done(error))),
+        });
+      },
+    });
+  }
+
+  /** Its calls block it: each step, and each report, waits until the disk has done the work of the earlier ones. */
+  #logThread(files: FileSystem): WalRunner {
+    let owed = { bytes: 0, syncs: 0 };
+    const steps: (() => void)[] = [];
+    const next = (): void => {
+      const { bytes, syncs } = owed;
+      owed = { bytes: 0, syncs: 0 };
+      this.#write(bytes, syncs, () => {
+        steps[0]!();
+        steps.shift();
+        if (steps.length > 0) next();
+      });
+    };
+    const inTurn = (step: () => void): void => (steps.push(step) === 1 ? next() : undefined);
+    const fs = through(files, {
+      write: (file, bytes, at) => {
+        owed.bytes += bytes.length;
+        files.write(file, bytes, at);
+      },
+      datasync: (file) => {
+        owed.syncs++;
+        files.datasync(file);
+      },
+    });
+    const runner = new InlineWalRunner({ fs, schedule: (ms, fn) => this.time.schedule(ms, () => inTurn(fn)) });
+    return through<WalRunner>(runner, {
+      start: (init, host) =>
+        runner.start(init, through(host, { completed: (batches) => inTurn(() => host.completed(batches)) })),
+    });
+  }
+}
