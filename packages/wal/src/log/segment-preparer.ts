@@ -43,9 +43,8 @@ export class SegmentPreparer {
     this.#zeros = new Uint8Array(Math.min(sliceBytes, segmentBytes));
   }
 
-  /** The part that is ready, 0 to 1. */
-  get progress(): number {
-    return this.#capacity === 0 ? 0 : this.#filled / this.#capacity;
+  get filledBytes(): number {
+    return this.#filled;
   }
 
   get ready(): boolean {
@@ -76,6 +75,11 @@ export class SegmentPreparer {
     }
     this.#filled += count;
     return 'prepared';
+  }
+
+  /** Ends the segment that is being prepared at `capacity` bytes, or where it is if that is further. */
+  shorten(capacity: number): void {
+    this.#capacity = Math.max(this.#filled, Math.min(this.#capacity, capacity));
   }
 
   /** The finished file. */

@@ -59,6 +59,7 @@ export type Maintenance = 'more' | 'done' | 'retry';
 export const outOfSpaceRetryMs = 1000;
 /**
  * A new segment is this much larger than the last one until segmentBytes is reached, so that a small log stays small.
+ * Only idle time pays for the growth: on a slow disk, four zeros for each byte would stall commits for seconds.
  */
 const growthFactor = 4;
 /**
@@ -263,6 +264,7 @@ export class SegmentWriter {
       throw noFile(this.#preparer.path);
     }
     this.sync();
+    this.#preparer.shorten(this.#capacity);
     while (!this.#preparer.ready) {
       const slice = this.#preparer.slice(this.#nextCapacity());
       if (slice === 'no-file') return;
@@ -319,7 +321,7 @@ export class SegmentWriter {
     if (this.#preparer.ready || (this.#outOfSpace && !idle)) return false;
     const used = this.#offset / this.#capacity;
     if (used < prepareFrom) return false;
-    return idle || this.#preparer.progress < used;
+    return idle || this.#preparer.filledBytes < this.#offset;
   }
 
   #removable(released: number): boolean {
