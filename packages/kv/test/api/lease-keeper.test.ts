@@ -12,7 +12,7 @@ import { VirtualClock } from '../../../mvcc/test/machine/virtual-clock.js';
 /** A model that writes down the renewals it gets, and may answer them late or not at all. */
 class Slow extends ModelEngine {
   readonly renewals: { readonly atMs: number; readonly leases: number }[] = [];
-  renewing: (apply: () => Promise<WriteResult>) => Promise<WriteResult> = (apply) => apply();
+  renewing: (apply: () => Promise<WriteResult>, control: CallControl) => Promise<WriteResult> = (apply) => apply();
   readonly #clock: VirtualClock;
 
   constructor(clock: VirtualClock) {
@@ -24,7 +24,7 @@ class Slow extends ModelEngine {
     const apply = (): Promise<WriteResult> => super.write(request, control);
     if (request.kind !== 'renewLeases') return apply();
     this.renewals.push({ atMs: this.#clock.now(), leases: request.leases.length });
-    return this.renewing(apply);
+    return this.renewing(apply, control);
   }
 }
 
@@ -64,13 +64,25 @@ test('held is a matter of the clock, not of a timer: false after a block, and th
 test('a holder counts from when a renewal was sent, not from when it was answered', async () => {
   const { kv, engine, pass } = setUp();
   let answer: (() => void) | undefined;
-  engine.renewing = (apply) => new Promise((resolve) => (answer = () => resolve(apply())));
+  engine.renewing = (apply) => new Promise((resolve) => (answer ??= () => resolve(apply())));
   const lease = await kv.lease({ ttlMs: 1_000 });
   await pass(800);
   const [first] = engine.renewals;
   answer!();
   await pass(10);
   expect(lease.remainingMs()).toBe(first!.atMs + 900 - 810);
+});
+
+test('a lease survives renewals that each take half of its TTL', async () => {
+  const { clock, kv, engine, pass } = setUp();
+  engine.renewing = (apply, { timeoutMs }) =>
+    new Promise((resolve, reject) => {
+      clock.setInterval(resolve.bind(undefined, apply()), 5_000);
+      clock.setInterval(() => reject(new CoterieError('ERR_TIMEOUT', { message: 'late' })), timeoutMs!);
+    });
+  const lease = await kv.lease({ ttlMs: 10_000 });
+  await pass(25_000);
+  expect([lease.held, engine.renewals.length]).toEqual([true, 7]);
 });
 
 test('an answer that comes when the time is over does not bring a lease back', async () => {

@@ -58,8 +58,6 @@ export class KvLease implements Lease {
   /** Read by `leaseAgeMs`. */
   readonly ageMs: number;
   readonly keepAlive: boolean;
-  /** Whether a renewal is in flight. */
-  renewing = false;
   /** When the next renewal is due. */
   renewAt: number;
   readonly #keeper: LeaseOwner;

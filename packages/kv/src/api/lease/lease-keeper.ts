@@ -13,8 +13,8 @@ const batchMs = 100;
 /** Deadlines are checked every tenth of the shortest TTL, within these bounds. */
 const tickMsMin = 10;
 const tickMsMax = 100;
-/** An unanswered renewal is retried after a third of the TTL, but no sooner than this. */
-const renewalTimeoutMsMin = 300;
+/** An unanswered renewal is followed by another after a third of the TTL, but no sooner than this. */
+const retryMsMin = 300;
 /** Concurrent revocations when a store closes. */
 const revocationsAtOnce = 256;
 
@@ -143,18 +143,17 @@ export class LeaseKeeper implements LeaseOwner {
     const room = now.ms - this.#sentMs >= batchMs ? replicatedLimits.renewalsPerCommand : 0;
     for (const lease of this.handles) {
       if (!lease.heldAt(now)) continue;
-      if (lease.keepAlive && !lease.renewing && lease.renewAt <= now.ms && due.length < room) due.push(lease);
+      if (lease.keepAlive && lease.renewAt <= now.ms && due.length < room) due.push(lease);
     }
     if (due.length === 0) return;
     this.#sentMs = now.ms;
     const shortest = due.reduce((least, { ttlMs }) => Math.min(least, ttlMs), Infinity);
-    this.renew(due, { timeoutMs: Math.max(renewalTimeoutMsMin, shortest / 3), background: true }).catch(
-      (error: unknown) => {
-        // Other errors are retried. If no retry succeeds, the handles expire.
-        if (hasCode(error, 'ERR_PERMISSION'))
-          for (const lease of due) lease.lose('this process is not permitted to renew it');
-      },
-    );
+    // A slow renewal still counts, for as long as it can extend the lease.
+    this.renew(due, { timeoutMs: Math.max(retryMsMin, shortest), background: true }).catch((error: unknown) => {
+      // Other errors are retried. If no retry succeeds, the handles expire.
+      if (hasCode(error, 'ERR_PERMISSION'))
+        for (const lease of due) lease.lose('this process is not permitted to renew it');
+    });
   }
 
   /** Calls that are made together share one command. */
@@ -182,16 +181,18 @@ export class LeaseKeeper implements LeaseOwner {
 
   async renew(leases: readonly KvLease[], control: BackgroundControl): Promise<void> {
     const sent = this.now();
-    for (const lease of leases) lease.renewing = true;
+    for (const lease of leases) lease.renewAt = sent.ms + Math.max(retryMsMin, lease.ttlMs / 3);
     const handles = leases.map(({ id, generation }) => ({ id, generation }));
     let result: WriteResult;
     try {
       result = await this.engine.write({ kind: 'renewLeases', leases: handles }, control);
-    } finally {
-      for (const lease of leases) lease.renewing = false;
+    } catch (error) {
+      for (const lease of leases) lease.renewAt = sent.ms;
+      throw error;
     }
     invariant(result.kind === 'renewLeases', 'the engine answers what it was asked', { got: result.kind });
-    for (const lease of leases) lease.renewAt = sent.ms + lease.ttlMs / 3;
+    // A later renewal may be in flight, and has set the time of the next.
+    for (const lease of leases) if (lease.renewAt <= sent.ms + retryMsMin) lease.renewAt = sent.ms + lease.ttlMs / 3;
     const lost = new Set(result.lost);
     leases.forEach((lease, position) => {
       if (lost.has(position)) lease.lose('it no longer exists for this process');
