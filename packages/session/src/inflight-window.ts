@@ -1,6 +1,14 @@
 import { invariant } from '@coterie/errors';
 import type { WriteTrace } from '@coterie/kv';
-import { commandTag, getU48, isUrgent, readdress, replicatedLimits, type WriteRequest } from '@coterie/kv/commands';
+import {
+  commandTag,
+  encodeSkip,
+  getU48,
+  isUrgent,
+  readdress,
+  replicatedLimits,
+  type WriteRequest,
+} from '@coterie/kv/commands';
 import type { Call } from './call.js';
 import { CommandWindow } from './command-window.js';
 import { WindowPacer } from './window-pacer.js';
@@ -10,6 +18,8 @@ const submitBytes = 1024 * 1024;
 const submitCommands = 1024;
 /** The send windows that may be in flight. A throttled leader can delay each of them by a second. */
 const sendWindowsMax = 4;
+/** So little is resent without asking whether it was lost. */
+const probeBytes = 8 * 1024;
 
 /** A command whose outcome is not known yet. */
 export interface InflightCommand {
@@ -82,6 +92,11 @@ export class InflightWindow {
 
   endSlowStart(): void {
     this.#commands.endSlowStart();
+    this.#pacer.endSlowStart();
+  }
+
+  lost(): void {
+    this.#pacer.lost(this.#bytes);
   }
 
   /** Apply has left the lowest command for a later entry. @returns whether that is the first time */
@@ -93,7 +108,7 @@ export class InflightWindow {
   holdsBack(request: WriteRequest | undefined): boolean {
     if (request === undefined || isUrgent(request)) return false;
     if (this.#bytes >= this.#pacer.limitBytes) return true;
-    // An unconditional write removes what it reads, so a burst of them is rarely slow, and needs no slow start.
+    // An unconditional write removes what it reads, so a burst of them is rarely slow, and only its bytes count.
     const mayBeSlow = request.kind === 'txn' || 'ifRevision' in request || this.roundEnd < Infinity;
     return mayBeSlow && this.count >= this.#commands.size;
   }
@@ -121,6 +136,19 @@ export class InflightWindow {
    */
   sendLimit(): number {
     return Math.min(this.roundEnd, this.#sentBytes < this.#sentBytesMax ? this.#next : this.#unsent);
+  }
+
+  /**
+   * The first sequence to resend after a timeout. Bulk data may still be in transit, so only a small last command is
+   * sent, which is added if necessary. If earlier ones were lost, apply reports the gap.
+   */
+  probe(session: number): number {
+    if (this.#sentBytes <= probeBytes || this.roundEnd < Infinity) return this.#lowest;
+    if (this.at(this.#unsent - 1).bytes.length <= probeBytes) return this.#unsent - 1;
+    const fits = this.#sentBytes < this.#sentBytesMax && this.count < this.#ring.length;
+    if (!fits || this.#unsent < this.#next) return this.#lowest;
+    this.push({ bytes: encodeSkip(session, this.#next, this.#lowest), call: undefined, skipped: true });
+    return this.#unsent;
   }
 
   /** The sendable commands from a sequence on, as many as fit into one batch. */

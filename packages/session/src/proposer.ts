@@ -220,6 +220,7 @@ export class Proposer implements SessionListener {
     if (session !== this.#session || this.#closed !== undefined) return;
     const now = this.#options.clock.now();
     const isDue = this.#resends.gap(expected, now);
+    if (isDue) this.#window.lost();
     if (rejected === expected && expected === this.#window.lowest && this.#window.postponed()) this.#resend(now);
     else if (isDue) this.#resendSoon();
     // If the expected command itself was refused, no resend is in transit, and a backoff could outlast a lease.
@@ -348,17 +349,13 @@ export class Proposer implements SessionListener {
     if (this.#resends.soon(now)) this.#resend(now);
   }
 
-  #resend(now: number): void {
+  #resend(now: number, first = this.#window.lowest): void {
     this.#resends.begin(now);
-    if (!this.#sendAgain()) this.#resends.undoBegin();
-  }
-
-  /** @returns false if the submit was refused */
-  #sendAgain(): boolean {
-    if (this.#session !== 0) return this.#submitFrom(this.#window.lowest);
-    if (this.#opening.nonce !== undefined) return this.#submitOpening(this.#opening.again());
-    if (this.#window.count > 0) this.#openSession();
-    return true;
+    let taken = true;
+    if (this.#session !== 0) taken = this.#submitFrom(first);
+    else if (this.#opening.nonce !== undefined) taken = this.#submitOpening(this.#opening.again());
+    else if (this.#window.count > 0) this.#openSession();
+    if (!taken) this.#resends.undoBegin();
   }
 
   #submit(commands: readonly Uint8Array[]): boolean {
@@ -445,6 +442,7 @@ export class Proposer implements SessionListener {
       this.#resends.postpone(now);
     }
     this.#submitUnsent();
-    if (this.#resends.due(now)) this.#resend(now);
+    if (!this.#resends.due(now)) return;
+    this.#resend(now, this.#resends.beginProbe() ? window.probe(this.#session) : window.lowest);
   }
 }

@@ -21,11 +21,21 @@ export class ResendSchedule {
   #last = -Infinity;
   #before = -Infinity;
   #lastGap = 0;
+  /** A resend was asked for, and had to wait. */
+  #owed = false;
   /** When the resend for a gap is repeated, unless the gap is filled first. */
   #gapRetryAt = Infinity;
 
   constructor(times: ResendTimes) {
     this.#times = times;
+  }
+
+  /** Whether a probe is enough for the resend that is due, because nothing is known to be lost. */
+  beginProbe(): boolean {
+    if (this.#owed || this.#gapRetryAt < Infinity) return false;
+    // A probe fills no gap, so its report counts even if it repeats the last one.
+    this.#lastGap = 0;
+    return true;
   }
 
   /** Resets the backoff after progress or a leader change. */
@@ -40,6 +50,7 @@ export class ResendSchedule {
 
   /** @returns whether a resend is allowed now; otherwise it is scheduled for the next sweep */
   soon(now: number): boolean {
+    this.#owed = true;
     if (now - this.#last >= resendGapMs) return true;
     this.#dueAt = Math.min(this.#dueAt, now);
     return false;
@@ -47,6 +58,7 @@ export class ResendSchedule {
 
   /** Records a resend. */
   begin(now: number): void {
+    this.#owed = false;
     this.#before = this.#last;
     this.#last = now;
     this.#gapRetryAt = Infinity;
@@ -56,6 +68,7 @@ export class ResendSchedule {
   /** The resend was refused, so it does not delay the next one. */
   undoBegin(): void {
     this.#last = this.#before;
+    this.#owed = true;
   }
 
   /** The command that opens a session was refused. It is retried soon, like a write. */

@@ -86,16 +86,19 @@ it('keeps writes in the queue while the leader is slow, so that renewals pass th
   expect(session.inFlight).toBe(800);
 });
 
-const remote = { sentBytesMax: 8 << 20 };
+const sessions = [
+  ['a peer', {}],
+  ['a remote client', { sentBytesMax: 8 << 20 }],
+] as const;
 
-it("does not queue a remote client's renewals behind its first burst", async () => {
-  const session = new BusySession(remote);
+it.each(sessions)('does not queue the renewals of %s behind its first burst', async (_, options) => {
+  const session = new BusySession(options);
   session.perStep = 1;
   for (let round = 0; round < 10; round++) expect(await session.renew()).toBeLessThan(800);
 });
 
-it("opens a remote client's window quickly on a fast network, and starts small again after an idle period", async () => {
-  const session = new BusySession(remote);
+it.each(sessions)('opens the window of %s quickly, and starts small again after a pause', async (_, options) => {
+  const session = new BusySession(options);
   await session.run(300);
   session.perStep = 0;
   await session.run(20);
@@ -106,13 +109,4 @@ it("opens a remote client's window quickly on a fast network, and starts small a
   session.perStep = 1;
   session.start();
   expect(await session.renew()).toBeLessThan(800);
-});
-
-it("starts with a peer's whole window, also after an idle period", async () => {
-  const session = new BusySession();
-  expect(session.inFlight).toBe(800);
-  session.stop();
-  await session.run(2000);
-  session.start();
-  expect(session.inFlight).toBe(800);
 });
