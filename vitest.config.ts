@@ -39,6 +39,7 @@ const exhaustive = [
   'packages/etcd-gateway/test/http2.test.ts',
   'packages/backups/test/{faults,schedule}.test.ts',
   'packages/state-machine/test/{generated,member,open}.test.ts',
+  'packages/simulator/test/slow-members.test.ts',
   'scripts/test/tidy.test.ts',
 ];
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];

@@ -145,6 +145,7 @@ export class Member<Result> implements ReplicatedStateMachine<Result> {
       clusterId: cluster.id,
       onMessages: (_from, messages) => this.#node?.receive(messages),
       onBytes: (_from, bytes) => this.#node?.receiveForwarded(bytes),
+      onArriving: (from) => this.#node?.arriving?.(from),
       onSnapshot: (from, meta) => this.#receiveSnapshot(from, meta),
       onUnreachable: (id, reason) => {
         this.#current.delete(this.#roster.nameOf(id));

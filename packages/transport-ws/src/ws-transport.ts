@@ -304,6 +304,7 @@ export class WsTransport implements Transport {
       unreachable: (id, reason) => this.#guard(() => handler.onUnreachable(id, reason)),
       reached: () => links.redialNow(),
       onMessages: (from, messages) => this.#guard(() => handler.onMessages(from, messages)),
+      onArriving: (from) => this.#guard(() => handler.onArriving?.(from)),
       onBytes: (from, bytes) => this.#guard(() => handler.onBytes(from, bytes)),
     });
     return links;

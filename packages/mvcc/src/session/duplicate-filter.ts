@@ -68,6 +68,12 @@ export class DuplicateFilter implements CommandFilter, SessionListener {
     return getU48(command, 2) === oldest.session && getU48(command, 8) === oldest.sequence;
   }
 
+  /** No session has the id 0. */
+  sourceOf?(command: Uint8Array): number | undefined {
+    if (isOpening(command)) return 0;
+    return isSequenced(command) ? getU48(command, 2) : undefined;
+  }
+
   forget(): void {
     this.#postponed.clear();
     this.#oldest = undefined;

@@ -207,6 +207,7 @@ export class PeerLifecycle {
     return this.#transport.listen({
       onMessages: (messages) => this.#stage.replica?.node.receive(messages),
       onForwarded: (bytes) => this.#stage.replica?.node.receiveForwarded(bytes),
+      onArriving: (member) => this.#stage.replica?.node.arriving?.(member),
       onControl: (link, message) => this.#onControl(link, message),
       onRequest: (caller, message) => this.#onRequest(caller, message),
       onOtherRequest: (caller, bytes) =>

@@ -24,6 +24,7 @@ import { TraceChannel, tracesKind } from './trace-channel.js';
 export interface MemberHandler {
   onMessages(messages: readonly Message[]): void;
   onForwarded(bytes: Uint8Array): void;
+  onArriving?(member: NodeId): void;
   onControl(link: NodeId, message: ControlMessage): void;
   /** Answers a control message that arrived as a request. Its sender need not have a link. */
   onRequest(caller: TransportCaller, message: ControlMessage): ControlMessage;
@@ -116,6 +117,7 @@ export class MemberTransport implements Transport {
       clusterId: this.#clusterId,
       onMessages: (link, messages) => this.#onMessages(link, messages),
       onBytes: (link, bytes) => this.#onBytes(link, bytes),
+      onArriving: (link) => this.#onArriving(link),
       onSnapshot: (link, meta) => this.#onSnapshot(link, meta),
       onUnreachable: (link, reason) => this.#onUnreachable(link, reason),
       onRequest: (caller, bytes) => this.#onRequest(caller, bytes),
@@ -271,6 +273,12 @@ export class MemberTransport implements Transport {
     const uid = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getFloat64(1, true);
     // An election hint can move the commit index, so it is held like a Raft message.
     if (uid === this.#uid && !this.held) this.#handler.onForwarded(bytes.subarray(forwardedHeadBytes));
+  }
+
+  #onArriving(link: NodeId): void {
+    this.#problems?.heard(link);
+    const from = this.#directory.memberOfLink(link) ?? this.#directory.heardOn(link);
+    if (from !== undefined && !this.held) this.#handler?.onArriving?.(from);
   }
 
   #onSnapshot(link: NodeId, meta: SnapshotMeta): Promise<SnapshotSink> {

@@ -38,7 +38,7 @@ const choiceNames = ['electionTimeoutMs', 'heartbeatMs', 'leaseReads', 'leaseDri
 
 const nodeNames = [
   ...['entryBytes', 'entryCommands', 'queueBytes', 'reads', 'snapshotTransferMs'],
-  ...['trailingEntries', 'trailingBytes', 'logMemoryBytes', 'heldLogBytes'],
+  ...['trailingEntries', 'trailingBytes', 'logMemoryBytes', 'heldLogBytes', 'lagBytes'],
 ] as const;
 const ownNames = [
   ...['historyRevisions', 'historyMs', 'historyBytes', 'checkpointBytes'],

@@ -8,18 +8,22 @@ const keepsUpBytes = 8 * 1024 * 1024;
 
 const abandoned = 'a member may need another snapshot, because it did not catch up';
 const warnings = {
+  slow: 'writes wait for the slowest member: check its link, disk and CPU, or raise limits.lagBytes',
   throttled:
     'writes are slowed until a member has caught up from its snapshot; a larger limits.heldLogBytes avoids this',
   logLimit: `${abandoned} before the retained log reached its limit: check the member, or raise limits.heldLogBytes`,
   timeLimit: `${abandoned} in time: check the member, or raise limits.snapshotTransferMs`,
 } as const;
 
-/** The leader's warning about a member that needs a snapshot and does not keep up with the writes. */
+/** The leader's warning about a member that does not keep up with the writes. */
 export function catchUpWarning(
-  { action, peer: id }: Extract<RaftNotice, { type: 'catchUp' }>,
+  notice: Exclude<RaftNotice, { type: 'hint' }>,
   members: readonly { readonly id: number; readonly name: string }[],
 ): readonly [fields: object, message: string] {
-  const member = members.find((each) => each.id === id)?.name;
+  const member = members.find((each) => each.id === notice.peer)?.name;
+  if (notice.type === 'slowMember')
+    return [{ event: 'slow-member', member, bytesPerSecond: notice.bytesPerSecond }, warnings.slow];
+  const { action } = notice;
   return [{ event: action === 'throttled' ? 'writes-throttled' : 'catch-up-abandoned', member }, warnings[action]];
 }
 

@@ -8,6 +8,7 @@ import {
   MvccStateMachine,
   DuplicateFilter,
   whyBehind,
+  whyNoSpace,
   whyRefuseWrite,
   type BackupChunk,
   type MaintenanceHost,
@@ -138,7 +139,9 @@ export class Replica implements MaintenanceHost {
         if (machine.checkpointIndex < machine.applied().index) machine.checkpointSoon();
         parts.unreadable(index, error);
       },
-      overloaded: () => (!this.#ignoresPause && parts.whyPaused() !== undefined) || isBehind(this),
+      overloaded: () =>
+        (!this.#ignoresPause && parts.whyPaused() !== undefined) || (isBehind(this) && whyNoSpace(this) !== undefined),
+      busy: () => isBehind(this),
       filter,
     });
     // The core has the entries now. The node keeps its options, which would otherwise hold them in memory.

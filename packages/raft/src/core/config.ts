@@ -59,6 +59,7 @@ const fields: Readonly<Record<keyof CoreConfig, true>> = {
   leaderPriority: true,
   trustConfChanges: true,
   tellsOfSnapshots: true,
+  slowLinks: true,
   memoryBytes: true,
 };
 

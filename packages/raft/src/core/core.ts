@@ -24,7 +24,7 @@ import type {
 import { becomeFollower } from './roles.js';
 import { restoreSnapshot } from './snapshots.js';
 import { CoreState } from './state.js';
-import { step, tick } from './step.js';
+import { reportArriving, step, tick } from './step.js';
 import { traceSnapshot } from './trace.js';
 import { transferLeadership } from './transfer.js';
 
@@ -302,6 +302,11 @@ export class RaftCore {
   /** The transport could not deliver to `id`. */
   reportUnreachable(id: NodeId): void {
     reportUnreachable(this.state, id);
+  }
+
+  /** Counts data from a member as a sign of life, although no message is complete yet. It confirms no read or lease. */
+  reportArriving?(id: NodeId): void {
+    reportArriving(this.state, id);
   }
 
   /**

@@ -4,7 +4,7 @@ import { transferToPreferred, preferredSuccessor } from './preference.js';
 import type { Progress } from './progress.js';
 import { heartbeatContext, maybeFinishReadRound } from './read-index.js';
 import { maybeProposeLeave } from './proposals.js';
-import { sendAppend } from './replication.js';
+import { repeatProbe, sendAppend } from './replication.js';
 import { becomeFollower } from './roles.js';
 import type { CoreState } from './state.js';
 import { tickTransfer } from './transfer.js';
@@ -59,9 +59,11 @@ export function broadcastHeartbeat(s: CoreState, context: number): void {
 
 export function onHeartbeatResponse(s: CoreState, progress: Progress, message: HeartbeatResponse): void {
   progress.recentActive = true;
-  progress.resume();
-  // It lags, or appends were lost. Even with a full window, the response to an empty append restarts replication.
-  if (progress.match < s.log.lastIndex || progress.state === 'probe') sendAppend(s, progress, true);
+  if (!repeatProbe(s, progress)) {
+    progress.resume();
+    // It lags, or appends were lost. Even with a full window, the response to an empty append restarts replication.
+    if (progress.match < s.log.lastIndex || progress.state === 'probe') sendAppend(s, progress, true);
+  }
   progress.priority = message.priority ?? 0;
   // A position that this leader has not issued proves nothing.
   if (message.context > progress.readAck && message.context <= s.reads.position) {

@@ -131,7 +131,7 @@ export function dropReads(s: CoreState): void {
 export function tickForwardedReads(s: CoreState): void {
   const { reads } = s;
   if (reads.forwarded.size === 0 && reads.forwardedBefore.size === 0) return;
-  if (++reads.forwardedElapsed < s.config.electionTicks) return;
+  if (++reads.forwardedElapsed < s.config.electionTicks * (s.config.slowLinks === true ? 10 : 1)) return;
   reads.forwardedElapsed = 0;
   refuseAll(s, reads.forwardedBefore);
   const emptied = reads.forwardedBefore;

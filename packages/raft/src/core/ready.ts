@@ -205,6 +205,11 @@ export interface CoreConfig {
   /** Sends an empty append before a snapshot, so that the receiver learns how far behind it is. Default false. */
   readonly tellsOfSnapshots?: boolean;
   /**
+   * Assumes that an unanswered message may be in transit. A probe is repeated without its entries, a forwarded read
+   * stays valid ten times as long, and a leadership transfer gets more time while its target catches up. Default false.
+   */
+  readonly slowLinks?: boolean;
+  /**
    * Appends membership changes without checking them against the active configuration. Only for a host that itself
    * ensures that one change is applied before it proposes the next. Default false.
    */

@@ -43,6 +43,18 @@ export function sendAppend(s: CoreState, progress: Progress, evenEmpty: boolean)
   return true;
 }
 
+/**
+ * Repeats an unanswered probe without its entries. On a slow link or disk, each heartbeat would add a copy of them.
+ *
+ * @returns whether it did
+ */
+export function repeatProbe(s: CoreState, progress: Progress): boolean {
+  if (s.config.slowLinks !== true || progress.state !== 'probe' || !progress.paused) return false;
+  if (s.log.termAt(progress.next - 1) === undefined) return false;
+  sendEntries(s, progress, noEntries);
+  return true;
+}
+
 /** The entries that may be sent now. Entries that are only on disk are requested, and sent once they are read. */
 function nextEntries(s: CoreState, progress: Progress): readonly Entry[] {
   // A full window allows only an empty append. If everything in flight is lost, its response restarts replication.

@@ -54,6 +54,8 @@ export class CoreState {
   transferee: NodeId = 0;
   /** Ticks since the transfer to `transferee` began. */
   transferElapsed = 0;
+  /** The ticks by which the transfer may exceed an election timeout. */
+  transferExtension = 0;
   /** On a leader: a `timeoutNow` was sent in this term, which overrides stickiness. See lease.ts. */
   sentTimeoutNow = false;
   /** On a leader: election timeouts until it may transfer to a preferred member, and the length of the next wait. */

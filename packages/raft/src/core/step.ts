@@ -3,7 +3,7 @@ import { campaign, hup, isLostToTrace, isSticky, onVoteRequest, onVoteResponse }
 import { forgetLeader, hearLeader, onAppend, onHeartbeat } from './follower.js';
 import { onHeartbeatResponse, tickLeader } from './leader.js';
 import { isWellFormed } from './message-check.js';
-import type { Message } from './messages.js';
+import type { Message, NodeId } from './messages.js';
 import { onPropose } from './proposals.js';
 import { onReadIndex, onReadIndexResponse, tickForwardedReads } from './read-index.js';
 import { onAppendResponse } from './replication.js';
@@ -35,6 +35,17 @@ export function step(s: CoreState, message: Message): void {
   if (s.trace !== undefined && !isLostToTrace(s, message)) traceReceived(s, message);
   if (message.term < s.term) answerStale(s, message);
   else if (message.term === s.term || enterTerm(s, message)) dispatch(s, message);
+}
+
+/**
+ * A leader hears nothing while it sends a large message. So a follower that has missed a heartbeat meanwhile responds
+ * as if an empty one had come.
+ */
+export function reportArriving(s: CoreState, from: NodeId): void {
+  const progress = s.role === 'leader' ? s.members.get(from) : undefined;
+  if (progress !== undefined) progress.recentActive = true;
+  if (s.role !== 'follower' || from !== s.leader || s.electionElapsed <= s.config.heartbeatTicks) return;
+  dispatch(s, { type: 'heartbeat', group: s.config.group, from, to: s.id, term: s.term, commit: 0, context: 0 });
 }
 
 export function tick(s: CoreState): void {

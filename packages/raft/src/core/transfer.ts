@@ -19,7 +19,7 @@ export function transferLeadership(s: CoreState, to: NodeId): boolean {
   // Repeating a request does not extend the deadline. A request for another target replaces the first.
   if (s.transferee === progress.id) return true;
   s.transferee = progress.id;
-  s.transferElapsed = 0;
+  s.transferElapsed = s.transferExtension = 0;
   if (progress.match === s.log.lastIndex) sendTimeoutNow(s, progress.id);
   else sendAppend(s, progress, true);
   return true;
@@ -80,12 +80,18 @@ export function handOverBeforeLeaving(s: CoreState): boolean {
 
 /** The deadline has its own counter, so that repeated transfers cannot postpone the quorum check. */
 export function tickTransfer(s: CoreState): void {
-  if (s.transferee !== 0 && ++s.transferElapsed >= s.config.electionTicks) s.transferee = 0;
+  if (s.transferee !== 0 && ++s.transferElapsed >= s.config.electionTicks + s.transferExtension) s.transferee = 0;
 }
 
-/** Tells the transferee to campaign once it has the whole log. */
+/**
+ * Tells the transferee to campaign once it has the whole log. If the rest is in transit, its progress extends the
+ * transfer, by at most two election timeouts.
+ */
 export function maybeHandOver(s: CoreState, progress: Progress): void {
-  if (progress.id === s.transferee && progress.match === s.log.lastIndex) sendTimeoutNow(s, progress.id);
+  if (progress.id !== s.transferee) return;
+  if (s.config.slowLinks === true && progress.next > s.log.lastIndex)
+    s.transferExtension = Math.min(s.transferElapsed, 2 * s.config.electionTicks);
+  if (progress.match === s.log.lastIndex) sendTimeoutNow(s, progress.id);
 }
 
 export function abortTransferToNonVoter(s: CoreState): void {

@@ -3,6 +3,7 @@ import type { RaftCore } from '../core/core.js';
 import type { NodeId } from '../core/messages.js';
 import type { RefusalReason } from '../core/ready.js';
 import { decodeCommandList, encodeCommandList, encodeEntryBatch } from './entry-batch.js';
+import { LagLimit } from './lag-limit.js';
 import type { LogTime } from './log-time.js';
 import type { NodeParts } from './node-parts.js';
 import { ProposalQueue } from './proposals.js';
@@ -31,8 +32,8 @@ const uncommittedEntriesMax = 1_024;
 /** The most entries created in one iteration, which share one append. */
 const entriesPerTurn = 8;
 
-/** The most forwarded frames that wait for an overloaded leader. They may fill half of `queueBytes`. */
-const heldFramesMax = 10_000;
+/** While writes are delayed, so much passes per tick: the renewals and small writes of sessions without a burst. */
+const passingBytes = 8 * 1024;
 
 const accepted: SubmitResult = Object.freeze({ ok: true });
 
@@ -40,7 +41,7 @@ export interface IntakeHost {
   readonly core: RaftCore;
   readonly logTime: LogTime;
   readonly throttle: WriteThrottle;
-  readonly parts: Pick<NodeParts, 'wall' | 'transport' | 'observer' | 'options' | 'filter' | 'overloaded'>;
+  readonly parts: NodeParts;
   /** Schedules a flush at the end of the event-loop iteration. */
   scheduleTurn(): void;
 }
@@ -54,16 +55,16 @@ export interface IntakeHost {
 export class CommandIntake {
   readonly #host: IntakeHost;
   readonly #queue: ProposalQueue;
+  readonly #lag: LagLimit;
   /** Why the core refused the last proposal. */
   #refused: RefusalReason | undefined;
   #stampDue = false;
-  /** Frames that were forwarded to this leader while it was overloaded. */
-  readonly #held: Uint8Array[] = [];
-  #heldBytes = 0;
+  #mayPass = false;
 
   constructor(host: IntakeHost) {
     this.#host = host;
     this.#queue = new ProposalQueue(host.parts.options, host.parts.options.queueBytes);
+    this.#lag = new LagLimit(host.core, host.parts);
   }
 
   get queuedBytes(): number {
@@ -88,30 +89,10 @@ export class CommandIntake {
 
   /**
    * Queues commands forwarded by another member. A non-leader drops them, and the sender retries with the next leader.
-   *
-   * With a small memory budget, any burst overloads the store until a checkpoint ends. The commands wait for that. The
-   * sender learns nothing of a drop, and a lease could end while it backs off.
    */
   receiveForwarded(bytes: Uint8Array): void {
     const { core, parts } = this.#host;
-    if (!core.isLeader) return;
-    if (parts.overloaded?.() !== true) {
-      this.#release();
-      this.#accept(bytes);
-    } else if (this.#held.length < heldFramesMax && this.#heldBytes + bytes.length <= parts.options.queueBytes / 2) {
-      // Copied, because a view could keep a larger buffer of the transport in memory.
-      this.#held.push(new Uint8Array(bytes));
-      this.#heldBytes += bytes.length;
-    }
-  }
-
-  #release(): void {
-    if (this.#held.length === 0 || this.#host.parts.overloaded?.() === true) return;
-    this.#heldBytes = 0;
-    for (const bytes of this.#held.splice(0)) this.#accept(bytes);
-  }
-
-  #accept(bytes: Uint8Array): void {
+    if (!core.isLeader || parts.overloaded?.() === true) return;
     let commands: readonly Uint8Array[];
     try {
       commands = decodeCommandList(bytes);
@@ -129,11 +110,17 @@ export class CommandIntake {
 
   tick(): void {
     this.#queue.tick();
+    this.#mayPass = true;
+    this.#lag.tick(this.#queue.bytes);
+  }
+
+  /** Call it when a member has shown a sign of life, or the local log has advanced. */
+  heard(id: NodeId): void {
+    if (this.#lag.heard(id)) this.retry();
   }
 
   /** Call it at the end of an event-loop iteration. */
   flush(): void {
-    this.#release();
     if (this.#queue.length === 0 && !this.#stampDue) return;
     if (this.#host.core.isLeader) this.#propose();
     else this.#forward();
@@ -141,7 +128,6 @@ export class CommandIntake {
 
   /** Call it when waiting commands may be unblocked: an entry was applied, a transfer ended, or stamping began. */
   retry(): void {
-    this.#release();
     if (this.#queue.length > 0 || this.#stampDue) this.#host.scheduleTurn();
   }
 
@@ -162,7 +148,6 @@ export class CommandIntake {
 
   #drop(): void {
     this.#stampDue = false;
-    this.#held.length = this.#heldBytes = 0;
     this.#queue.clear();
     this.#host.parts.filter?.forget();
   }
@@ -174,17 +159,30 @@ export class CommandIntake {
     if (stampMs === undefined) return;
     let bytes = 0;
     for (let made = 0; made < entriesPerTurn && bytes < parts.options.entryBytes; made++) {
-      const proposed = throttle.delays(this.#queue.waitedTicks) ? 0 : this.#proposeEntry(stampMs);
+      const bytesMax = this.#allowedBytes();
+      const proposed = bytesMax === 0 ? 0 : this.#proposeEntry(stampMs, bytesMax);
       if (proposed === 0) return;
       throttle.wrote(proposed);
+      this.#lag.wrote(proposed);
       bytes += proposed;
       if (this.#queue.length === 0) return;
     }
     this.#host.scheduleTurn();
   }
 
+  /** The limit of the next entry, or 0 if it must wait. */
+  #allowedBytes(): number {
+    const { throttle, parts } = this.#host;
+    const queue = this.#queue;
+    if (throttle.delays(queue.waitedTicks)) return 0;
+    if (queue.length === 0 || (parts.busy?.() !== true && !this.#lag.delays(queue.bytes))) return this.#lag.entryBytes;
+    if (!this.#mayPass) return 0;
+    this.#mayPass = false;
+    return queue.preferSmall(parts.filter, passingBytes);
+  }
+
   /** @returns the size of the entry in bytes, or 0 if the core refuses it */
-  #proposeEntry(stampMs: number): number {
+  #proposeEntry(stampMs: number, bytesMax: number): number {
     const { core, parts } = this.#host;
     const { filter, wall, observer } = parts;
     const refusal =
@@ -199,7 +197,8 @@ export class CommandIntake {
     }
     this.#refused = undefined;
     this.#stampDue = false;
-    const entry = encodeEntryBatch({ stampMs, wallMs: wall.wallMs(), commands: this.#queue.takeEntry(filter) });
+    const commands = this.#queue.takeEntry(filter, bytesMax);
+    const entry = encodeEntryBatch({ stampMs, wallMs: wall.wallMs(), commands });
     const result = core.propose([entry]);
     invariant(result.ok, 'what the core said it would take it takes', { bytes: this.#queue.nextBytes });
     return entry.length;

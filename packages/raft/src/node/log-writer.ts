@@ -1,4 +1,5 @@
 import type { RaftCore } from '../core/core.js';
+import { dataBytes } from '../core/log.js';
 import type { AppendBatch } from '../core/ready.js';
 import type { Clock } from '../ports/clock.js';
 import type { LogStorage } from '../ports/log-storage.js';
@@ -6,8 +7,15 @@ import type { Observer } from '../ports/observer.js';
 
 interface Started {
   readonly batch: AppendBatch;
-  readonly atMs: number;
+  readonly bytes: number;
+  /** When a slow but healthy disk has written it. */
+  readonly dueMs: number;
 }
+
+/** What the log gets at least of a slow disk that it shares with a checkpoint, in bytes per ms. */
+const rateMin = 250;
+/** The most time that a backlog adds before the disk counts as stalled, as a multiple of `stalledMs`. */
+const extensionMax = 3;
 
 /** Submits batches to the log, and tracks the pending ones to detect a stalled disk. */
 export class LogWriter {
@@ -17,8 +25,10 @@ export class LogWriter {
   readonly #observer: Observer;
   readonly #stalledMs: number;
   readonly #started: Started[] = [];
+  #pendingBytes = 0;
+  #dueMs = -Infinity;
 
-  /** @param stalledMs a batch that takes longer means that the disk is stalled */
+  /** @param stalledMs a batch that is overdue for longer means that the disk is stalled */
   constructor(core: RaftCore, storage: LogStorage, clock: Clock, observer: Observer, stalledMs: number) {
     this.#core = core;
     this.#storage = storage;
@@ -30,20 +40,27 @@ export class LogWriter {
   /** Ignores batches that nothing waits for: a log may delay those, and misses them while the event loop is blocked. */
   get stalled(): boolean {
     const oldest = this.#started.find(({ batch }) => batch.mustSync || batch.entries.length > 0);
-    return oldest !== undefined && this.#clock.now() - oldest.atMs > this.#stalledMs;
+    return oldest !== undefined && this.#clock.now() - oldest.dueMs > this.#stalledMs;
   }
 
   /** @param done as in `LogStorage.append`: called once, in order, and never synchronously */
   append(batch: AppendBatch, done: (error?: Error) => void): void {
-    this.#started.push({ batch, atMs: this.#clock.now() });
+    const bytes = dataBytes(batch.entries);
+    this.#pendingBytes += bytes;
+    const writeMs = Math.min(this.#pendingBytes / rateMin, extensionMax * this.#stalledMs);
+    // Never earlier than the previous one: after a large batch, the log prepares as much space in its next segment.
+    this.#dueMs = Math.max(this.#dueMs, this.#clock.now() + writeMs);
+    this.#started.push({ batch, bytes, dueMs: this.#dueMs });
     this.#emit('started', batch);
     this.#storage.append(batch, done);
   }
 
   /** Call it when the oldest batch is durable, after the core has been notified. */
   durable(): void {
-    const batch = this.#started.shift()?.batch;
-    if (batch === undefined) return;
+    const started = this.#started.shift();
+    if (started === undefined) return;
+    const { batch, bytes } = started;
+    this.#pendingBytes -= bytes;
     this.#emit('durable', batch);
     if (batch.hardState !== undefined) this.#observer({ type: 'hardState', ...batch.hardState });
     this.#observer({ type: 'durable', index: this.#core.durableIndex });

@@ -45,8 +45,13 @@ export interface NodeParts {
   readonly unreadable?: (index: number, error: Error) => void;
   /** Receives the core's trace events. See `CoreInit.trace`. */
   readonly trace?: Trace;
-  /** Whether the log or state machine is overloaded. Local commands are refused, forwarded ones wait. */
+  /** Whether the log or state machine is overloaded. Local commands are refused, forwarded ones dropped. */
   readonly overloaded?: () => boolean;
+  /**
+   * Whether they are behind for a moment, as until a checkpoint ends. A leader then keeps commands in its queue. Refused
+   * ones would cross the network again, and a lease could end while their sender backs off.
+   */
+  readonly busy?: () => boolean;
   /** Detects resent commands while this member leads. Default: a leader accepts every copy. */
   readonly filter?: CommandFilter;
 }

@@ -18,8 +18,8 @@ export interface NodeOptions {
   /** Reads that may wait for a leader's confirmation. Beyond it, they fail with ERR_OVERLOADED. Default 100,000. */
   readonly reads: number;
   /**
-   * Longest time for one snapshot transfer, and again for catching up after it. A member slows the writes for at most
-   * this time within six times as long. Default 600,000 ms.
+   * Longest time for each 64 MiB of a snapshot transfer, and again for catching up after it. A member slows the writes
+   * for at most this time within six times as long. Default 600,000 ms.
    */
   readonly snapshotTransferMs: number;
   /** Entries retained for slow members, before the checkpoint at which the log could be truncated. Default 5,000. */
@@ -37,6 +37,11 @@ export interface NodeOptions {
    * 256 MiB.
    */
   readonly heldLogBytes: number;
+  /**
+   * Bytes of log by which a healthy member may lag, beyond what it takes in a second. Further writes wait for it.
+   * Default 256 KiB. If defaults were not filled in, they never wait.
+   */
+  readonly lagBytes?: number;
   /**
    * Enables lease reads. A follower promises its leader to support no other candidate for about an election timeout,
    * and a leader serves reads locally during such promises. Default false. See `docs/adr/0005` for the assumptions.
@@ -61,6 +66,7 @@ export const defaultNodeOptions: NodeOptions = {
   trailingBytes: 16 << 20,
   logMemoryBytes: 4 << 20,
   heldLogBytes: 256 << 20,
+  lagBytes: 256 << 10,
   leaseReads: false,
   leaseDriftPercent: 10,
   leaderPriority: 0,
@@ -136,4 +142,9 @@ export function stateMachineStallTicks({ electionTimeoutMs, heartbeatMs }: NodeO
 /** Election timeout in ticks of one heartbeat. */
 export function electionTicks(options: NodeOptions): number {
   return Math.ceil(options.electionTimeoutMs / options.heartbeatMs);
+}
+
+/** How long a transfer that has moved so many bytes may take. The default time allows for about 1 Mbit/s. */
+export function transferMsMax(snapshotTransferMs: number, bytes: number): number {
+  return snapshotTransferMs * Math.max(1, bytes / (64 << 20));
 }

@@ -86,8 +86,33 @@ export class ProposalQueue {
   }
 
   /** The next commands within the limits of an entry; one always fits. Empty when nothing waits. */
-  takeEntry(filter?: CommandFilter): Uint8Array[] {
-    return this.#take(this.#limits, filter);
+  takeEntry(filter?: CommandFilter, bytesMax = Infinity): Uint8Array[] {
+    const { entryBytes, entryCommands } = this.#limits;
+    return this.#take({ entryBytes: Math.min(entryBytes, bytesMax), entryCommands }, filter);
+  }
+
+  /**
+   * Moves the commands of the sources that have least in the queue to its front, up to `bytesMax` in all.
+   *
+   * @returns their size
+   */
+  preferSmall(filter: CommandFilter | undefined, bytesMax: number): number {
+    const queued = this.#commands.slice(this.#head).map((command, at) => {
+      return { command, tick: this.#arrivals[this.#head + at]!, source: filter?.sourceOf?.(command) };
+    });
+    const sizes = new Map<number | undefined, number>();
+    for (const { command, source } of queued)
+      if (source !== undefined) sizes.set(source, (sizes.get(source) ?? 0) + command.length + commandOverheadBytes);
+    let bytes = 0;
+    for (const [source, size] of [...sizes].sort((a, b) => a[1] - b[1])) {
+      if (bytes + size <= bytesMax) bytes += size;
+      else sizes.delete(source);
+    }
+    queued.sort((a, b) => Number(sizes.has(b.source)) - Number(sizes.has(a.source)));
+    this.#commands = queued.map(({ command }) => command);
+    this.#arrivals = queued.map(({ tick }) => tick);
+    this.#head = 0;
+    return bytes;
   }
 
   /** The next commands that go to the leader in one frame; one always fits. Empty when nothing waits. */

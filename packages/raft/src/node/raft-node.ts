@@ -132,6 +132,14 @@ export class RaftNode {
     });
   }
 
+  /** Reports that bulk data from a member is arriving. Its heartbeats, or its responses to them, wait behind that. */
+  arriving?(from: NodeId): void {
+    this.#loop.event(() => {
+      this.#loop.core.reportArriving?.(from);
+      this.#loop.intake.heard(from);
+    });
+  }
+
   /** Opens a sink for an incoming snapshot. Rejects while another one is being received, or with the store's error. */
   receiveSnapshot(from: NodeId, meta: SnapshotMeta): Promise<SnapshotSink> {
     this.#loop.core.hearCommit(meta.index);

@@ -15,7 +15,7 @@ export interface ReadWaiter {
 
 interface Round {
   readonly waiters: ReadWaiter[];
-  readonly askedAtTick: number;
+  askedAtTick: number;
 }
 
 interface Confirmed {
@@ -27,7 +27,7 @@ interface Confirmed {
  * This member's linearizable reads. Those of one event-loop iteration share a token, and wait together until the local
  * state machine has applied the index that the leader confirmed (thesis §6.4).
  *
- * A token is never reused, so a late response cannot confirm a newer attempt (etcd issue 20418 was such a stale read).
+ * A token never gains reads, so a late response cannot confirm a newer one (etcd issue 20418 was such a stale read).
  */
 export class ReadQueue {
   readonly #readsMax: number;
@@ -74,22 +74,39 @@ export class ReadQueue {
     for (const read of reads) {
       const round = this.#rounds.get(read.token);
       if (round === undefined) continue;
-      this.#rounds.delete(read.token);
-      if (read.index === undefined) this.#gathering.push(...round.waiters);
-      else {
-        this.#waiting.push({ index: read.index, waiters: round.waiters });
-        confirmed(read.index, round.waiters.length);
+      if (read.index === undefined) {
+        this.#rounds.delete(read.token);
+        this.#gathering.push(...round.waiters);
+        continue;
+      }
+      // The request was made after all earlier rounds had begun, so its index serves them too.
+      for (const [token, { waiters }] of this.#rounds) {
+        if (token > read.token) break;
+        this.#rounds.delete(token);
+        this.#waiting.push({ index: read.index, waiters });
+        confirmed(read.index, waiters.length);
       }
     }
   }
 
-  /** Requeues rounds whose leader is gone or whose message was lost. They get a new token. */
-  retry(olderThanTick: number): void {
+  /** Requeues all rounds, because their leader is gone. They get a new token. */
+  retry(): void {
+    for (const { waiters } of this.#rounds.values()) this.#gathering.push(...waiters);
+    this.#rounds.clear();
+  }
+
+  /**
+   * The token to ask for again, if a request or its response may be lost. It may also wait behind bulk data, so the
+   * first request stays valid.
+   */
+  overdue(tick: number, ticksMax: number): number | undefined {
+    let newest: number | undefined;
     for (const [token, round] of this.#rounds) {
-      if (round.askedAtTick >= olderThanTick) continue;
-      this.#rounds.delete(token);
-      this.#gathering.push(...round.waiters);
+      if (tick - round.askedAtTick <= ticksMax) continue;
+      round.askedAtTick = tick;
+      newest = token;
     }
+    return newest;
   }
 
   /** Settles the reads up to this applied index. */

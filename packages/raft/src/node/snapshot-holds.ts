@@ -2,7 +2,7 @@ import type { RaftCore } from '../core/core.js';
 import type { Index, NodeId } from '../core/messages.js';
 import type { Clock } from '../ports/clock.js';
 import type { NodeParts } from './node-parts.js';
-import type { NodeOptions } from './options.js';
+import { transferMsMax, type NodeOptions } from './options.js';
 
 /** One attempt of a member to catch up: a snapshot, then the log that was written since. */
 export interface CatchUp {
@@ -109,7 +109,11 @@ export class SnapshotHolds {
       const match = core.matchOf(to);
       if (match === undefined || (hold.sent && match >= Math.max(hold.target.index, this.#checkpoint)))
         this.#holds.delete(to);
-      else if (nowMs - hold.sinceMs > snapshotTransferMs) this.#abandon(to, 'timeLimit');
+      else if (
+        nowMs - hold.sinceMs >
+        transferMsMax(snapshotTransferMs, Math.min(hold.receivedBytes, this.#snapshotBytes))
+      )
+        this.#abandon(to, 'timeLimit');
       else if (hold.advancedMs !== undefined && match > hold.reached) {
         hold.receivedBytes += core.bytesBetween(hold.reached, match);
         hold.reached = match;

@@ -1,6 +1,7 @@
 import type { Index, NodeId, SnapshotMeta } from '../core/messages.js';
 import type { SnapshotSink, SnapshotSource, SnapshotStore } from '../ports/snapshot-store.js';
 import type { NodeParts } from './node-parts.js';
+import { transferMsMax } from './options.js';
 import type { SnapshotHolds } from './snapshot-holds.js';
 import { SnapshotReception } from './snapshot-reception.js';
 
@@ -19,6 +20,7 @@ interface Sending {
   readonly abort: AbortController;
   readonly startedMs: number;
   index: Index | undefined;
+  readBytes: number;
 }
 
 /**
@@ -47,6 +49,7 @@ export class SnapshotTransfers {
       abort: new AbortController(),
       startedMs: this.#host.parts.clock.now(),
       index: undefined,
+      readBytes: 0,
     };
     this.#sending.set(to, sending);
     this.#host.holds.begun(to);
@@ -57,7 +60,8 @@ export class SnapshotTransfers {
   /** Aborts overdue transfers, because the log cannot be retained forever for a member that does not keep up. */
   sweep(): void {
     const now = this.#host.parts.clock.now();
-    for (const sending of this.#sending.values()) if (now - sending.startedMs > this.#transferMs) sending.abort.abort();
+    for (const { startedMs, readBytes, abort } of this.#sending.values())
+      if (now - startedMs > transferMsMax(this.#transferMs, readBytes)) abort.abort();
     this.#reception.sweep();
   }
 
@@ -81,9 +85,10 @@ export class SnapshotTransfers {
   }
 
   /** A transport reads only a window ahead of the receiver, so its reads show the member's progress. */
-  #watched(to: NodeId, source: SnapshotSource): SnapshotSource {
+  #watched(to: NodeId, sending: Sending, source: SnapshotSource): SnapshotSource {
     const read: SnapshotSource['read'] = (offset, length) => {
-      this.#host.holds.read(to, Math.min(offset + length, source.size));
+      sending.readBytes = Math.min(offset + length, source.size);
+      this.#host.holds.read(to, sending.readBytes);
       return source.read(offset, length);
     };
     return { size: source.size, read, close: () => source.close() };
@@ -99,7 +104,7 @@ export class SnapshotTransfers {
       this.#host.holds.opened(to, meta.index, source.size);
       this.#host.leaves(to, meta.index);
       try {
-        ok = (await transport.sendSnapshot(to, meta, this.#watched(to, source), { signal })) === 'ok';
+        ok = (await transport.sendSnapshot(to, meta, this.#watched(to, sending, source), { signal })) === 'ok';
       } finally {
         await source.close();
       }

@@ -12,7 +12,8 @@ export function coreConfig({ options, core, storage }: NodeParts): CoreConfig {
   const { logMemoryBytes: memoryBytes } = options;
   const memory = storage.read === undefined || memoryBytes === undefined ? {} : { memoryBytes };
   const timing = { electionTicks: electionTicks(options), heartbeatTicks: 1 };
-  const config = { ...defaultCoreConfig, ...timing, ...memory, leaderPriority, tellsOfSnapshots: true, ...core };
+  const extensions = { tellsOfSnapshots: true, slowLinks: true };
+  const config = { ...defaultCoreConfig, ...timing, ...memory, leaderPriority, ...extensions, ...core };
   return { ...config, leasePromiseMs: leaseReads ? promiseMs(config.electionTicks, heartbeatMs) : 0 };
 }
 

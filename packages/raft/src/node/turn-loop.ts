@@ -219,6 +219,7 @@ export class TurnLoop {
   /** Call it after the core has handled a message. */
   heard({ from, term }: Message): void {
     const { core } = this;
+    this.intake.heard(from);
     if (from !== core.leader || term !== core.term || core.isLeader) return;
     this.logTime.heard(term, this.#parts.machine.logTimeMs());
   }
@@ -266,7 +267,7 @@ export class TurnLoop {
     else if (soft.role === 'follower' && soft.term > this.#term) this.campaign.postpone();
     this.#term = soft.term;
     this.intake.clear();
-    this.reads.retry(Infinity);
+    this.reads.retry();
     if (this.reads.gathering > 0) this.scheduleTurn();
     this.#parts.observer({ type: 'role', ...soft });
   }
@@ -315,6 +316,7 @@ export class TurnLoop {
     }
     this.core.appendDurable(seq);
     this.writer.durable();
+    this.intake.heard(this.#parts.id);
     this.#parts.machine.logDurable(this.core.durableIndex);
   }
 
@@ -352,7 +354,8 @@ export class TurnLoop {
     this.intake.retry();
     const lostAfter = electionTicks(this.#parts.options);
     if (this.#tick < lostAfter) this.#preVoteAtStart();
-    this.reads.retry(this.#tick - lostAfter);
+    const overdue = this.reads.overdue(this.#tick, lostAfter);
+    if (overdue !== undefined) this.core.readIndex(overdue);
     if (this.reads.gathering > 0) this.scheduleTurn();
   }
 

@@ -20,4 +20,6 @@ export interface CommandFilter {
   startsEntry?(command: Uint8Array): boolean;
   /** Called when the leader, role or term changes, because accepted commands may have been lost. */
   forget(): void;
+  /** Commands of different sources may pass each other while the leader delays them. Default: none may. */
+  sourceOf?(command: Uint8Array): number | undefined;
 }

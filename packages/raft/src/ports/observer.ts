@@ -67,5 +67,7 @@ export type RaftNotice =
    * `logLimit`, `timeLimit`: it has stopped retaining the log for the member, which may need another snapshot.
    */
   | { readonly type: 'catchUp'; readonly action: 'throttled' | 'logLimit' | 'timeLimit'; readonly peer: NodeId }
+  /** Writes have waited for ten seconds for a member that is slower than the majority. */
+  | { readonly type: 'slowMember'; readonly peer: NodeId; readonly bytesPerSecond: number }
   /** In an election, another member has reported the commit of a membership change, or a later log time. */
   | { readonly type: 'hint'; readonly action: 'commit' | 'logTime' };

@@ -117,6 +117,11 @@ export interface TransportHandler {
   /** Delivers an opaque message of the layers above Raft, such as forwarded commands or bootstrap messages. */
   onBytes(from: NodeId, bytes: Uint8Array): void;
   /**
+   * Reports that a part of a peer's messages or bytes has arrived. Without it, a message that takes an election timeout
+   * on a slow link looks like a failure. Never call it for a transport's own pings.
+   */
+  onArriving?(from: NodeId): void;
+  /**
    * Called when a peer offers a snapshot. Rejects if no snapshot is wanted now. `signal` aborts when the transfer ends
    * without a commit.
    */

@@ -112,6 +112,7 @@ export interface TestMember {
   notices: object[];
   dead: boolean;
   overloaded?: boolean;
+  busy?: boolean;
 }
 
 export interface WorldOptions {
@@ -185,6 +186,7 @@ export class DriverWorld {
       wall: { wallMs: () => 1_700_000_000_000 + this.time.now },
       random: this.random,
       observer: (event) => member.events.push(event),
+      busy: () => member.busy === true,
       overloaded: () => member.overloaded === true,
       notices: (notice) => member.notices.push(notice),
       ...(this.more.filterOf && { filter: this.more.filterOf(id) }),

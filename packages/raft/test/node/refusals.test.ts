@@ -18,13 +18,13 @@ function lonely(seed: number, maxUncommittedBytes: number, queueBytes = 1 << 20)
   return [world, leader];
 }
 
-describe('commands that are forwarded to an overloaded leader', () => {
+describe('commands that are forwarded to a busy leader', () => {
   function forwarded(names: readonly string[]) {
-    const world = new DriverWorld(3, 1, { options: { queueBytes: 1_000 } });
+    const world = new DriverWorld(3, 1, { options: { queueBytes: 400 } });
     const leader = world.leader();
     world.run(1000);
     const follower = world.members.find((each) => each !== leader)!;
-    leader.overloaded = true;
+    leader.busy = true;
     for (const name of names) {
       follower.node.submit([command(name.repeat(100))]);
       world.run(100);
@@ -37,33 +37,41 @@ describe('commands that are forwarded to an overloaded leader', () => {
     return { world, leader, follower, applied };
   }
 
-  it('wait for it, up to half of queueBytes', () => {
+  it('wait for it, up to queueBytes', () => {
     const { leader, applied } = forwarded(['a', 'b', 'c', 'd', 'e', 'f']);
-    leader.overloaded = false;
+    leader.busy = false;
     expect(applied()).toBe('abcd');
   });
 
   it("go before their sender's later commands", () => {
     const { leader, follower, applied } = forwarded(['a', 'b']);
-    leader.overloaded = false;
+    leader.busy = false;
     follower.node.submit([command('c')]);
     expect(applied()).toBe('abc');
   });
 
-  // A paused member makes such an exception for the sessions of its clients.
-  it('stay held if the overload is lifted for one local submit', () => {
+  it("share the queue with those of the leader's clients", () => {
     const { leader, applied } = forwarded(['a']);
-    leader.overloaded = false;
-    leader.node.submit([command('b')]);
+    expect(leader.node.submit([command('b')])).toEqual({ ok: true });
+    expect(applied()).toBe('');
+    leader.busy = false;
+    expect(applied()).toBe('ab');
+  });
+
+  it('are dropped while it refuses commands', () => {
+    const { leader, follower, applied } = forwarded([]);
     leader.overloaded = true;
-    expect(applied()).toBe('b');
+    follower.node.submit([command('a')]);
+    applied();
+    leader.overloaded = leader.busy = false;
+    expect(applied()).toBe('');
   });
 
   it('are dropped with its term', () => {
     const { world, leader, follower, applied } = forwarded(['a']);
     leader.node.transferLeadership(follower.id);
     world.until('transferred', () => follower.node.isLeader);
-    leader.overloaded = false;
+    leader.busy = false;
     expect(applied()).toBe('');
   });
 });

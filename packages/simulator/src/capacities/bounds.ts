@@ -2,8 +2,8 @@ import { defaultCoreConfig } from '@coterie/raft';
 import { replicatedLimits } from '@coterie/kv/commands';
 import { diskCopies, MiB, putBytes, roundMs, type Capacities, type Capacity } from './draw-capacities.js';
 
-/** A client's window, a snapshot's, and a backup's. */
-const windows = { client: 8 * MiB, snapshot: MiB, backup: MiB };
+/** A client's window, a snapshot's, a backup's, and the space that the log prepares per sync. */
+const windows = { client: 8 * MiB, snapshot: MiB, backup: MiB, sync: MiB };
 /** A result on its way to a client. */
 const resultBytes = 100;
 
@@ -35,7 +35,10 @@ export function bulkMsMax(drawn: Capacities, leader: number, copied: { join: num
   const leastMs = Math.max(
     (all * (members.length - 1) + results + copied.join + copied.backup) / members[leader]!.linkRate,
     ...members.map(({ linkRate }, at) => (all + joined(at)) / linkRate),
-    ...members.map(({ diskRate }, at) => (diskCopies * all + 2 * joined(at)) / diskRate),
+    ...members.map(
+      ({ diskRate, syncMs }, at) =>
+        (diskCopies * all + 2 * joined(at)) / diskRate + ((all + joined(at)) / windows.sync) * syncMs,
+    ),
     ...writers.map((at) => Math.max(each, at < members.length ? 0 : values * resultBytes) / machines[at]!.linkRate),
     copied.backup / clients[0]!.linkRate,
     (all / defaultCoreConfig.maxInflightBytes) * (latencyMs / 2) + (copied.join / windows.snapshot) * tripMs,

@@ -42,7 +42,7 @@ export class CapacitiesWorld implements Network {
     this.machines = [...drawn.members, ...drawn.clients].map((capacity) => new Machine(this.time, capacity));
     const length = Math.min(votersMax, drawn.members.length - Number(drawn.join));
     this.#peers = Object.fromEntries(Array.from({ length }, (_, at) => [`m${at}`, urlOf(at)]));
-    this.counts.declare(['snapshot', 'backup']);
+    this.counts.declare(['snapshot', 'backup', 'slow member reported']);
   }
 
   report(problem: string): void {
@@ -91,6 +91,7 @@ export class CapacitiesWorld implements Network {
       history: defaultHistoryLimits,
       featureLevel: newestFeatureLevel,
       closeTimeoutMs: 5_000,
+      notices: ({ type }) => this.counts.add('slow member reported', Number(type === 'slowMember')),
       observer: (event) => this.#observe(name, event),
     }));
     await engine.start();

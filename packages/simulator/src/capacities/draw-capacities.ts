@@ -40,10 +40,10 @@ const windowBytes = 256 * 1024;
 /** A burst lasts for several lease periods, unless its bytes or puts on all members would take too long to simulate. */
 const burstMax = { ms: 25_000, bytes: 90 * MiB, puts: 30_000 };
 
-/** The time in which the slowest link or disk takes the copies of one byte. */
+/** The time in which the slowest link or disk takes the copies of one byte. Two members count as three. */
 export function msPerByte({ members, clients }: Pick<Capacities, 'members' | 'clients'>): number {
   return Math.max(
-    ...members.flatMap(({ linkRate, diskRate }) => [(members.length - 1) / linkRate, diskCopies / diskRate]),
+    ...members.flatMap(({ linkRate, diskRate }) => [Math.max(2, members.length - 1) / linkRate, diskCopies / diskRate]),
     ...clients.map(({ linkRate }) => 1 / linkRate),
   );
 }

@@ -84,34 +84,39 @@ export class Machine {
     });
   }
 
-  /** Its calls block it: each step, and each report, waits until the disk has done the work of the earlier ones. */
+  /** Its calls block it: each step waits until the disk has done the work of the earlier ones. */
   #logThread(files: FileSystem): WalRunner {
-    let owed = { bytes: 0, syncs: 0 };
-    const steps: (() => void)[] = [];
+    const steps: { bytes?: number; syncs?: number; then?: () => void }[] = [];
+    /** The work of the running step. */
+    let work: typeof steps = [];
     const next = (): void => {
-      const { bytes, syncs } = owed;
-      owed = { bytes: 0, syncs: 0 };
+      const { bytes = 0, syncs = 0, then } = steps[0]!;
       this.#write(bytes, syncs, () => {
-        steps[0]!();
-        steps.shift();
+        work = [];
+        then?.();
+        steps.splice(0, 1, ...work);
         if (steps.length > 0) next();
       });
     };
-    const inTurn = (step: () => void): void => (steps.push(step) === 1 ? next() : undefined);
     const fs = through(files, {
       write: (file, bytes, at) => {
-        owed.bytes += bytes.length;
+        work.push({ bytes: bytes.length });
         files.write(file, bytes, at);
       },
       datasync: (file) => {
-        owed.syncs++;
+        work.push({ syncs: 1 });
         files.datasync(file);
       },
     });
-    const runner = new InlineWalRunner({ fs, schedule: (ms, fn) => this.time.schedule(ms, () => inTurn(fn)) });
+    const schedule = (ms: number, then: () => void): void =>
+      this.time.schedule(ms, () => (steps.push({ then }) === 1 ? next() : undefined));
+    const runner = new InlineWalRunner({ fs, schedule });
     return through<WalRunner>(runner, {
-      start: (init, host) =>
-        runner.start(init, through(host, { completed: (batches) => inTurn(() => host.completed(batches)) })),
+      start: (init, host) => {
+        // The real thread reports right after the sync, and prepares the next segment then.
+        const completed = (batches: number): void => void work.splice(1, 0, { then: () => host.completed(batches) });
+        runner.start(init, through(host, { completed }));
+      },
     });
   }
 }

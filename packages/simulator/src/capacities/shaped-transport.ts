@@ -21,7 +21,13 @@ export interface Network {
 }
 
 /** As in `WsTransport`. */
-const limits = { highWaterBytes: 16 << 20, chunkBytes: 256 << 10, chunksInFlight: 4, dialRoundTrips: 3 };
+const limits = {
+  highWaterBytes: 16 << 20,
+  chunkBytes: 256 << 10,
+  chunksInFlight: 4,
+  dialRoundTrips: 3,
+  arrivingBytes: 512,
+};
 const headerBytes = 40;
 
 /** A transport without faults, whose connections share their machines' bandwidth. */
@@ -128,6 +134,7 @@ export class ShapedTransport implements Transport {
 
   #connect(other: ShapedTransport): Flow {
     const flow = this.machine.flowTo(other.machine);
+    flow.onPacket = (bytes) => (bytes >= limits.arrivingBytes ? other.#handler.onArriving?.(this.#self.id) : undefined);
     this.#flows.set(other, flow);
     return flow;
   }

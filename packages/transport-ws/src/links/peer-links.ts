@@ -8,6 +8,7 @@ import { PeerLink, type LinkHost, type LinkState } from './peer-link.js';
 /** Adds the receive callbacks. Neither may throw. */
 export interface LinksHost extends LinkHost {
   onMessages(from: number, messages: readonly Message[]): void;
+  onArriving(from: number): void;
   onBytes(from: number, bytes: Uint8Array): void;
 }
 
@@ -26,6 +27,9 @@ export interface LinkStatus {
   /** The link's current fault, if any. */
   readonly fault?: LinkFault;
 }
+
+/** Less than a TCP segment, and more than the pings of a minute. */
+const arrivingBytes = 512;
 
 const twoOfOneName: LinkFault = {
   reason: 'name-taken',
@@ -85,6 +89,9 @@ export class PeerLinks {
         this.#host.faults.heard(peer.id, undefined);
         this.#host.logger.debug({ peer: peer.name, why }, 'peer hung up');
       },
+    });
+    socket.socket.on('data', ({ length }: Buffer) => {
+      if (length >= arrivingBytes && this.#incoming.get(peer.id) === connection) this.#host.onArriving(peer.id);
     });
     this.#dismiss(peer.id, closeCodes.replaced, 'replaced by a newer connection');
     this.#incoming.set(peer.id, connection);
