@@ -21,8 +21,8 @@ export interface SinkWriter {
 }
 
 /**
- * Owns the caller's sink during `work`. On any failure the sink is destroyed, so that partial output is not mistaken for
- * a complete file. Call it before any other check: an error of a stream without a listener ends the process.
+ * Owns the caller's sink during `work`. On any failure the sink is destroyed, so that partial output is not mistaken
+ * for a complete file. Call it before any other check: an error of a stream without a listener ends the process.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT; the errors of `work`
  */

@@ -5,8 +5,8 @@ import type { FileSystem } from './file-system.js';
 import { nodeBackgroundFiles, nodeFileSystem } from './node-files.js';
 
 /**
- * The real disk, for as long as a locked data directory is at its path. Once it is deleted or replaced, open files would
- * accept writes that no restart finds, and paths would lead to the files of another owner.
+ * The real disk, for as long as a locked data directory is at its path. Once it is deleted or replaced, open files
+ * would accept writes that no restart finds, and paths would lead to the files of another owner.
  */
 export class DirectoryGuard {
   readonly files: FileSystem = {
