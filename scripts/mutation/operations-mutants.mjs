@@ -99,7 +99,7 @@ export const operationsMutants = [
         ),
     },
     why: 'a directory brings the log time of its old cluster into a restored one, where leases expire (release 0.3.0)',
-    seed: 1,
+    seed: 693_868_633,
     world: operating({ runbooks: ['restoreDuringRejoin'], autopilot: true, ttlMs: 2000 }),
   },
   {

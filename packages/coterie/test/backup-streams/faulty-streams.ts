@@ -1,4 +1,4 @@
-import { Duplex, Readable, Writable } from 'node:stream';
+import { Duplex, Readable, Writable, type WritableOptions } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import type { ByteSink, ByteSource } from '../../src/index.js';
 
@@ -44,7 +44,7 @@ export class Plan {
 
 type Done = (error?: Error | null) => void;
 
-function nodeSink(plan: Plan, Kind: typeof Writable, options?: object): Writable {
+function nodeSink(plan: Plan, Kind: new (options: WritableOptions) => Writable, options?: object): Writable {
   const call = (name: string, done: Done): void => void plan.call(name, () => sink.destroy()).then(() => done(), done);
   const sink: Writable = new Kind({
     construct: (done) => call('open', done),
