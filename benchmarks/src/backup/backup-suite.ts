@@ -33,13 +33,13 @@ export const backupSuite: Suite = {
     const mebibytes = quick ? 64 : 1024;
     await member('fill', String(mebibytes));
     const rows: (MicroRow & Figures)[] = [];
-    const lines = [[`${mebibytes} MiB to`, 's', 'MiB before', 'MiB added', 'longest stall, ms']];
+    const lines = [[`${mebibytes} MiB to`, 's', 'MiB before', 'MiB added', 'with mapped files', 'longest stall, ms']];
     for (const name of cases.filter((each) => chosen?.has(each) !== false)) {
       const { stdout } = await member('back-up', name === 's3' ? 's3://bucket' : path.join(folder, 'backups'));
       const figures = JSON.parse(stdout) as Figures;
-      const { seconds, beforeMiB, addedMiB, stallMs } = figures;
+      const { seconds, beforeMiB, addedMiB, addedRssMiB, stallMs } = figures;
       rows.push({ case: name, system: 'coterie', opsPerSec: 1 / seconds, usPerOp: seconds * 1e6, ...figures });
-      lines.push([name, ...[seconds, beforeMiB, addedMiB, stallMs].map((each) => each.toFixed(0))]);
+      lines.push([name, ...[seconds, beforeMiB, addedMiB, addedRssMiB, stallMs].map((each) => each.toFixed(0))]);
     }
     server.close();
     print(table(lines));
