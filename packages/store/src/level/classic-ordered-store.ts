@@ -6,7 +6,7 @@ import { classicLevel } from '#engines';
 import { nodeBackgroundFiles, noSpaceError, readError } from '@coterie/wal';
 import { cannotOpenYet, levelError, levelReadError, retryRead } from './classic-error.js';
 import { completion } from '../completion.js';
-import { ClassicPage, type Level, type LevelSnapshot } from './classic-page.js';
+import { ClassicPage, PageEstimate, type Level, type LevelSnapshot } from './classic-page.js';
 import { hedgedRead } from './hedged-read.js';
 import { systemSharedPool } from './system-shared-pool.js';
 import { checkLevelFiles, unreferencedBytes, type CheckedFiles } from './files/check-level-files.js';
@@ -300,8 +300,9 @@ class ClassicOrderedStore implements OrderedStore {
   }
 
   iterate(range: OrderedRange): OrderedCursor {
+    const estimate = new PageEstimate();
     const open = (rest: OrderedRange): PageReader =>
-      new ClassicPage(this.#level, this.#fence, rest, snapshotOption(rest.snapshot));
+      new ClassicPage(this.#level, this.#fence, rest, snapshotOption(rest.snapshot), estimate);
     return new CheckedCursor(range, open, this.#read);
   }
 

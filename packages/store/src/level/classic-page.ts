@@ -10,6 +10,19 @@ export type LevelSnapshot = ReturnType<Level['snapshot']>;
 
 /** Records in one page; the byte limit is the one that counts for large values. */
 const pageRecords = 1_000;
+const spareRecords = 32;
+
+/**
+ * How many records the next page of a cursor asks for. classic-level reserves 64 bytes for each, and frees them only in
+ * a full garbage collection, for which V8 sees no need. At 1,000 per page, a scan of large values held hundreds of MiB.
+ */
+export class PageEstimate {
+  records = pageRecords;
+
+  update(asked: number, found: number): void {
+    this.records = Math.min(pageRecords, found === asked ? 4 * found : found + spareRecords);
+  }
+}
 
 /** The iterator methods used here. The library's overloads lose the types of key and value. */
 interface LevelIterator {
@@ -22,12 +35,20 @@ export class ClassicPage implements PageReader {
   readonly #iterator: LevelIterator;
   readonly #signal = new AbortController().signal;
   readonly #pageRecords: number;
+  readonly #estimate: PageEstimate;
   readonly #released: () => void;
 
   /** @throws an error of classic-level when the store is closed */
-  constructor(level: Level, fence: SnapshotFence, range: OrderedRange, over: { snapshot?: LevelSnapshot }) {
+  constructor(
+    level: Level,
+    fence: SnapshotFence,
+    range: OrderedRange,
+    over: { snapshot?: LevelSnapshot },
+    estimate: PageEstimate,
+  ) {
+    this.#estimate = estimate;
     this.#released = fence.read();
-    this.#pageRecords = Math.min(pageRecords, range.pageRecords ?? pageRecords);
+    this.#pageRecords = Math.min(estimate.records, range.pageRecords ?? pageRecords);
     try {
       this.#iterator = level.iterator({
         gte: range.start,
@@ -46,7 +67,9 @@ export class ClassicPage implements PageReader {
 
   async read(): Promise<readonly OrderedEntry[]> {
     try {
-      return await this.#iterator.nextv(this.#pageRecords);
+      const page = await this.#iterator.nextv(this.#pageRecords);
+      this.#estimate.update(this.#pageRecords, page.length);
+      return page;
     } catch (error) {
       throw levelReadError(error);
     }
