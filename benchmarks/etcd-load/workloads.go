@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/clientv3"
+	"go.etcd.io/etcd/clientv3/concurrency"
 	pb "go.etcd.io/etcd/etcdserver/etcdserverpb"
 	"google.golang.org/grpc/metadata"
 )
@@ -32,7 +33,7 @@ type operation func(key, value string) error
 
 func reads(workload string) bool {
 	switch workload {
-	case "get", "get-serializable", "range", "range-random", "mixed", "cas", "cas-hot", "get-old", "get-old-hot", "range-old":
+	case "get", "get-serializable", "range", "range-random", "mixed", "cas", "cas-hot", "lock-hot", "get-old", "get-old-hot", "range-old":
 		return true
 	}
 	return false
@@ -90,6 +91,8 @@ func prepare(ctx context.Context, client *clientv3.Client, o options) (operation
 		return func(key, value string) error { return swap(ctx, client, key, value) }, nil
 	case "cas-hot":
 		return func(_, value string) error { return swap(ctx, client, keyName(0), value) }, nil
+	case "lock-hot":
+		return contendedLock(ctx, client, o.Clients)
 	case "keep-alive":
 		return keepAlive(ctx, client, o.Clients)
 	case "watch":
@@ -125,6 +128,26 @@ func swap(ctx context.Context, client *clientv3.Client, key, value string) error
 		current = result.Responses[0].GetResponseRange().Kvs
 	}
 	return errResult
+}
+
+// contendedLock gives each client a session, because etcd's mutexes of one session do not exclude each other.
+func contendedLock(ctx context.Context, client *clientv3.Client, clients int) (operation, error) {
+	idle := make(chan *concurrency.Mutex, clients)
+	err := inParallel(clients, func(int) error {
+		session, err := concurrency.NewSession(client, concurrency.WithContext(ctx))
+		if err == nil {
+			idle <- concurrency.NewMutex(session, "locks/hot")
+		}
+		return err
+	})
+	return func(_, _ string) error {
+		mutex := <-idle
+		defer func() { idle <- mutex }()
+		if err := mutex.Lock(ctx); err != nil {
+			return err
+		}
+		return mutex.Unlock(ctx)
+	}, err
 }
 
 // keepAlive keeps one stream per lease open. The client's KeepAliveOnce would open a stream for every renewal.

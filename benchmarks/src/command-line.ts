@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
+import type { Delays } from './delays/delays.js';
 import type { Suite } from './suite.js';
 import type { Target } from './systems/target.js';
 
@@ -17,6 +18,7 @@ export interface CommandLine {
   readonly jobs: number | undefined;
   readonly against: string | undefined;
   readonly seconds: number | undefined;
+  readonly delays: Partial<Delays>;
   readonly target: Target | undefined;
   /** The file for the report. */
   readonly html: string | undefined;
@@ -33,8 +35,38 @@ const minutesMax = 7 * 24 * 60;
 const repeatDefault = { quick: 1, full: 3 };
 const secondsMin = 0.1;
 const secondsMax = 600;
-/** The suites that accept `--urls` and `--seconds`. */
-const suitesOf = { urls: ['overview', 'cluster'], seconds: ['overview', 'cluster', 'compare'] };
+/** Longer delays approach the election timeout. */
+const delayMsMax = 200;
+const clusterSuites = ['overview', 'cluster', 'network'];
+/** The suites that accept each of these options. */
+const suitesOf = {
+  urls: ['overview', 'cluster'],
+  seconds: [...clusterSuites, 'compare'],
+  'rtt-ms': clusterSuites,
+  'sync-ms': clusterSuites,
+};
+
+const flags = {
+  quick: { type: 'boolean', default: false },
+  repeat: { type: 'string' },
+  systems: { type: 'string' },
+  cases: { type: 'string' },
+  clients: { type: 'string' },
+  minutes: { type: 'string' },
+  jobs: { type: 'string' },
+  against: { type: 'string' },
+  json: { type: 'string' },
+  html: { type: 'string' },
+  data: { type: 'string' },
+  seconds: { type: 'string' },
+  'rtt-ms': { type: 'string' },
+  'sync-ms': { type: 'string' },
+  urls: { type: 'string' },
+  cluster: { type: 'string' },
+  name: { type: 'string' },
+  prefix: { type: 'string' },
+  insecure: { type: 'boolean' },
+} as const;
 
 const list = (text: string | undefined): ReadonlySet<string> | undefined =>
   text === undefined ? undefined : new Set(text.split(','));
@@ -44,32 +76,14 @@ export function readCommandLine(args: readonly string[]): CommandLine {
   const { values, positionals } = parseArgs({
     args: [...args],
     allowPositionals: true,
-    options: {
-      quick: { type: 'boolean', default: false },
-      repeat: { type: 'string' },
-      systems: { type: 'string' },
-      cases: { type: 'string' },
-      clients: { type: 'string' },
-      minutes: { type: 'string' },
-      jobs: { type: 'string' },
-      against: { type: 'string' },
-      json: { type: 'string' },
-      html: { type: 'string' },
-      data: { type: 'string' },
-      seconds: { type: 'string' },
-      urls: { type: 'string' },
-      cluster: { type: 'string' },
-      name: { type: 'string' },
-      prefix: { type: 'string' },
-      insecure: { type: 'boolean' },
-    },
+    options: flags,
   });
   const { quick, against, json, html, data } = values;
   const [named = 'overview', ...others] = positionals;
   if (others.length > 0) throw new Error('name one suite, or several with commas between');
   const suites = [...new Set(named.split(','))];
   if (against !== undefined && !suites.includes('compare')) throw new Error('--against is for the suite compare only');
-  for (const option of ['urls', 'seconds'] as const) {
+  for (const option of ['urls', 'seconds', 'rtt-ms', 'sync-ms'] as const) {
     if (values[option] !== undefined && !suites.every((suite) => suitesOf[option].includes(suite))) {
       throw new Error(`--${option} applies only to the suites ${new Intl.ListFormat('en').format(suitesOf[option])}`);
     }
@@ -91,7 +105,21 @@ export function readCommandLine(args: readonly string[]): CommandLine {
   }
   const [systems, target] = [list(values.systems), targetOf(values)];
   if (target !== undefined && systems !== undefined) throw new Error('--systems cannot be combined with --urls');
-  return { suites, quick, repeat, systems, cases, clients, minutes, jobs, seconds, against, target, json, html, data };
+  const load = { clients, minutes, jobs, seconds, delays: delaysOf(values) };
+  return { suites, quick, repeat, systems, cases, ...load, against, target, json, html, data };
+}
+
+function delaysOf(values: Partial<Record<'rtt-ms' | 'sync-ms' | 'urls', string>>): Partial<Delays> {
+  const delays: { rttMs?: number; syncMs?: number } = {};
+  for (const kind of ['rtt', 'sync'] as const) {
+    const given = values[`${kind}-ms`];
+    if (given === undefined) continue;
+    if (values.urls !== undefined) throw new Error(`--${kind}-ms cannot be combined with --urls`);
+    const ms = given === '' ? NaN : Number(given);
+    if (!(ms >= 0 && ms <= delayMsMax)) throw new Error(`--${kind}-ms must be a number from 0 to ${delayMsMax}`);
+    delays[`${kind}Ms`] = ms;
+  }
+  return delays;
 }
 
 type TargetFlags = Partial<Record<'urls' | 'cluster' | 'name' | 'prefix', string> & { insecure: boolean }>;

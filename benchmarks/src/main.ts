@@ -17,6 +17,7 @@ import type { Suite, SuiteOptions } from './suite.js';
 const suites: Readonly<Record<string, () => Promise<Suite>>> = {
   overview: async () => (await import('./cluster/cluster-suite.js')).overviewSuite,
   cluster: async () => (await import('./cluster/cluster-suite.js')).clusterSuite,
+  network: async () => (await import('./cluster/cluster-suite.js')).networkSuite,
   commit: async () => (await import('./commit/commit-suite.js')).commitSuite,
   compare: async () => (await import('./commit/compare-suite.js')).compareSuite,
   budget: async () => (await import('./budget/budget-suite.js')).budgetSuite,
@@ -53,13 +54,15 @@ async function usage(): Promise<string> {
   );
   return [
     'usage: npm run bench -- [SUITE[,SUITE]] [OPTIONS]   (default: overview)',
-    '       npm run bench -- publish   (writes the report, charts and tables of benchmarks/results/cluster.json)',
+    '       npm run bench -- publish   (writes the report, charts and tables of the runs in benchmarks/results)',
     '',
     ...lines,
     '',
     '  --quick        short rows, for a rough result',
     '  --repeat N     runs per row, for the median (default 3; 1 for overview and with --quick)',
-    '  --seconds N    measured time per row (overview, cluster, compare)',
+    '  --seconds N    measured time per row (overview, cluster, network, compare)',
+    '  --rtt-ms N     delays each round trip between members (overview, cluster: default 0; network: 2)',
+    '  --sync-ms N    delays each sync of a member, with the same defaults; needs strace',
     '  --systems A,B  only these: coterie, coterie-tls, coterie-remote, coterie-go, coterie-etcd3,',
     '                 coterie-budget, coterie-host, coterie-worker, floor, etcd-go, etcd3, redlock, redis, bullmq',
     '  --cases A,B    only these cases of the suite',

@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
+import type { Delays } from './delays/delays.js';
 import type { Row } from './row.js';
 import type { Target } from './systems/target.js';
 
@@ -23,6 +24,8 @@ export interface SuiteOptions {
   readonly against?: string | undefined;
   /** The measured time per row, for `overview`, `cluster` and `compare`. */
   readonly seconds?: number | undefined;
+  /** For `overview`, `cluster` and `network`; each replaces the suite's default. */
+  readonly delays?: Partial<Delays> | undefined;
   /** A running cluster to measure instead of local ones, for `overview` and `cluster`. */
   readonly target?: Target | undefined;
   /** Where suites put their data: the disk that is measured. A fresh folder, removed at the end. */

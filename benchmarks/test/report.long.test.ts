@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { cells, supports } from '../src/cluster/cases.js';
+import { cells as clusterCells, networkCells, supports } from '../src/cluster/cases.js';
 import { describeMachine } from '../src/machine.js';
 import { htmlReport } from '../src/report/html.js';
 import { publish } from '../src/report/publish.js';
@@ -10,6 +10,7 @@ import type { Run } from '../src/report/run.js';
 import { labelOf, sections } from '../src/report/tables.js';
 import type { Row } from '../src/row.js';
 
+const cells = [...clusterCells, ...networkCells];
 const rates = {
   coterie: 30_000,
   'coterie-remote': 15_000,
@@ -21,6 +22,7 @@ const rates = {
 const rows = Object.entries(rates).flatMap(([system, opsPerSec]) =>
   cells
     .filter((cell) => supports(system, cell))
+    .filter((cell) => cell.spread !== true || ['coterie', 'coterie-worker', 'etcd-go'].includes(system))
     .map(({ case: name, clients, members, keys, valueBytes, watchers, perSecond }): Row => ({
       case: name,
       clients,
@@ -44,12 +46,13 @@ const pages = ['README.md', 'docs/performance.md'];
 
 let root: string;
 const read = (file: string): string => fs.readFileSync(path.join(root, file), 'utf8');
-const store = (changes: Partial<Run>): void =>
-  fs.writeFileSync(path.join(root, 'benchmarks/results/cluster.json'), JSON.stringify({ ...run, ...changes }));
+const store = (changes: Partial<Run>, suite = 'cluster'): void =>
+  fs.writeFileSync(path.join(root, `benchmarks/results/${suite}.json`), JSON.stringify({ ...run, ...changes }));
 
 beforeEach(() => {
   root = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-bench-test-'));
   fs.mkdirSync(path.join(root, 'benchmarks/results'), { recursive: true });
+  store({ delays: { rttMs: 2, syncMs: 3 } }, 'network');
   for (const page of pages) fs.cpSync(new URL(`../../${page}`, import.meta.url), path.join(root, page));
 });
 afterEach(() => fs.rmSync(root, { recursive: true }));
@@ -73,6 +76,7 @@ describe('the benchmark report', () => {
     await publish(root);
     const first = pages.map(read);
     expect(read('README.md')).toMatch(/Put, 64 clients +\| +30,000 \(3\.0×\) \| +15,000 \(1\.5×\) \| +10,000 \|/);
+    expect(read('README.md')).toMatch(/by 2 ms, and each sync by 3 ms[^*]+Contended lock, 3 clients +\| +30,000 \(3/);
     for (const cell of cells) expect(read('docs/performance.md').split(`| ${labelOf(cell)} `)).toHaveLength(2);
     expect(read('docs/performance.md')).toContain('in-process 0.75×<br>shared: host 0.50×<br>shared: worker 0.25×');
     expect(read('docs/charts/put-throughput.svg')).toContain('>30,000<');

@@ -73,8 +73,19 @@ export const cells: readonly ClusterCell[] = [
   { ...oneHost, case: 'host-lock', workload: 'lock' },
 ];
 
+const spread = { ...base, spread: true, seconds: 3 };
+
+/** The suite `network`: each member has a third of the clients. */
+export const networkCells: readonly ClusterCell[] = [
+  { ...spread, case: 'spread-put', clients: 192, seconds: 8 },
+  { ...spread, case: 'spread-put', clients: 3 },
+  ...[192, 3].map((clients) => ({ ...spread, case: 'spread-get', workload: 'get', clients }) as const),
+  { ...spread, case: 'spread-lock', workload: 'lock-hot', clients: 3 },
+];
+
 /** Whether a system can run a cell at all. */
 export function supports(system: string, cell: Cell): boolean {
+  if (cell.spread === true) return true;
   const ofOneHost = ['coterie-host', 'coterie-worker', 'redis'].includes(system);
   if (cell.case.startsWith('host-')) return ofOneHost || system === 'coterie';
   if (ofOneHost) return false;

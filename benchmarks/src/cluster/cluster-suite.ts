@@ -1,16 +1,17 @@
 import { execFileSync } from 'node:child_process';
 import { measureRow, type Pace } from '../commit/measure-row.js';
+import { canDelaySyncs, describeDelays, type Delays } from '../delays/delays.js';
 import { measureDiskSync } from '../disk-sync.js';
 import { labelOf, textTables, whole } from '../report/tables.js';
 import { medianRow, type Row } from '../row.js';
 import { inFolder, type Suite, type SuiteOptions } from '../suite.js';
-import { coterie, coterieBudget, coterieGo, coterieRemote } from '../systems/coterie.js';
+import { coterie, coterieBudget, coterieGo, coterieRemote, coterieWorkers } from '../systems/coterie.js';
 import { etcdGo, etcdVersion } from '../systems/etcd.js';
 import { floor } from '../systems/floor.js';
 import { oneRedis, sharedPeerSystem } from '../systems/one-host.js';
 import { withRunningCluster } from '../systems/running-cluster.js';
 import type { RunningSystem, System } from '../systems/system.js';
-import { cells, groupsOf, supports, withClients, type ClusterCell } from './cases.js';
+import { cells, groupsOf, networkCells, supports, withClients, type ClusterCell } from './cases.js';
 
 const seconds = { short: 1.5, overview: 3, quick: 0.5 };
 const warmUpMs = 500;
@@ -18,6 +19,8 @@ const warmUpMs = 500;
 const firstWarmUpMs = 4_000;
 /** A user's cluster gets a smaller data set. */
 const targetKeysMax = 10_000;
+/** `connect()` is missing: it would dial the members' proxies, while etcd's client has no delay. */
+const delayable = [coterie, coterieBudget, coterieWorkers, coterieGo, etcdGo];
 
 /** Every case, beside etcd with its Go client. */
 export const clusterSuite = suiteOf(
@@ -44,11 +47,21 @@ export const overviewSuite = suiteOf(
   seconds.overview,
 );
 
+/** Members in different zones, each with its own callers. */
+export const networkSuite = suiteOf(
+  'put, get and a contended lock from all three members, with round trips and syncs of 2 ms; about five minutes',
+  [coterie, etcdGo, coterieWorkers],
+  networkCells,
+  seconds.short,
+  { rttMs: 2, syncMs: 2 },
+);
+
 function suiteOf(
   summary: string,
   systems: readonly System[],
   all: readonly ClusterCell[],
-  shortSeconds?: number,
+  shortSeconds = seconds.short,
+  defaultDelays: Delays = { rttMs: 0, syncMs: 0 },
 ): Suite {
   return {
     summary,
@@ -58,7 +71,8 @@ function suiteOf(
       const { target, print, cases, clients } = options;
       const named = all.filter((cell) => cases?.has(cell.case) ?? true);
       const chosen = clients === undefined ? named : withClients(named, clients);
-      const run = new ClusterRun(options, shortSeconds ?? seconds.short);
+      const delays = delaysOf(options, defaultDelays);
+      const run = new ClusterRun(options, shortSeconds, delays);
       if (target !== undefined) {
         const fewer = chosen.map((cell) => ({ ...cell, keys: Math.min(cell.keys, targetKeysMax) }));
         return withRunningCluster(target, print, (system) =>
@@ -71,18 +85,32 @@ function suiteOf(
       const skipped: string[] = [];
       const available = systems.filter((system) => {
         if (options.systems?.has(system.name) === false) return false;
-        const lacksEtcd = (): boolean =>
-          options.systems?.has(etcdGo.name) === false || etcdGo.unavailable() !== undefined;
-        const why = system === coterieBudget && lacksEtcd() ? 'it needs the rows of etcd-go' : system.unavailable();
+        const why = whySkipped(system, options, delays);
         if (why !== undefined) skipped.push(`no ${system.name} rows: ${why}`);
         return why === undefined;
       });
+      if (delays !== undefined) print(describeDelays(delays));
       for (const note of skipped) print(note);
       const etcd = available.includes(etcdGo) ? etcdVersion() : undefined;
-      const about = { commit: commitId(), etcd, disk: measureDiskSync(options.folder, 500), skipped };
+      const about = { commit: commitId(), etcd, disk: measureDiskSync(options.folder, 500), delays, skipped };
       return { ...about, ...(await run.measure(available, chosen)) };
     },
   };
+}
+
+/** @returns undefined if nothing is delayed */
+function delaysOf(options: SuiteOptions, defaults: Delays): Delays | undefined {
+  const delays = { ...defaults, ...options.delays };
+  if (delays.syncMs > 0 && !canDelaySyncs()) {
+    throw new Error('delayed syncs need Linux and strace, with permission to trace: install it, or pass --sync-ms 0');
+  }
+  return delays.rttMs + delays.syncMs > 0 ? delays : undefined;
+}
+
+function whySkipped(system: System, { systems }: SuiteOptions, delays: Delays | undefined): string | undefined {
+  if (delays !== undefined && !delayable.includes(system)) return 'the delays would not apply to it equally';
+  const lacksEtcd = (): boolean => systems?.has(etcdGo.name) === false || etcdGo.unavailable() !== undefined;
+  return system === coterieBudget && lacksEtcd() ? 'it needs the rows of etcd-go' : system.unavailable();
 }
 
 /** A row that only shows that its case works gets a hundredth of the history. */
@@ -103,6 +131,7 @@ function commitId(): string | undefined {
 class ClusterRun {
   readonly #options: SuiteOptions;
   readonly #shortSeconds: number;
+  readonly #delays: Delays | undefined;
   /** The runs of each system and cell. */
   readonly #runs = new Map<string, Row[]>();
   readonly #failures: string[] = [];
@@ -110,7 +139,8 @@ class ClusterRun {
   #done = 0;
   #total = 0;
 
-  constructor(options: SuiteOptions, shortSeconds: number) {
+  constructor(options: SuiteOptions, shortSeconds: number, delays: Delays | undefined) {
+    this.#delays = delays;
     this.#options = options;
     this.#shortSeconds = shortSeconds;
   }
@@ -156,7 +186,8 @@ class ClusterRun {
             later === undefined,
             system === coterieBudget ? this.#etcdBytes(keys) : undefined,
           ];
-          running = await system.start({ folder, signal, members, leaseReads: true, autoCompact, memoryBytes });
+          const settings = { leaseReads: true, autoCompact, memoryBytes, delays: this.#delays };
+          running = await system.start({ folder, signal, members, ...settings });
           const [loader] = await running.loaders();
           await loader!.call({ type: 'fill', fill: { keys, valueBytes: 256 } });
           for (let first = true; remaining.length > 0; first = false) {

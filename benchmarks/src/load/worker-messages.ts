@@ -12,6 +12,7 @@ export type Workload =
   | 'range'
   | 'range-random'
   | 'lock'
+  | 'lock-hot'
   | 'mixed'
   | 'cas'
   | 'cas-hot'

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { withSyncDelay } from '../delays/delays.js';
 import type { WorkerReply, WorkerRequest } from './worker-messages.js';
 
 const closeMsMax = 8_000;
@@ -22,15 +23,17 @@ export class Worker {
    *   as JSON lines on its standard input and output
    * @param options for it, as JSON in its first argument
    * @param execArgv for Node
+   * @param syncMs added to each sync of a module
    */
-  constructor(name: string, program: URL | string, options: object, execArgv: readonly string[] = []) {
+  constructor(name: string, program: URL | string, options: object, execArgv: readonly string[] = [], syncMs = 0) {
     this.name = name;
     const { BENCH_NODE_OPTIONS = '' } = process.env;
     const nodeOptions = [...execArgv, ...(BENCH_NODE_OPTIONS === '' ? [] : BENCH_NODE_OPTIONS.split(' '))];
+    const argument = JSON.stringify(options);
     this.#child =
       typeof program === 'string'
-        ? spawnWithLines(program, JSON.stringify(options))
-        : spawn(process.execPath, [...nodeOptions, fileURLToPath(program), JSON.stringify(options)], {
+        ? spawnWithLines(program, argument)
+        : spawn(...withSyncDelay(process.execPath, [...nodeOptions, fileURLToPath(program), argument], syncMs), {
             stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
           });
     this.opened = new Promise((resolve, reject) => {

@@ -26,6 +26,7 @@ const workloads: Readonly<Record<Workload, (kv: Kv, options: LoadOptions) => Pre
   range: (kv, { keys }) => ({ operate: rangeReader(kv, keys) }),
   'range-random': (kv, { keys }) => ({ operate: () => randomRange(kv, keys) }),
   lock: freeLocks,
+  'lock-hot': contendedLock,
   'get-old': async (kv, options) => ({ operate: oldReader(kv, await writeHistory(kv, options)) }),
   async 'get-old-hot'(kv, options) {
     const read = oldReader(kv, await writeHistory(kv, { ...options, keys: 1 }));
@@ -77,6 +78,12 @@ async function freeLocks(kv: Kv): Promise<Prepared> {
   const locks = (await import('@coterie/recipes')).createLocks(kv);
   let count = 0;
   return { operate: async (key) => (await locks.mutex(`${key}-${count++}`).acquire()).release() };
+}
+
+/** Acquires and releases the one lock that all clients want. */
+async function contendedLock(kv: Kv): Promise<Prepared> {
+  const locks = (await import('@coterie/recipes')).createLocks(kv);
+  return { operate: async () => (await locks.mutex('hot').acquire()).release() };
 }
 
 function oldReader(kv: Kv, revision: number): (key: string) => Promise<void> {

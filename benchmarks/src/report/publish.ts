@@ -1,7 +1,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { format, resolveConfig } from 'prettier';
-import { cells, supports } from '../cluster/cases.js';
+import { cells, networkCells, supports, type ClusterCell } from '../cluster/cases.js';
+import { describeDelays } from '../delays/delays.js';
 import type { Row } from '../row.js';
 import { sectionChart } from './charts.js';
 import { htmlReport } from './html.js';
@@ -9,6 +10,7 @@ import { describeRun, type Run } from './run.js';
 import {
   costTable,
   labelOf,
+  networkSection,
   notesOf,
   ratioAt,
   rowAt,
@@ -19,8 +21,7 @@ import {
   whole,
 } from './tables.js';
 
-const stored = 'benchmarks/results/cluster.json';
-const command = `npm run bench -- cluster --json ${stored}`;
+const storedOf = (suite: string): string => `benchmarks/results/${suite}.json`;
 const compared = ['coterie', 'coterie-remote', 'etcd-go'];
 /** By section: the path below `docs`, and the alternative text. */
 const charts: Readonly<Record<string, { readonly file: string; readonly alt: string }>> = {
@@ -29,29 +30,31 @@ const charts: Readonly<Record<string, { readonly file: string; readonly alt: str
 };
 
 /**
- * Writes the HTML report, the charts, and the marked blocks of the README and the performance page from the stored run.
+ * Writes the HTML report, the charts, and the marked blocks of the README and the performance page from stored runs.
  *
  * @returns the paths written, relative to `root`
- * @throws Error before anything is written, if the run is incomplete or a page lacks a block
+ * @throws Error before anything is written, if a run is incomplete or a page lacks a block
  */
 export async function publish(root: string): Promise<string[]> {
-  const run = readRun(path.join(root, stored));
+  const run = readRun(root, 'cluster', [...compared, 'coterie-host', 'coterie-worker', 'redis'], cells);
+  const network = readRun(root, 'network', ['coterie', 'coterie-worker', 'etcd-go'], networkCells);
   const rows = run.rows as readonly Row[];
   const files = new Map([['benchmarks/results/cluster.html', htmlReport(run)]]);
   const blocks: Record<string, string> = {
-    run: `${describeRun(run)}\n[cluster.json](../${stored}) has the data, and [cluster.html](../benchmarks/results/cluster.html) charts every table.`,
+    run: `${describeRun(run)}\n[cluster.json](../${storedOf('cluster')}) has the data, and [cluster.html](../benchmarks/results/cluster.html) charts every table.`,
+    network: networkBlock(network),
     costs: markdownTable(costTable(rows)),
     errors: notesOf({ ...run, rows })
       .map((note) => `- ${note}`)
       .join('\n'),
   };
-  for (const section of sections) {
+  for (const section of sections.filter((each) => each !== networkSection)) {
     const chart = charts[section.id];
     if (chart !== undefined) files.set(`docs/${chart.file}`, `${sectionChart(rows, section)}\n`);
     const image = chart === undefined ? '' : `![${chart.alt}](${chart.file})\n\n`;
     blocks[section.id] = image + markdownTable(sectionTable(rows, section));
   }
-  const pages = { 'docs/performance.md': blocks, 'README.md': { speed: readmeBlock(run, rows) } };
+  const pages = { 'docs/performance.md': blocks, 'README.md': { speed: readmeBlock(run, network) } };
   for (const [page, content] of Object.entries(pages)) {
     const filepath = path.join(root, page);
     const text = withBlocks(page, fs.readFileSync(filepath, 'utf8'), content);
@@ -64,33 +67,57 @@ export async function publish(root: string): Promise<string[]> {
   return [...files.keys()];
 }
 
-function readRun(file: string): Run {
-  if (!fs.existsSync(file)) throw new Error(`${stored} does not exist. Create it with: ${command}`);
-  const run = JSON.parse(fs.readFileSync(file, 'utf8')) as Run;
-  if (run.quick) throw new Error(`${stored} is a quick run. Replace it with: ${command}`);
-  for (const system of [...compared, 'coterie-host', 'coterie-worker', 'redis']) {
-    const missing = cells.find((cell) => supports(system, cell) && !rowAt(run.rows as Row[], labelOf(cell), system));
+function readRun(root: string, suite: string, systems: readonly string[], expected: readonly ClusterCell[]): Run {
+  const file = storedOf(suite);
+  const command = `npm run bench -- ${suite} --json ${file}`;
+  if (!fs.existsSync(path.join(root, file))) throw new Error(`${file} does not exist. Create it with: ${command}`);
+  const run = JSON.parse(fs.readFileSync(path.join(root, file), 'utf8')) as Run;
+  if (run.quick) throw new Error(`${file} is a quick run. Replace it with: ${command}`);
+  for (const system of systems) {
+    const missing = expected.find((cell) => supports(system, cell) && !rowAt(run.rows as Row[], labelOf(cell), system));
     if (missing !== undefined) {
-      throw new Error(`${stored} lacks "${labelOf(missing)}" of ${system}. Replace it with: ${command}`);
+      throw new Error(`${file} lacks "${labelOf(missing)}" of ${system}. Replace it with: ${command}`);
     }
   }
   return run;
 }
 
-function readmeBlock({ machine, etcd }: Run, all: readonly Row[]): string {
+function networkBlock(run: Run): string {
+  const rows = run.rows as readonly Row[];
+  return [
+    `${describeRun(run)}\n[network.json](../${storedOf('network')}) has the data.`,
+    markdownTable(sectionTable(rows, networkSection)),
+    notesOf({ ...run, rows }).join('\n\n'),
+  ].join('\n\n');
+}
+
+function readmeBlock(run: Run, network: Run): string {
+  const { machine, etcd } = run;
   const cases = ['put', 'put-large', 'get', 'get-large'];
-  const rows = rowsOf(all, { cases }).filter(({ system }) => compared.includes(system));
+  return [
+    `Operations per second, and as a multiple of etcd ${etcd}. Three members and the clients share ${machine.cores} cores. Values have 256 bytes, and the store has 100,000 keys unless the row says otherwise.`,
+    `**Clients on all three members.** ${conditionsOf(network)}`,
+    readmeTable(rowsOf(network.rows as Row[], networkSection)),
+    `**Clients on the leader.** ${conditionsOf(run)}`,
+    readmeTable(rowsOf(run.rows as Row[], { cases }).filter(({ system }) => compared.includes(system))),
+    ...Object.values(charts).map(({ file, alt }) => `![${alt}](docs/${file})`),
+  ].join('\n\n');
+}
+
+function conditionsOf({ delays, disk }: Run): string {
+  if (delays !== undefined) return describeDelays(delays);
+  const sync = disk === undefined ? '' : `, and a sync takes ${disk.p50Ms.toFixed(2)} ms`;
+  return `Members communicate over loopback${sync}.`;
+}
+
+function readmeTable(rows: readonly Row[]): string {
   const shown = systemsOf(rows);
   const cellOf = (label: string, system: string): string =>
     whole(rowAt(rows, label, system)!.opsPerSec) + (system === 'etcd-go' ? '' : ` (${ratioAt(rows, label, system)})`);
-  return [
-    `Operations per second, and as a multiple of etcd ${etcd}. Three members and the clients share ${machine.cores} cores. Values have 256 bytes, and the store has 100,000 keys unless the row says otherwise.`,
-    markdownTable([
-      ['Case', ...shown.map(({ title }) => title)],
-      ...[...new Set(rows.map(labelOf))].map((label) => [label, ...shown.map(({ name }) => cellOf(label, name))]),
-    ]),
-    ...Object.values(charts).map(({ file, alt }) => `![${alt}](docs/${file})`),
-  ].join('\n\n');
+  return markdownTable([
+    ['Case', ...shown.map(({ title }) => title)],
+    ...[...new Set(rows.map(labelOf))].map((label) => [label, ...shown.map(({ name }) => cellOf(label, name))]),
+  ]);
 }
 
 function markdownTable([header = [], ...lines]: readonly (readonly string[])[]): string {

@@ -1,3 +1,4 @@
+import { describeDelays, type Delays } from '../delays/delays.js';
 import type { DiskSync } from '../disk-sync.js';
 import type { Machine } from '../machine.js';
 import type { Row } from '../row.js';
@@ -14,6 +15,7 @@ export interface Run {
   /** etcd's version. */
   readonly etcd?: string;
   readonly disk?: DiskSync;
+  readonly delays?: Delays;
   readonly repeat?: number;
   /** Why systems were not measured. */
   readonly skipped?: readonly string[];
@@ -24,12 +26,13 @@ export interface Run {
 }
 
 /** When and where a run was made, as a paragraph. */
-export function describeRun({ at, quick, machine, commit, etcd, disk, repeat }: Run): string {
+export function describeRun({ at, quick, machine, commit, etcd, disk, delays, repeat }: Run): string {
   return [
     `Measured on ${at.slice(0, 10)}${commit === undefined ? '' : ` at commit ${commit}`}:`,
     `${machine.cpu}, ${machine.cores} cores, ${machine.memoryGiB} GiB, ${machine.platform},`,
     `Node ${machine.node}${etcd === undefined ? '' : `, etcd ${etcd}`}.`,
     ...(disk === undefined ? [] : [`A 512-byte write with its sync takes ${disk.p50Ms.toFixed(2)} ms.`]),
+    ...(delays === undefined ? [] : [describeDelays(delays)]),
     ...(repeat === undefined ? [] : [repeat === 1 ? 'Each row ran once.' : `Figures are medians of ${repeat} runs.`]),
     ...(quick ? ['This is a quick run, too short for comparisons.'] : []),
   ].join(' ');

@@ -9,9 +9,9 @@ export const systems = [
   { name: 'coterie-budget', title: "Coterie, with etcd's memory", color: '#332288' },
   { name: 'coterie-remote', title: 'Coterie, connect()', color: '#56b4e9' },
   { name: 'coterie-go', title: 'Coterie, etcd gateway', color: '#009e73' },
-  { name: 'etcd-go', title: 'etcd, Go client', color: '#e69f00' },
   { name: 'coterie-host', title: 'Coterie, shared: host', color: '#56b4e9' },
   { name: 'coterie-worker', title: 'Coterie, shared: worker', color: '#009e73' },
+  { name: 'etcd-go', title: 'etcd, Go client', color: '#e69f00' },
   { name: 'redis', title: 'Redis', color: '#d55e00' },
   { name: 'urls', title: 'Your cluster', color: '#0072b2' },
   { name: 'floor', title: 'Floor', color: '#999999' },
@@ -23,6 +23,13 @@ export interface Section {
   readonly title: string;
   readonly cases: readonly string[];
 }
+
+/** The table of the suite `network`. */
+export const networkSection: Section = {
+  id: 'network',
+  title: 'Clients on all members',
+  cases: ['spread-put', 'spread-get', 'spread-lock'],
+};
 
 /** Each case is in exactly one section. */
 export const sections: readonly Section[] = [
@@ -36,6 +43,7 @@ export const sections: readonly Section[] = [
   { id: 'members', title: 'Cluster size', cases: ['members'] },
   { id: 'values', title: 'Value size', cases: ['values'] },
   { id: 'host', title: 'One host', cases: ['host-put', 'host-get', 'host-lock'] },
+  networkSection,
 ];
 
 const names: Readonly<Record<string, string>> = {
@@ -48,6 +56,9 @@ const names: Readonly<Record<string, string>> = {
   'put-large': 'Put, 1,000,000 keys',
   'get-large': 'Linearizable get, 1,000,000 keys',
   'range-large': 'Random range of 100, 1,000,000 keys',
+  'spread-put': 'Put',
+  'spread-get': 'Linearizable get',
+  'spread-lock': 'Contended lock',
   'host-put': 'Put, one host',
   'host-get': 'Get, one host',
   'host-lock': 'Free lock and release',

@@ -4,9 +4,20 @@ import { fill } from '../load/fill.js';
 import { keyName, randomValues } from '../load/put-load.js';
 import { serveWorker } from '../load/serve-worker.js';
 import { startLoad } from '../load/workloads.js';
+import type { CoterieMemberOptions } from './coterie-member.js';
 
-const { dataDir } = JSON.parse(process.argv[2] ?? '{}') as { dataDir: string };
-const shared = await openSharedPeer({ name: 'a', dataDir, cluster: { id: 'bench', solo: true } });
+const given = JSON.parse(process.argv[2] ?? '{}') as CoterieMemberOptions | { dataDir: string };
+const { dataDir } = given;
+const shared = await openSharedPeer(
+  'peers' in given
+    ? {
+        name: given.name,
+        dataDir,
+        listen: { port: given.port, host: '127.0.0.1' },
+        cluster: { id: 'bench', peers: given.peers },
+      }
+    : { name: 'a', dataDir, cluster: { id: 'bench', solo: true } },
+);
 
 serveWorker({
   load: (options) => startLoad(shared, options),
@@ -14,7 +25,10 @@ serveWorker({
     const values = randomValues(valueBytes);
     await fill(shared, keys, (n) => [keyName(n), values[n % values.length]!]);
   },
-  status: () => ({ ready: true, term: 0 }),
+  async status() {
+    const { state, leader } = await shared.status();
+    return { ready: state === 'ready', term: 0, ...(leader === undefined ? {} : { leader }) };
+  },
   counts: () => ({}),
   close: () => shared.close(),
 });

@@ -4,6 +4,7 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { freePorts } from '@coterie/examples/free-ports';
+import { DelayingProxies } from '../delays/delaying-proxies.js';
 import type { Mark, WorkerStatus } from '../load/worker-messages.js';
 import { startWorkers, Worker } from '../load/worker.js';
 import type { CoterieMemberOptions } from './coterie-member.js';
@@ -14,6 +15,7 @@ import { memberNames, type RunningSystem, type System, type SystemMark, type Sys
 import type { Target } from './target.js';
 
 const memberModule = new URL('./coterie-member.js', import.meta.url);
+const sharedModule = new URL('./coterie-shared.js', import.meta.url);
 const clientModule = new URL('./coterie-client.js', import.meta.url);
 const etcdClientModule = new URL('./etcd-client.js', import.meta.url);
 const readyMsMax = 20_000;
@@ -95,6 +97,19 @@ export const coterieGo: System = {
   },
 };
 
+/** Each member is a shared peer, with its clients in a second process. */
+export const coterieWorkers: System = {
+  ...coterie,
+  name: 'coterie-worker',
+  async start(options) {
+    const cluster = await CoterieCluster.start(options, { module: sharedModule });
+    return RemoteLoad.start(cluster, (name) => {
+      const given = cluster.given.find((member) => member.name === name)!;
+      return new Worker(name, sharedModule, given, options.execArgv);
+    });
+  },
+};
+
 /** One for all members, which is its own authority. */
 function certificateIn(folder: string): CoterieMemberOptions['tls'] {
   const [certFile, keyFile] = [path.join(folder, 'tls.crt'), path.join(folder, 'tls.key')];
@@ -117,39 +132,47 @@ interface Variant {
 
 class CoterieCluster implements RunningSystem {
   readonly urls: readonly string[];
+  /** What each member was started with. */
+  readonly given: readonly CoterieMemberOptions[];
   /** By member name. */
   readonly gatewayUrls = new Map<string, string>();
   readonly #members: readonly Worker[];
+  readonly #proxies: DelayingProxies;
   readonly #signal: AbortSignal;
   #leader: Worker;
 
-  private constructor(members: readonly Worker[], urls: readonly string[], signal: AbortSignal) {
-    this.urls = urls;
+  private constructor(
+    members: readonly Worker[],
+    given: readonly CoterieMemberOptions[],
+    proxies: DelayingProxies,
+    signal: AbortSignal,
+  ) {
+    this.given = given;
+    this.urls = Object.values(given[0]!.peers);
+    this.#proxies = proxies;
     this.#members = members;
     this.#leader = members[0]!;
     this.#signal = signal;
   }
 
   static async start(
-    { folder, signal, execArgv, members, leaseReads, autoCompact, memoryBytes }: SystemOptions,
+    { folder, signal, execArgv, members, leaseReads, autoCompact, memoryBytes, delays }: SystemOptions,
     { tls, module = memberModule, gateways = false }: Variant = {},
   ): Promise<CoterieCluster> {
     const names = memberNames(members);
-    const ports = await freePorts(2 * names.length);
-    const etcdPorts = gateways ? ports.slice(names.length) : [];
+    const ports = await freePorts(3 * names.length);
+    const proxies = new DelayingProxies(delays?.rttMs);
+    const dialed = await Promise.all(names.map((_, i) => proxies.front(ports[i]!, ports[names.length + i]!)));
+    const etcdPorts = gateways ? ports.slice(2 * names.length) : [];
     const peers = Object.fromEntries(
-      names.map((name, i) => [name, `${tls === undefined ? 'ws' : 'wss'}://127.0.0.1:${ports[i]!}`]),
+      names.map((name, i) => [name, `${tls === undefined ? 'ws' : 'wss'}://127.0.0.1:${dialed[i]!}`]),
     );
-    const workers = names.map((name, i) => {
-      const options: CoterieMemberOptions = { name, port: ports[i]!, dataDir: path.join(folder, name), peers, tls };
-      return new Worker(
-        name,
-        module,
-        { ...options, etcdPort: etcdPorts[i], leaseReads, autoCompact, memoryBytes },
-        execArgv,
-      );
+    const given = names.map((name, i): CoterieMemberOptions => {
+      const place = { name, port: ports[i]!, dataDir: path.join(folder, name), etcdPort: etcdPorts[i] };
+      return { ...place, peers, tls, leaseReads, autoCompact, memoryBytes };
     });
-    const cluster = new CoterieCluster(await startWorkers(workers), Object.values(peers), signal);
+    const workers = given.map((options) => new Worker(options.name, module, options, execArgv, delays?.syncMs));
+    const cluster = new CoterieCluster(await startWorkers(workers), given, proxies, signal);
     for (const [i, port] of etcdPorts.entries()) cluster.gatewayUrls.set(names[i]!, `http://127.0.0.1:${port}`);
     return cluster;
   }
@@ -174,6 +197,7 @@ class CoterieCluster implements RunningSystem {
 
   async close(): Promise<void> {
     await Promise.all(this.#members.map((member) => member.close()));
+    this.#proxies.close();
   }
 
   async #agreedLeader(): Promise<Worker> {

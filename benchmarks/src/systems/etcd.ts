@@ -2,6 +2,8 @@ import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '@coterie/examples/free-ports';
+import { DelayingProxies } from '../delays/delaying-proxies.js';
+import { withSyncDelay, type Delays } from '../delays/delays.js';
 import type { Mark } from '../load/worker-messages.js';
 import { startWorkers, Worker } from '../load/worker.js';
 import type { EtcdClientOptions } from './etcd-client.js';
@@ -48,10 +50,10 @@ export const etcdGo: System = {
 };
 
 async function start(
-  { folder, signal, members }: SystemOptions,
+  { folder, signal, members, delays }: SystemOptions,
   clientOf: (name: string, url: string) => Worker,
 ): Promise<RunningSystem> {
-  const servers = await startServers(folder, signal, members);
+  const servers = await startServers(folder, signal, members, delays);
   const endpoints = [servers.leader, ...servers.all.filter((server) => server !== servers.leader)];
   try {
     const workers = endpoints.map(({ name, client }) => clientOf(`clients of ${name}`, client));
@@ -66,29 +68,37 @@ async function start(
 export interface EtcdServers {
   readonly all: readonly EtcdServer[];
   readonly leader: EtcdServer;
+  readonly proxies: DelayingProxies;
 }
 
 /** Starts the members and waits until they have a leader. */
-export async function startServers(folder: string, signal: AbortSignal, members?: number): Promise<EtcdServers> {
+export async function startServers(
+  folder: string,
+  signal: AbortSignal,
+  members?: number,
+  delays?: Delays,
+): Promise<EtcdServers> {
   const names = memberNames(members);
-  const ports = await freePorts(2 * names.length);
+  const ports = await freePorts(3 * names.length);
+  const proxies = new DelayingProxies(delays?.rttMs);
+  const dialed = await Promise.all(names.map((_, i) => proxies.front(ports[3 * i]!, ports[3 * i + 2]!)));
   const url = (port: number): string => `http://127.0.0.1:${port}`;
-  const cluster = names.map((name, i) => `${name}=${url(ports[2 * i]!)}`).join();
+  const cluster = names.map((name, i) => `${name}=${url(dialed[i]!)}`).join();
   const all = names.map((name, i): EtcdServer => {
-    const [peer, client] = [url(ports[2 * i]!), url(ports[2 * i + 1]!)];
+    const [peer, client] = [url(ports[3 * i]!), url(ports[3 * i + 1]!)];
     const args = [
       ...['--name', name, '--data-dir', path.join(folder, `etcd-${name}`)],
-      ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', peer],
+      ...['--listen-peer-urls', peer, '--initial-advertise-peer-urls', url(dialed[i]!)],
       ...['--listen-client-urls', client, '--advertise-client-urls', client],
       ...['--initial-cluster', cluster, '--initial-cluster-state', 'new'],
       // Its own default of 2 GiB is reached by the long rows.
       ...['--quota-backend-bytes', String(8 * 2 ** 30)],
       ...['--log-level', 'error'],
     ];
-    return { name, client, child: spawn(binary(), args, { stdio: 'ignore' }) };
+    return { name, client, child: spawn(...withSyncDelay(binary(), args, delays?.syncMs), { stdio: 'ignore' }) };
   });
   try {
-    return { all, leader: await leaderOf(all, signal) };
+    return { all, proxies, leader: await leaderOf(all, signal) };
   } catch (error) {
     await stop(all);
     throw error;
@@ -169,5 +179,6 @@ class EtcdCluster implements RunningSystem {
   async close(): Promise<void> {
     await Promise.all(this.#workers.map((worker) => worker.close()));
     await stop(this.#servers.all);
+    this.#servers.proxies.close();
   }
 }

@@ -1,3 +1,4 @@
+import type { Delays } from '../delays/delays.js';
 import type { Mark } from '../load/worker-messages.js';
 import type { Worker } from '../load/worker.js';
 
@@ -16,6 +17,8 @@ export interface SystemOptions {
   readonly autoCompact?: boolean;
   /** Each Coterie member's budget. */
   readonly memoryBytes?: number | undefined;
+  /** Between and within the members of Coterie and etcd. */
+  readonly delays?: Delays | undefined;
 }
 
 /** The names of a cluster's members: a, b, c and so on. */
