@@ -53,7 +53,8 @@ const transfers = {
     await joiner.get('small');
     const { metrics } = await joiner.metrics();
     expect(metrics['coterie_snapshots_total']!.samples).toContainEqual({ labels: { result: 'installed' }, value: 1 });
-    return (storedValues + values) * valueBytes;
+    // A snapshot has each value in the keys and in the history.
+    return (2 * storedValues + values) * valueBytes;
   },
 
   async backup(network: ShapedNetwork, _burst: Promise<unknown>, { valueBytes }: Corner): Promise<number> {
