@@ -49,6 +49,7 @@ export class End {
   readonly batches: number[] = [];
   readonly bytes: Uint8Array[] = [];
   readonly unreachable: (readonly [number, UnreachableReason | undefined])[] = [];
+  arrivals = 0;
   onBeat: ((context: number) => void) | undefined;
   onLink: ((id: number, fault: LinkFault | undefined) => void) | undefined;
   takeSnapshot: ((meta: SnapshotMeta, signal: AbortSignal) => Promise<SnapshotSink>) | undefined;
@@ -72,6 +73,7 @@ export class End {
         }
       },
       onBytes: (_from, bytes) => void this.bytes.push(new Uint8Array(bytes)),
+      onArriving: () => void this.arrivals++,
       onSnapshot: (_from, meta, { signal }) => this.takeSnapshot?.(meta, signal) ?? Promise.reject(new Error('none')),
       onUnreachable: (id, reason) => void this.unreachable.push([id, reason]),
       ...(this.onLink === undefined ? {} : { onLink: this.onLink }),

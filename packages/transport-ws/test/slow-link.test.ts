@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
 import { openWired, quick, until } from './ends.js';
 
@@ -32,4 +33,19 @@ it('a slow way is not taken for a dead peer, at either end', async () => {
   }
   expect(beatsOfFrames[0]).toBeGreaterThan(2 * quick.missedPings);
   expect([a.unreachable, wire.connections]).toEqual([[], 1]);
+});
+
+it('reports a frame that arrives slowly, but neither pings nor whole frames', async () => {
+  const { a, b, wire } = await openWired({ ...quick, missedPings: 100 });
+  await until('connected', () => a.state(b) === 'connected' && b.state(a) === 'connected');
+  for (let sent = 1; sent <= 3; sent++) {
+    for (const beat of hearts) beat();
+    await sleep(30);
+    a.transport.sendBytes(2, new Uint8Array(1_000));
+    await until('delivered', () => b.bytes.length === sent);
+  }
+  expect(b.arrivals).toBe(0);
+  wire.afterChunk = () => sleep(30);
+  a.transport.sendBytes(2, new Uint8Array(500_000));
+  await until('reported', () => b.arrivals > 0);
 });

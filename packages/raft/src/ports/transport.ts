@@ -117,8 +117,8 @@ export interface TransportHandler {
   /** Delivers an opaque message of the layers above Raft, such as forwarded commands or bootstrap messages. */
   onBytes(from: NodeId, bytes: Uint8Array): void;
   /**
-   * Reports that a part of a peer's messages or bytes has arrived. Without it, a message that takes an election timeout
-   * on a slow link looks like a failure. Never call it for a transport's own pings.
+   * Reports more data of a message that has been arriving for 20 ms or longer. Without it, a message that takes an
+   * election timeout on a slow link looks like a failure. It counts as a heartbeat, so report nothing else.
    */
   onArriving?(from: NodeId): void;
   /**

@@ -18,8 +18,8 @@ export class Resource {
  * its resources, packet by packet.
  */
 export class Flow {
-  /** Called when a packet has arrived. */
-  onPacket: ((bytes: number) => void) | undefined;
+  /** Called when a packet has arrived, with whether it completes an item. */
+  onPacket: ((bytes: number, completes: boolean) => void) | undefined;
   backlogBytes = 0;
   readonly #items: { left: number; readonly arrived: () => void }[] = [];
   #busy = false;
@@ -54,7 +54,7 @@ export class Flow {
     const sentMs = Math.max(...this.resources.map((each) => each.take(bytes, time.now)));
     time.schedule(sentMs - time.now, () => {
       time.schedule(this.delayMs, () => {
-        this.onPacket?.(bytes);
+        this.onPacket?.(bytes, count > 0);
         for (const { arrived } of whole) arrived();
       });
       this.#sendPacket();

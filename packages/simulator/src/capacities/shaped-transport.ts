@@ -26,7 +26,7 @@ const limits = {
   chunkBytes: 256 << 10,
   chunksInFlight: 4,
   dialRoundTrips: 3,
-  arrivingBytes: 512,
+  arrivingMs: 20,
 };
 const headerBytes = 40;
 
@@ -134,7 +134,12 @@ export class ShapedTransport implements Transport {
 
   #connect(other: ShapedTransport): Flow {
     const flow = this.machine.flowTo(other.machine);
-    flow.onPacket = (bytes) => (bytes >= limits.arrivingBytes ? other.#handler.onArriving?.(this.#self.id) : undefined);
+    let sinceMs: number | undefined;
+    flow.onPacket = (_, completes) => {
+      const { now } = this.machine.time;
+      if (now - (sinceMs ??= now) >= limits.arrivingMs) other.#handler.onArriving?.(this.#self.id);
+      if (completes) sinceMs = undefined;
+    };
     this.#flows.set(other, flow);
     return flow;
   }

@@ -1,4 +1,5 @@
 import type { LinkFault, Message, TransportPeer } from '@coterie/raft';
+import { monotonicNow } from '@coterie/system';
 import { Connection, type OpenSocket } from '../connection/connection.js';
 import { decodeMessages } from '../wire/frame.js';
 import { closeCodes, type CloseCode } from '../wire/hello.js';
@@ -30,6 +31,8 @@ export interface LinkStatus {
 
 /** Less than a TCP segment, and more than the pings of a minute. */
 const arrivingBytes = 512;
+/** A faster frame delays no heartbeat. It must not count as one, because its sender may have stopped leading. */
+const arrivingMs = 20;
 
 const twoOfOneName: LinkFault = {
   reason: 'name-taken',
@@ -75,8 +78,10 @@ export class PeerLinks {
 
   /** Accepts an incoming connection. It replaces the peer's previous one, which may be left from before a restart. */
   accept(peer: TransportPeer, socket: OpenSocket): void {
+    let frameSinceMs: number | undefined;
     const connection: Connection = new Connection(socket, this.#host.keepalive, {
       message: (frame) => {
+        frameSinceMs = undefined;
         // Data still buffered on a replaced connection is older than the new connection's.
         if (this.#incoming.get(peer.id) === connection) this.#receive(peer, frame);
       },
@@ -90,8 +95,10 @@ export class PeerLinks {
         this.#host.logger.debug({ peer: peer.name, why }, 'peer hung up');
       },
     });
-    socket.socket.on('data', ({ length }: Buffer) => {
-      if (length >= arrivingBytes && this.#incoming.get(peer.id) === connection) this.#host.onArriving(peer.id);
+    socket.socket.prependListener('data', ({ length }: Buffer) => {
+      if (length < arrivingBytes || this.#incoming.get(peer.id) !== connection) return;
+      const nowMs = monotonicNow();
+      if (nowMs - (frameSinceMs ??= nowMs) >= arrivingMs) this.#host.onArriving(peer.id);
     });
     this.#dismiss(peer.id, closeCodes.replaced, 'replaced by a newer connection');
     this.#incoming.set(peer.id, connection);
