@@ -8,7 +8,7 @@ const thin = { linkRate: 1_100, roundTripMs: 150, diskRate: 100_000, syncMs: 50 
 const six = [0, 1, 3, 4, 5, 6];
 
 it.each([
-  ['one slow disk', [fast, fast, slowDisk], [0], 500_000, 240, 512],
+  ['one slow disk', [fast, fast, slowDisk], [0], 500_000, 130, 512],
   ['slow disks through a large checkpoint', [slowDisk, slowDisk, slowDisk], [0, 1, 3], 500_000, 60, 512],
   ['the minimum disk for six writers', [slowDisk, slowDisk, slowDisk], six, 620_000, 12, 64],
   ['the minimum link for six writers', [thin, thin, thin], six, 260_000, 8, 64],

@@ -13,6 +13,7 @@ async function start(world: CapacitiesWorld) {
   const first = world.members.findIndex(({ status }) => status.role === 'leader');
   const memberAt = (at: number) => ({
     kv: stores[at]!,
+    engine: world.members[at]!,
     node: world.members[at]!.replica!.node,
     change: (to: Partial<Capacity>) => Object.assign(world.machines[at]!.capacity, to),
     /** Resolves with the longest pause between two results. */
@@ -38,7 +39,7 @@ async function simulate(test: (cluster: Cluster) => Promise<void>): Promise<void
 }
 
 const failures = [
-  ['goes silent', { linkRate: 1e-6 }, 1_200],
+  ['goes silent', { linkRate: 1e-6 }, 700],
   ['has a disk that hangs', { syncMs: 1e9 }, 4_200],
   ['has a link of 0.4 Mbit/s', { linkRate: 50 }, 3_000],
   ['has a link of 1.2 Mbit/s', { linkRate: 150 }, 3_000],
@@ -47,6 +48,7 @@ const failures = [
 for (const afterMs of [0, 2_000]) {
   it.each(failures)(`leaves a member behind that %s after ${afterMs} ms of a burst`, (_, change, pauseMsMax) =>
     simulate(async ({ world, leader, second, third }) => {
+      await second.kv.put('small', 'v');
       const startMs = world.time.now;
       world.time.schedule(afterMs, () => third.change(change));
       const burst = leader.burst(160);
@@ -70,6 +72,25 @@ it('waits for a slow member again once it has caught up, and reports it once', (
     expect(world.time.now - endMs).toBeLessThan(2_500);
     expect(world.counts.of('slow member reported')).toBe(1);
   }));
+
+it('leaves a member behind that has slowed the majority for a minute', () =>
+  simulate(async ({ world, leader, third }) => {
+    third.change({ linkRate: 450 });
+    await Promise.all([leader.burst(750), world.sleep(55_000).then(() => third.kv.get('k', { timeoutMs: 3_000 }))]);
+    await expect(third.kv.get('k', { timeoutMs: 3_000 })).rejects.toMatchObject({ code: 'ERR_TIMEOUT' });
+  }));
+
+it.each(['put', 'get', 'nothing'])('waits for a slow learner only if it is in use: %s', (call) =>
+  simulate(async ({ world, leader, third }) => {
+    await leader.engine.changeMembers({ kind: 'demote', name: third.engine.status.name }, {});
+    third.change({ linkRate: 625 });
+    await world.sleep(20_000);
+    if (call !== 'nothing') await (call === 'put' ? third.kv.put('k', 'v') : third.kv.get('k'));
+    const startMs = world.time.now;
+    await leader.burst(120);
+    expect(world.time.now - startMs > 6_500).toBe(call !== 'nothing');
+  }),
+);
 
 it('transfers leadership to a member whose last entries are in transit', () =>
   simulate(async ({ world, leader, third }) => {

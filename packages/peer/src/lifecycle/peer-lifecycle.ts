@@ -206,7 +206,7 @@ export class PeerLifecycle {
   #listen(): Promise<void> {
     return this.#transport.listen({
       onMessages: (messages) => this.#stage.replica?.node.receive(messages),
-      onForwarded: (bytes) => this.#stage.replica?.node.receiveForwarded(bytes),
+      onForwarded: (bytes, from) => this.#stage.replica?.node.receiveForwarded(bytes, from),
       onArriving: (member) => this.#stage.replica?.node.arriving?.(member),
       onControl: (link, message) => this.#onControl(link, message),
       onRequest: (caller, message) => this.#onRequest(caller, message),

@@ -23,7 +23,7 @@ import { TraceChannel, tracesKind } from './trace-channel.js';
 /** Receives a peer's incoming traffic. Control messages are decoded, and their sender matches their link. */
 export interface MemberHandler {
   onMessages(messages: readonly Message[]): void;
-  onForwarded(bytes: Uint8Array): void;
+  onForwarded(bytes: Uint8Array, from?: NodeId): void;
   onArriving?(member: NodeId): void;
   onControl(link: NodeId, message: ControlMessage): void;
   /** Answers a control message that arrived as a request. Its sender need not have a link. */
@@ -272,7 +272,8 @@ export class MemberTransport implements Transport {
     if (bytes[0] !== forwardedKind || bytes.length < forwardedHeadBytes) return;
     const uid = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getFloat64(1, true);
     // An election hint can move the commit index, so it is held like a Raft message.
-    if (uid === this.#uid && !this.held) this.#handler.onForwarded(bytes.subarray(forwardedHeadBytes));
+    if (uid === this.#uid && !this.held)
+      this.#handler.onForwarded(bytes.subarray(forwardedHeadBytes), this.#directory.memberOfLink(link));
   }
 
   #onArriving(link: NodeId): void {

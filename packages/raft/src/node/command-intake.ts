@@ -115,8 +115,8 @@ export class CommandIntake {
   }
 
   /** Call it when a member has shown a sign of life, or the local log has advanced. */
-  heard(id: NodeId): void {
-    if (this.#lag.heard(id)) this.retry();
+  heard(id: NodeId, call = false): void {
+    if (this.#lag.heard(id, call)) this.retry();
   }
 
   /** Call it at the end of an event-loop iteration. */

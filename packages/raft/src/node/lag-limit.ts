@@ -13,10 +13,14 @@ const delayMsMax = 4_000;
 const rateMin = 250;
 /** Nor for one that has acknowledged nothing for this long. A checkpoint can slow its log to a quarter. */
 const stalledMs = 4_000;
+/** Nor for one that is silent for this share of an election timeout. */
+const silentShare = 0.4;
+/** A member that has slowed the majority for so long is reported, and then left behind. Other time repays that. */
+const slowedMsMax = { unreported: 10_000, awaited: 60_000, recovery: 1 / 4 };
+/** A learner is awaited only for this long after its last write or linearizable read. */
+const inUseMs = 15_000;
 /** A window takes this many entries, so that acknowledgements come while it is being sent. */
 const entriesPerWindow = 4;
-/** A member that has slowed the writes for this long is reported. */
-const reportAfterMs = 10_000;
 
 type Parts = Pick<NodeParts, 'clock' | 'options' | 'notices'>;
 
@@ -32,8 +36,11 @@ interface Member {
   idleMs: number;
   heardTick: number;
   awaited: boolean;
-  /** The value of `idleMs` at the last report. */
-  reportedMs?: number;
+  /** Whether it holds back a faster majority, for how long it has done so, and whether that was reported. */
+  slows?: boolean;
+  slowedMs: number;
+  reported?: boolean;
+  usedMs: number;
 }
 
 /**
@@ -70,10 +77,11 @@ export class LagLimit {
     this.#roomBytes -= bytes;
   }
 
-  /** @returns whether entries may be waiting for this member */
-  heard(id: NodeId): boolean {
+  /** @param call it has sent a write or a read @returns whether entries may be waiting for this member */
+  heard(id: NodeId, call = false): boolean {
     const member = this.#members.get(id);
     if (member !== undefined) member.heardTick = this.#tick;
+    if (member !== undefined && call) member.usedMs = this.#parts.clock.now();
     return this.#roomBytes <= 0;
   }
 
@@ -81,7 +89,15 @@ export class LagLimit {
     this.#tick++;
     this.heard(this.#core.id);
     this.#measure(queuedBytes);
-    for (const member of this.#members.values()) member.spanMs = lagMs;
+    for (const [peer, member] of this.#members) {
+      member.spanMs = lagMs;
+      const share = member.slows === true ? 1 : -slowedMsMax.recovery;
+      member.slowedMs = Math.max(0, member.slowedMs + share * this.#parts.options.heartbeatMs);
+      if (member.slowedMs === 0) member.reported = false;
+      if (member.reported === true || member.slowedMs < slowedMsMax.unreported) continue;
+      member.reported = true;
+      this.#parts.notices?.({ type: 'slowMember', peer, bytesPerSecond: Math.round(1_000 * member.rate) });
+    }
   }
 
   #measure(queuedBytes: number): void {
@@ -92,28 +108,27 @@ export class LagLimit {
     this.#roomBytes = this.entryBytes = Infinity;
     core.visitProgress((id, state, match) => {
       if (state !== 'replicate') return;
-      const times = { spanMs: lagMs, advancedMs: nowMs, idleMs: nowMs, heardTick: this.#tick };
-      const member: Member = known.get(id) ?? { match, rate: 0, awaited: false, ...times };
+      const times = { spanMs: lagMs, advancedMs: nowMs, idleMs: nowMs, slowedMs: 0, usedMs: -Infinity };
+      const member: Member = known.get(id) ?? { match, rate: 0, awaited: false, heardTick: this.#tick, ...times };
       this.#members.set(id, member);
       const backlog = core.bytesBetween(match, core.lastIndex);
       if (match > member.match || backlog === 0) this.#advance(member, match, nowMs);
       const window = lagBytes + member.rate * lagMs;
       if (backlog < window / 2) member.idleMs = nowMs;
-      const silent = this.#tick - member.heardTick >= electionTicks(options) || nowMs - member.advancedMs > stalledMs;
       const rateNeeded = Math.max(rateMin, (queuedBytes + backlog - window) / delayMsMax);
       const tooSlow = nowMs - member.idleMs > warmUpMs && member.rate < rateNeeded;
-      member.awaited = !silent && !tooSlow && (member.awaited || backlog < window);
+      member.awaited = !tooSlow && this.#mayDelay(id, member, nowMs) && (member.awaited || backlog < window);
+      member.slows = member.awaited && backlog >= window && core.bytesBetween(match, core.commit) > backlog / 2;
       if (!member.awaited) return;
       this.#roomBytes = Math.min(this.#roomBytes, window - backlog);
       this.entryBytes = Math.min(this.entryBytes, window / entriesPerWindow);
-      if (nowMs - member.idleMs > reportAfterMs && core.commit === core.lastIndex) this.#report(id, member);
     });
   }
 
-  #report(peer: NodeId, member: Member): void {
-    if (member.reportedMs === member.idleMs) return;
-    member.reportedMs = member.idleMs;
-    this.#parts.notices?.({ type: 'slowMember', peer, bytesPerSecond: Math.round(1_000 * member.rate) });
+  #mayDelay(id: NodeId, { heardTick, advancedMs, slowedMs, usedMs }: Member, nowMs: number): boolean {
+    if (this.#tick - heardTick > silentShare * electionTicks(this.#parts.options)) return false;
+    if (nowMs - advancedMs > stalledMs || slowedMs > slowedMsMax.awaited) return false;
+    return nowMs - usedMs < inUseMs || !this.#core.conf.learners.includes(id);
   }
 
   #advance(member: Member, match: Index, nowMs: number): void {

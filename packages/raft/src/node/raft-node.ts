@@ -52,7 +52,8 @@ export class RaftNode {
    * Handles bytes from another member's node: forwarded commands, or an election hint. A non-leader drops commands, and
    * the sender retries with the next leader.
    */
-  receiveForwarded(bytes: Uint8Array): void {
+  receiveForwarded(bytes: Uint8Array, from: NodeId = 0): void {
+    this.#loop.intake.heard(from, true);
     const hint = decodeHint(bytes);
     if (hint !== undefined) this.#loop.event(() => this.#loop.hints.take(hint));
     else if (!this.#loop.stopped) this.#loop.intake.receiveForwarded(bytes);

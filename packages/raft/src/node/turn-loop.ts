@@ -217,9 +217,9 @@ export class TurnLoop {
   }
 
   /** Call it after the core has handled a message. */
-  heard({ from, term }: Message): void {
+  heard({ type, from, term }: Message): void {
     const { core } = this;
-    this.intake.heard(from);
+    this.intake.heard(from, type === 'readIndex');
     if (from !== core.leader || term !== core.term || core.isLeader) return;
     this.logTime.heard(term, this.#parts.machine.logTimeMs());
   }
