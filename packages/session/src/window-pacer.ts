@@ -78,7 +78,8 @@ export class WindowPacer {
       const ceiling = Math.max(this.#startBytes, this.#limitBytes, round.bytes * Math.min(2, factor));
       // `factor` overestimates if the commands were nearly done when the round began. This is a lower bound.
       const provenBytes = (round.bytes * allowedMs) / Math.max(1, nowMs - this.#previousMs);
-      if (factor >= 1) this.#setLimit(Math.max(provenBytes, Math.min(ceiling, this.#limitBytes * Math.min(2, factor))));
+      const grownBytes = Math.max(this.#limitBytes, round.bytes) * Math.min(2, factor);
+      if (factor >= 1) this.#setLimit(Math.max(provenBytes, Math.min(ceiling, grownBytes)));
       this.#afterLossBytes = Math.min(limitBytesMax, this.#afterLossBytes + bytesMin);
       this.#previousMs = round.sinceMs;
     }

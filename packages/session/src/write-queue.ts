@@ -30,6 +30,8 @@ export interface WriteQueueOptions {
    * it.
    */
   readonly whyRefuse: (request: WriteRequest) => CoterieError | undefined;
+  /** Whether writes wait although the session is below its own limits. Those then add to the queue's. */
+  readonly paced?: () => boolean;
   /** Accepts a write that `whyRefuse` has passed. */
   readonly take: (request: WriteRequest, control: CallControl) => Promise<WriteResult>;
   /** Whether a leader is known. Without one, a write that times out fails with ERR_NO_LEADER. Default: always. */
@@ -82,6 +84,10 @@ export class WriteQueue {
   readonly #limits: MvccLimits;
   readonly #urgent = new Set<Waiting>();
   readonly #writes = new Set<Waiting>();
+  /** The leases whose grant or revocation waits. Nothing may attach to them before that. */
+  readonly #leases = new Set<number>();
+  /** The last write that did not wait. */
+  #direct: Promise<unknown> | undefined;
   #bytes = 0;
   #why: CoterieError | undefined;
   #movedMs = -Infinity;
@@ -115,9 +121,10 @@ export class WriteQueue {
     if (this.#closed !== undefined) return Promise.reject(withOutcome(this.#closed, 'not-applied'));
     if (this.size === 0) {
       const refusal = this.#whyLevelLow(request) ?? this.#options.whyRefuse(request);
-      if (refusal === undefined) return take(request, control);
+      if (refusal === undefined) return (this.#direct = take(request, control));
       if (refusal.code !== 'ERR_OVERLOADED') return refuseLater(turns, refusal);
       this.#why = refusal;
+      this.#direct?.then(this.#onSettled, this.#onSettled);
     }
     const { signal } = control;
     if (signal?.aborted === true) return Promise.reject(abortError(signal, 'not-applied'));
@@ -197,9 +204,11 @@ export class WriteQueue {
   }
 
   #whyFull(request: WriteRequest): CoterieError | undefined {
-    const { waitingWrites, waitingBytes } = this.#limits;
+    const { waitingWrites, waitingBytes, openOperations, openBytes } = this.#limits;
     if (isUrgent(request) && this.#urgent.size < waitingWrites) return undefined;
     if (this.size < waitingWrites && this.#bytes < waitingBytes) return undefined;
+    const fitsBoth = this.size < waitingWrites + openOperations && this.#bytes < waitingBytes + openBytes;
+    if (fitsBoth && this.#options.paced?.() === true) return undefined;
     const limit = this.size < waitingWrites ? 'waitingBytes' : 'waitingWrites';
     return new CoterieError('ERR_OVERLOADED', {
       message: `${this.size} writes with ${this.#bytes} bytes are already waiting for capacity (limit ${limit})`,
@@ -218,7 +227,9 @@ export class WriteQueue {
       const waiting: Waiting = { request, bytes, ...times, signal, resolve, reject, unlisten: undefined };
       if (signal !== undefined)
         waiting.unlisten = onceAborted(signal, () => this.#end(waiting, abortError(signal, 'not-applied')));
-      (isUrgent(request) ? this.#urgent : this.#writes).add(waiting);
+      const passes = isUrgent(request) && !(request.kind === 'attachLease' && this.#leases.has(request.id));
+      if (request.kind === 'grantLease' || request.kind === 'revokeLease') this.#leases.add(request.id);
+      (passes ? this.#urgent : this.#writes).add(waiting);
       this.#bytes += bytes;
       this.#nextDeadline = Math.min(this.#nextDeadline, this.#deadlineOf(waiting));
       this.#timer ??= clock.setInterval(() => this.#tick(), tickMs);
@@ -238,6 +249,7 @@ export class WriteQueue {
   #remove(waiting: Waiting): boolean {
     if (!this.#writes.delete(waiting) && !this.#urgent.delete(waiting)) return false;
     this.#bytes -= waiting.bytes;
+    if ('id' in waiting.request) this.#leases.delete(waiting.request.id);
     waiting.unlisten?.();
     if (this.size > 0) return true;
     this.#options.clock.clearInterval(this.#timer);

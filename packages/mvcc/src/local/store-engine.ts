@@ -104,6 +104,7 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     this.#queue = new WriteQueue({
       ...parts,
       whyRefuse: (request) => this.#whyLevelCapped(request) ?? this.#log.whyRefuse() ?? whyRefuseWrite(this, request),
+      paced: () => this.proposer.open > 0 && this.proposer.whyFull() === undefined,
       take: (request, control) => this.proposer.write(request, control),
     });
     const maintenance = (this.#maintenance = new Maintenance(this, parts.history, parts.logger, parts.memory));

@@ -42,7 +42,7 @@ export function whyNoSpace({ machine, log }: DiskUsers): CoterieError | undefine
   return log.outOfSpace ? noSpaceError('the disk has no space for the next segment of the log') : machine.noSpace;
 }
 
-/** Whether the store or the log cannot keep up. No command enters the log then, local or forwarded. */
+/** Whether the store or the log cannot keep up. Local writes wait then, and so do the bursts of others. */
 export function isBehind({ machine, log }: WritePath): boolean {
   return machine.overloaded || log.outOfSpace || (log.backlogBytes ?? 0) > logBacklogBytesMax;
 }

@@ -173,6 +173,7 @@ export class Replica implements MaintenanceHost {
         const full = isUrgent(request) ? overloaded : isHalfFull(this, queuedBytes, parts.options.queueBytes);
         return whyBehind(this, full) ?? whyRefuseWrite(this, request);
       },
+      paced: () => this.proposer.open > 0 && this.proposer.whyFull() === undefined,
       take: (request, control) => this.proposer.write(request, control),
     });
   }
