@@ -61,5 +61,6 @@ async function measure(to: string): Promise<Figures> {
 }
 
 if (task === 'fill') await fill(Number(argument));
+else if (task === 'settle') await sleep(15_000);
 else console.log(JSON.stringify(await measure(argument)));
 await peer.close();

@@ -32,6 +32,8 @@ export const backupSuite: Suite = {
       promisify(execFile)(process.execPath, [program, path.join(folder, 'backed-up'), ...args], { env, signal });
     const mebibytes = quick ? 64 : 1024;
     await member('fill', String(mebibytes));
+    // The first start replays the log and checkpoints. The memory that this frees would hide what a backup adds.
+    await member('settle');
     const rows: (MicroRow & Figures)[] = [];
     const lines = [[`${mebibytes} MiB to`, 's', 'MiB before', 'MiB added', 'with mapped files', 'longest stall, ms']];
     for (const name of cases.filter((each) => chosen?.has(each) !== false)) {
