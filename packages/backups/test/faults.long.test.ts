@@ -12,3 +12,7 @@ test.skipIf(lacks('signals', 'openFileRemoval')).each(kinds)(
   },
   240_000,
 );
+
+test.skipIf(lacks('openFileRemoval'))('s3 in parts: any call may fail or stall', { timeout: 240_000 }, async () => {
+  expect(await sweep(fresh(), 's3 in parts', ['fail', 'fail afterwards', 'stall', 'lie'])).toBeGreaterThan(12);
+});
