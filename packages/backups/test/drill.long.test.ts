@@ -60,7 +60,8 @@ function start(machine: string, line: string, more: object = {}): void {
   const cwd = path.join(root, machine);
   fs.mkdirSync(cwd, { recursive: true });
   const child = spawn('sh', ['-c', `exec ${withCoterie(line)}`], { cwd, env: { ...env, ...more } });
-  for (const output of [child.stdout, child.stderr]) output.on('data', (text) => (log += `${machine}: ${text}`));
+  for (const output of [child.stdout, child.stderr])
+    output.on('data', (text) => (log += `${machine}: ${String(text)}`));
   running.set(machine, child);
 }
 

@@ -3,6 +3,7 @@ import fs from 'node:fs';
 import promises from 'node:fs/promises';
 import path from 'node:path';
 import { buffer } from 'node:stream/consumers';
+import { ReadableStream } from 'node:stream/web';
 
 process.env['AWS_EC2_METADATA_DISABLED'] = 'true';
 
