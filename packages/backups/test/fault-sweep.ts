@@ -83,6 +83,8 @@ class Model {
 class Injector {
   readonly clock = new ManualClock();
   calls: string[] = [];
+  /** How long each call takes on `clock`. */
+  callMs = 0;
   resume: (() => void) | undefined;
   #numbered = numbering();
   #armed: readonly [] | readonly [string, Fault] = [];
@@ -94,6 +96,7 @@ class Injector {
   readonly gate: Gate = async (label, call) => {
     const [target, fault] = this.#armed;
     this.calls.push(this.#numbered(label));
+    this.clock.advance(this.callMs);
     if (this.calls.at(-1) !== target) return call();
     if (fault === 'stall') {
       setImmediate(() => this.clock.advance(3_600_000));
@@ -129,7 +132,10 @@ export async function sweep(root: string, kind: Kind, faults: readonly Fault[]):
   const backups = await startBackups(peer.peer!, plan, injector.clock);
   const files = interceptFiles(root, injector.gate);
   onTestFinished(files.restore);
+  // Slow calls are no stall, however many a step makes. This run is first, because each stall raises the limit.
+  injector.callMs = 8_000;
   await backups.run();
+  injector.callMs = 0;
   injector.arm();
   let good = await backups.run();
 
@@ -141,6 +147,7 @@ export async function sweep(root: string, kind: Kind, faults: readonly Fault[]):
       : backups.run().catch((error: unknown) => void expect(error).toBeInstanceOf(CoterieError)));
     if (fault !== 'kill') expect(injector.calls).toContain(target);
     injector.arm();
+    expect(files.renamedUnsynced(), 'backups that a power loss could truncate').toEqual([]);
     const listed = await model.checkListed('restore');
     const { lastMs } = JSON.parse((await peer.get('~recipes/backups/status'))!.value);
     expect(

@@ -21,16 +21,24 @@ export function interceptFiles(root, gate) {
   const [patched, real] = /** @type {any[]} */ ([promises, { ...promises }]);
   /** @type {import('node:fs/promises').FileHandle[]} */
   const handles = [];
+  const [unsynced, renamedUnsynced] = [new Set(), new Set()];
   for (const method of ['open', 'mkdir', 'readdir', 'rename', 'rm', 'unlink']) {
     patched[method] = async (/** @type {unknown[]} */ ...args) => {
       const [place] = path.relative(root, String(args[0])).split(path.sep);
       if (place !== 'tmp' && place !== 'stored') return real[method](...args);
+      if (method === 'rename' && unsynced.has(args[0])) renamedUnsynced.add(args[1]);
       const result = await gate(`${place} ${method}`, () => real[method](...args));
       if (method !== 'open') return result;
       handles.push(result);
       for (const name of ['writeFile', 'read', 'sync', 'close']) {
         const call = result[name].bind(result);
-        result[name] = (/** @type {unknown[]} */ ...rest) => gate(`${place} ${name}`, () => call(...rest));
+        result[name] = (/** @type {unknown[]} */ ...rest) =>
+          gate(`${place} ${name}`, async () => {
+            if (name === 'writeFile') unsynced.add(args[0]);
+            const returned = await call(...rest);
+            if (name === 'sync') unsynced.delete(args[0]);
+            return returned;
+          });
       }
       return result;
     };
@@ -40,6 +48,7 @@ export function interceptFiles(root, gate) {
   env['TMPDIR'] = env['TEMP'] = path.join(root, 'tmp');
   return {
     openFiles: () => handles.filter(({ fd }) => fd !== -1).length,
+    renamedUnsynced: () => [...renamedUnsynced],
     restore() {
       Object.assign(env, before);
       for (const method of ['open', 'mkdir', 'readdir', 'rename', 'rm', 'unlink']) patched[method] = real[method];
