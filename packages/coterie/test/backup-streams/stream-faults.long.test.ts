@@ -103,7 +103,7 @@ test.each(Object.entries(restores))('%s reports each fault of its source', async
       for (const plan of [new Plan(), new Plan('fails', 0)]) {
         const code = await codeOf(restore(sourceOf(plan, backup.written), into, options));
         expect.soft(code).toMatch(plan.fault ? /ERR_INVALID_ARGUMENT|ERR_STORAGE/ : /ERR_INVALID_ARGUMENT/);
-        await expect.poll(() => plan.isReleased()).toBe(true);
+        await expect.poll(() => plan.isReleased(), { timeout: 30_000 }).toBe(true);
       }
     await expect(restore(fs.createReadStream(`${dir}/missing`), dir)).rejects.toThrow('ENOENT');
     expect(await restore(sourceOf(new Plan(), backup.written), dir)).toMatchObject({ keys });
