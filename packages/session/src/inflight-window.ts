@@ -156,7 +156,9 @@ export class InflightWindow {
     const batch: Uint8Array[] = [];
     let bytes = 0;
     const end = this.sendLimit();
-    for (let at = first; at < end && batch.length < submitCommands && bytes < submitBytes; at++) {
+    // A window in one message would leave each link idle while the message crosses the next.
+    const bytesMax = Math.min(submitBytes, this.#pacer.limitBytes / 4);
+    for (let at = first; at < end && batch.length < submitCommands && bytes < bytesMax; at++) {
       const command = this.at(at).substitute ?? this.at(at).bytes;
       batch.push(command);
       bytes += command.length;

@@ -19,3 +19,7 @@ it.each([
   const { problems } = await runSeed(1, { capacities: { members, clients, ...load } });
   expect(problems).toEqual([]);
 });
+
+it('a writer whose own link is the slowest uses both of its directions', async () => {
+  expect((await runSeed(1007, { capacities: {} })).problems).toEqual([]);
+});

@@ -67,10 +67,10 @@ describe('a turn', () => {
     const entries = (bytes: number) => [{ term: 1, index: 1, kind: 'normal' as const, data: new Uint8Array(bytes) }];
     const propose = (bytes: number) =>
       ({ type: 'propose', group: 0, from: 1, to: 2, term: 1, entries: entries(bytes) }) as const;
-    a.transport.send(2, [propose(200_000), propose(200_000), propose(400_000), beat(1, 2, 1), propose(200_000)]);
+    a.transport.send(2, [propose(40_000), propose(40_000), propose(400_000), beat(1, 2, 1), propose(40_000)]);
     a.transport.sendBytes(2, new Uint8Array(400_000));
-    a.transport.sendBytes(2, new Uint8Array(200_000));
-    a.transport.sendBytes(2, new Uint8Array(200_000));
+    a.transport.sendBytes(2, new Uint8Array(40_000));
+    a.transport.sendBytes(2, new Uint8Array(40_000));
     await until('what fits arrives', () => b.bytes.length === 2);
     expect(b.batches).toEqual([1, 2, 1]);
     expect(b.beats).toEqual([1]);

@@ -108,7 +108,7 @@ export class LagLimit {
     this.#roomBytes = this.entryBytes = Infinity;
     core.visitProgress((id, state, match) => {
       if (state !== 'replicate') return;
-      const times = { spanMs: lagMs, advancedMs: nowMs, idleMs: nowMs, slowedMs: 0, usedMs: -Infinity };
+      const times = { spanMs: lagMs, advancedMs: nowMs, idleMs: nowMs, slowedMs: 0, usedMs: nowMs };
       const member: Member = known.get(id) ?? { match, rate: 0, awaited: false, heardTick: this.#tick, ...times };
       this.#members.set(id, member);
       const backlog = core.bytesBetween(match, core.lastIndex);
@@ -126,7 +126,7 @@ export class LagLimit {
   }
 
   #mayDelay(id: NodeId, { heardTick, advancedMs, slowedMs, usedMs }: Member, nowMs: number): boolean {
-    if (this.#tick - heardTick > silentShare * electionTicks(this.#parts.options)) return false;
+    if (this.#tick - heardTick > Math.max(3, silentShare * electionTicks(this.#parts.options))) return false;
     if (nowMs - advancedMs > stalledMs || slowedMs > slowedMsMax.awaited) return false;
     return nowMs - usedMs < inUseMs || !this.#core.conf.learners.includes(id);
   }

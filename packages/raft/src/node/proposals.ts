@@ -8,12 +8,12 @@ export interface BatchLimits {
 }
 
 /**
- * Bytes of commands in one forwarded list. With headers, it stays below the 1 MiB that every transport must carry.
+ * Bytes of commands in one forwarded list. On a slow link, the leader replicates one while the next arrives.
  *
  * The entry limits do not apply here. Small ones would split an iteration into one frame per entry and overflow the
  * link. Dropped commands wait for their session to resend them, so only a few would pass per election timeout.
  */
-const forwardedBytesMax = (1 << 20) - 4096;
+const forwardedBytesMax = 64 * 1024;
 
 /**
  * Local and forwarded commands that wait for the end of the event-loop iteration, in order of arrival.

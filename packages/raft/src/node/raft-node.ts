@@ -15,6 +15,8 @@ import { TurnLoop } from './turn-loop.js';
 
 /** The number of entries sampled to estimate the size of others. */
 const sampledEntries = 16;
+/** A member's responses may wait behind a series of forwarded frames of this size. An election hint is smaller. */
+const bulkBytes = 1024;
 
 /** The result of asking a {@link RaftNode} for a membership change. `closed` means that the member has stopped. */
 export type ChangeResult = ProposeResult | { readonly ok: false; readonly reason: 'closed'; readonly leader?: never };
@@ -54,6 +56,7 @@ export class RaftNode {
    */
   receiveForwarded(bytes: Uint8Array, from: NodeId = 0): void {
     this.#loop.intake.heard(from, true);
+    if (this.isLeader && bytes.length >= bulkBytes) this.arriving?.(from);
     const hint = decodeHint(bytes);
     if (hint !== undefined) this.#loop.event(() => this.#loop.hints.take(hint));
     else if (!this.#loop.stopped) this.#loop.intake.receiveForwarded(bytes);

@@ -106,7 +106,7 @@ describe('the driver of a member', () => {
     expect(follower.machine.commands.slice(6)).toEqual(['c']);
   });
 
-  it('forwards no more than 1 MiB in one frame, and a larger command in one of its own', () => {
+  it('forwards no more than 64 KiB in one frame, and a larger command in one of its own', () => {
     const world = new DriverWorld(3, 2, { options: { entryBytes: 16 << 20 } });
     const leader = world.leader();
     world.run(500);
@@ -118,13 +118,13 @@ describe('the driver of a member', () => {
       sent.push(bytes.length);
       send(to, bytes);
     };
-    const sizes = [400 << 10, 400 << 10, 400 << 10, 2 << 20, 1];
+    const sizes = [25 << 10, 25 << 10, 25 << 10, 2 << 20, 1];
     expect(follower.node.submit(sizes.map((size) => new Uint8Array(size).fill(97)))).toEqual({ ok: true });
     world.run(5000);
     expect(follower.machine.commands.map((each) => each.length)).toEqual(sizes);
     const overhead = 4;
     expect(sent).toEqual(
-      [[400 << 10, 400 << 10], [400 << 10], [2 << 20], [1]].map((list) =>
+      [[25 << 10, 25 << 10], [25 << 10], [2 << 20], [1]].map((list) =>
         list.reduce((sum, size) => sum + overhead + size, overhead),
       ),
     );

@@ -27,6 +27,7 @@ const limits = {
   chunksInFlight: 4,
   dialRoundTrips: 3,
   arrivingMs: 20,
+  sharedBytes: 64 << 10,
 };
 const headerBytes = 40;
 
@@ -61,6 +62,10 @@ export class ShapedTransport implements Transport {
   send(to: NodeId, messages: readonly Message[]): void {
     const entries = messages.flatMap((message) => (message.type === 'append' ? message.entries : []));
     const bytes = entries.reduce((sum, { data }) => sum + data.length, headerBytes * messages.length);
+    if (bytes > limits.sharedBytes && messages.length > 1) {
+      for (const message of messages) this.send(to, [message]);
+      return;
+    }
     if (!this.#send(to, bytes, (handler) => handler.onMessages(this.#self.id, messages))) return;
     for (const { index, data } of entries) {
       const again = index <= (this.#sent.get(to) ?? 0);

@@ -13,7 +13,7 @@ type Listener = (message: unknown) => void;
 /** A frame is one MessagePack array of messages. This header type allows any length. */
 const array32 = 0xdd;
 /** Messages share a frame up to this size. A larger one is sent alone, without another copy. */
-const frameBytes = 1 << 20;
+const frameBytes = 64 << 10;
 const backlogBytesMax = 256 << 20;
 /** Paced messages wait while this many bytes of them are unsent. */
 const pacedBytesMax = 1 << 20;

@@ -6,6 +6,8 @@ type Run = { readonly messages: Message[]; bytes: number } | { readonly pieces: 
 
 /** Messages per frame, well below the receiver's limit. */
 const maxMessagesPerRun = 16_384;
+/** Items share a frame only up to this size, because none is delivered before the whole frame has arrived. */
+const sharedBytesMax = 64 * 1024;
 
 /**
  * Batches what one event-loop iteration sends to one peer.
@@ -70,6 +72,6 @@ export class Outbox {
   }
 
   #fits(run: Run, length: number, lengthMax: number, bytes: number): boolean {
-    return length < lengthMax && run.bytes + bytes <= this.#maxFrameBytes;
+    return length < lengthMax && run.bytes + bytes <= Math.min(sharedBytesMax, this.#maxFrameBytes);
   }
 }
