@@ -26,3 +26,25 @@ it('takes a disk for one that stands still when somebody waits for it, and not f
   writer.durable();
   expect(writer.stalled).toBe(false);
 });
+
+// A number appends a batch of so many KB.
+it.each([
+  ['grows with the size of a batch', [250], 2_000],
+  ['includes the batches before it', [250, 250, 'durable'], 3_000],
+  ['excludes those that are durable', [250, 'durable', 250], 2_000],
+  ['is never before that of the previous batch', [500, 'durable', 1], 3_000],
+  ['has a limit', [2_000], 4_000],
+] as const)('the deadline of a write %s', (_, steps, deadlineMs) => {
+  let now = 0;
+  const ignore = (): void => undefined;
+  const clock = { now: () => now } as never;
+  const writer = new LogWriter({ durableIndex: 0 } as never, { append: ignore } as never, clock, ignore, 1_000);
+  for (const [seq, step] of steps.entries()) {
+    if (step === 'durable') writer.durable();
+    else writer.append({ seq, entries: [{ ...entry, data: new Uint8Array(step * 1_000) }], mustSync: true }, ignore);
+  }
+  now = deadlineMs;
+  expect(writer.stalled).toBe(false);
+  now++;
+  expect(writer.stalled).toBe(true);
+});

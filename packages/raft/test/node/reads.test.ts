@@ -38,3 +38,21 @@ test('a read whose question or answer is lost is asked again', () => {
   world.until('all are served', () => served === 180);
   expect(served).toBe(180);
 });
+
+test('a late answer serves a read that was already asked again', () => {
+  const world = new DriverWorld(3, 14);
+  const leader = world.leader();
+  world.run(500);
+  const follower = world.members.find((member) => member !== leader)!;
+  const receive = follower.node.receive.bind(follower.node);
+  follower.node.receive = (messages) => {
+    for (const message of messages)
+      world.time.schedule(message.type === 'readIndexResponse' ? 2_500 : 0, () => receive([message]));
+  };
+  const results: unknown[] = [];
+  follower.node.read({ cancelled: false, settle: (error) => results.push(error) });
+  world.run(2_400);
+  expect(results).toEqual([]);
+  world.run(300);
+  expect(results).toEqual([undefined]);
+});
