@@ -21,7 +21,7 @@ export class ResendSchedule {
   #last = -Infinity;
   #before = -Infinity;
   #lastGap = 0;
-  /** A resend was asked for, and had to wait. */
+  /** A resend was asked for, and had to wait. Nothing has settled since. */
   #owed = false;
   /** When the resend for a gap is repeated, unless the gap is filled first. */
   #gapRetryAt = Infinity;
@@ -89,6 +89,7 @@ export class ResendSchedule {
 
   /** The sequences of a new session begin at 1. */
   sessionOpened(): void {
+    this.#owed = false;
     this.#lastGap = 0;
   }
 
@@ -110,6 +111,7 @@ export class ResendSchedule {
   }
 
   settled(sequence: number): void {
+    this.#owed = false;
     if (sequence >= this.#lastGap) this.#gapRetryAt = Infinity;
   }
 

@@ -127,8 +127,6 @@ it('does not resend bulk writes on a link that stays slow', () =>
     await second.burst(1);
     const receive = leader.node.receiveForwarded.bind(leader.node);
     leader.node.receiveForwarded = (bytes) => void world.time.schedule(3_500, () => receive(bytes));
-    await second.kv.put('small', 'v');
-    await world.sleep(1_000);
     expect(await second.burst(2)).toBeGreaterThan(3_500);
     expect(world.traffic.again).toBeLessThan(value.length);
   }));
