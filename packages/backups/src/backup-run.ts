@@ -1,8 +1,10 @@
 import { readBackup, type BackupHeader } from '@coterie/mvcc';
 import type { Peer } from '@coterie/peer';
+import type { BackupStatus } from '@coterie/peer/parts';
 import { addAbortSignal, PassThrough, Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { expired, isAbandoned, listBackups, nameOf, parseName, type StoredBackup } from './catalog.js';
+import type { DiskQueue } from './disk-queue.js';
 import type { BackupPlan } from './options.js';
 import { TemporaryFile } from './temporary-file.js';
 import type { Step } from './watchdog.js';
@@ -10,6 +12,11 @@ import type { Step } from './watchdog.js';
 /** What one run works with. */
 export interface Run extends BackupPlan {
   readonly peer: Pick<Peer, 'backup'>;
+  readonly temporaryDisk: DiskQueue;
+  /** The status when the run began. */
+  readonly status: BackupStatus;
+  /** Changes these fields of the stored status. */
+  readonly record: (fields: BackupStatus) => Promise<unknown>;
   /** Runs a step under the watchdog and the run's signal. */
   readonly step: <T>(what: string, step: (step: Step) => Promise<T>) => Promise<T>;
   /** Reports a failure that does not affect the new backup. */
@@ -19,8 +26,9 @@ export interface Run extends BackupPlan {
 /** Resolves when a verified backup is stored. */
 export async function takeBackup(run: Run): Promise<StoredBackup> {
   const { step, destination } = run;
-  using file = new TemporaryFile();
-  const name = await step('writing the backup to TMPDIR', (control) => write(run, file, control));
+  using file = new TemporaryFile(run.temporaryDisk);
+  const nameIn = await step('writing the backup to TMPDIR', (control) => write(run, file, control));
+  const name = await claimName(run, nameIn);
   const backup = { ...parseName(name)!, address: destination.prefix + name };
   // First, because they may have filled the destination.
   await step('deleting unfinished uploads', async ({ signal }) =>
@@ -30,8 +38,29 @@ export async function takeBackup(run: Run): Promise<StoredBackup> {
   return backup;
 }
 
-/** @returns the backup's name, which comes from the verified bytes alone */
-async function write({ peer, encrypt }: Run, file: TemporaryFile, { signal, progress }: Step): Promise<string> {
+type NameIn = (branch: number | undefined) => string;
+
+/**
+ * The store records each backup before its upload. A later one of the same history at the destination therefore shows
+ * that the store was rolled back, whatever the clocks say. It then continues as a branch, which is another history.
+ */
+async function claimName({ step, destination, status, record }: Run, nameIn: NameIn): Promise<string> {
+  const { history, revision, wallMs } = parseName(nameIn(status.branch))!;
+  const listed = await step('listing the backups', ({ signal }) => listBackups(destination, signal).catch(noneYet));
+  const isRolledBack = listed.some((each) => each.history === history && each.revision > (status.revision ?? 0));
+  const branch = isRolledBack ? wallMs : status.branch;
+  await record({ revision, branch });
+  return nameIn(branch);
+}
+
+/** The first upload creates the directory. */
+function noneYet(error: unknown): StoredBackup[] {
+  if ((error as NodeJS.ErrnoException | undefined)?.code !== 'ENOENT') throw error;
+  return [];
+}
+
+/** @returns the backup's name in a branch. The rest of it comes from the verified bytes alone */
+async function write({ peer, encrypt }: Run, file: TemporaryFile, { signal, progress }: Step): Promise<NameIn> {
   // In object mode, waiting chunks are not copied into one.
   const source = endingWith(signal, new PassThrough({ objectMode: true, highWaterMark: 1 }));
   const unverified: Uint8Array[] = [];
@@ -50,15 +79,16 @@ async function write({ peer, encrypt }: Run, file: TemporaryFile, { signal, prog
       yield* unverified.splice(0);
     }
   }
-  await Promise.all([peer.backup(source, { signal }), file.write(encrypt?.(verified()) ?? verified(), progress)]);
-  return nameOf(header!, keys, encrypt !== undefined);
+  const chunks = encrypt?.(verified()) ?? verified();
+  await Promise.all([peer.backup(source, { signal }), file.write(chunks, progress, signal)]);
+  return (branch) => nameOf(header!, keys, encrypt !== undefined, branch);
 }
 
 async function upload({ step, destination }: Run, file: TemporaryFile, { name, address }: StoredBackup): Promise<void> {
   const { files, needsReadBack } = destination;
   try {
     await step(`storing ${address}`, ({ signal, progress }) => {
-      const data = Readable.from(file.checked(file.read(), progress), { objectMode: false });
+      const data = Readable.from(file.checked(file.read(signal), progress), { objectMode: false });
       return files.put(name, endingWith(signal, data), { signal, bytes: file.bytes });
     });
     if (!needsReadBack) return;

@@ -7,7 +7,7 @@ export interface StoredBackup {
   readonly name: string;
   /** What `coterie verify` and `coterie restore` take. With the application's own destination, it is the name. */
   readonly address: string;
-  /** The cluster's id and a random number. Each bootstrap, restore and forced recovery begins a new history. */
+  /** The cluster's id and a random number. Each bootstrap, restore, forced recovery and rollback begins a history. */
   readonly history: string;
   /** When the data was read, in ms since the Unix epoch. */
   readonly wallMs: number;
@@ -28,8 +28,9 @@ const dayMs = 86_400_000;
 const namePattern = /^([\w.-]+)_(\d{4}-\d\d-\d\dT\d\d)-(\d\d)-(\d\d\.\d{3}Z)_r(\d{1,16})_k(\d{1,16})\.backup(\.age)?$/;
 
 /** Such as `shop-81723_2026-05-01T03-00-00.012Z_r5120_k300.backup.age`. Windows allows no colon. */
-export function nameOf({ clusterId, uid, wallMs, revision }: BackupHeader, keys: number, encrypted: boolean): string {
-  const history = `${clusterId || 'store'}-${uid}`.replace(/[^\w.-]/g, '-');
+export function nameOf(header: BackupHeader, keys: number, encrypted: boolean, branch?: number): string {
+  const { clusterId, uid, wallMs, revision } = header;
+  const history = `${clusterId || 'store'}-${uid}${branch === undefined ? '' : `.${branch}`}`.replace(/[^\w.-]/g, '-');
   const time = new Date(wallMs).toISOString().replaceAll(':', '-');
   return `${history}_${time}_r${revision}_k${keys}.backup${encrypted ? '.age' : ''}`;
 }

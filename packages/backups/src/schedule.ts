@@ -1,5 +1,5 @@
-import { CoterieError, hasCode } from '@coterie/errors';
-import { onceAborted, type AnyKv, type CallOptions, type Closable, type Kv } from '@coterie/kv';
+import { CoterieError, hasCode, invalid } from '@coterie/errors';
+import { onceAborted, placeOf, type AnyKv, type CallOptions, type Closable, type Kv } from '@coterie/kv';
 import type { Peer } from '@coterie/peer';
 import { backupStatusKey, type BackupStatus } from '@coterie/peer/parts';
 import { createCron, createLocks, type CronJob, type RecipeClock } from '@coterie/recipes';
@@ -7,6 +7,7 @@ import { callOptions, checkObject, loggerOf, sleep, TaskScope, waitLimits, withi
 import { Backoff, inRootContext, SystemClock, systemRandom, wallNow } from '@coterie/system';
 import { prune, takeBackup, type Run } from './backup-run.js';
 import type { StoredBackup } from './catalog.js';
+import { diskQueue } from './disk-queue.js';
 import { planBackups, type BackupPlan, type ScheduleBackupsOptions } from './options.js';
 import { Watchdog } from './watchdog.js';
 
@@ -29,12 +30,16 @@ const retryMsMax = 600_000;
 /** How long after a failure any process may retry. It is below `retryMsMax`, so that others get their chance. */
 const standInMs = 120_000;
 
+const shared = globalThis as Record<symbol, WeakMap<object, Schedule | undefined> | undefined>;
+/** The newest schedule of each store. Hot reload may load this module again, so this is global. */
+const schedules = (shared[Symbol.for('coterie.backups')] ??= new WeakMap<object, Schedule | undefined>());
+
 /**
  * Backs up the cluster on a schedule. Call it in every process: one of them executes each run. A missed run is made up,
  * and a failed one is reported as a warning and retried.
  *
  * @param peer a peer or a shared peer
- * @throws CoterieError ERR_INVALID_ARGUMENT, also for a missing library; the errors of any write
+ * @throws CoterieError ERR_INVALID_ARGUMENT, also for a missing library or another `to`; the errors of any write
  */
 export async function scheduleBackups(
   peer: AnyKv & Pick<Peer, 'backup'>,
@@ -48,7 +53,15 @@ export async function scheduleBackups(
 export async function startBackups(peer: Source, plan: BackupPlan, clock?: RecipeClock): Promise<Backups> {
   const idleClock = new SystemClock();
   idleClock.unref();
-  return new Schedule(peer, plan, clock ?? idleClock).start();
+  const { store } = placeOf(peer);
+  const [earlier, schedule] = [schedules.get(store), new Schedule(peer, plan, clock ?? idleClock)];
+  if (earlier?.conflictsWith(plan) === true)
+    throw invalid('to', 'differs from that of the open backups: a cluster has one schedule, so close that one first');
+  schedules.set(store, schedule);
+  return schedule.start().catch((error: unknown) => {
+    schedules.set(store, earlier);
+    throw error;
+  });
 }
 
 const statusIn = (kv: AnyKv): Kv<string, BackupStatus> =>
@@ -60,6 +73,7 @@ class Schedule implements Backups {
   readonly #clock: RecipeClock;
   readonly #watchdog: Watchdog;
   readonly #scope = new TaskScope();
+  readonly #temporaryDisk = diskQueue();
   #job: CronJob | undefined;
 
   constructor(peer: Source, plan: BackupPlan, clock: RecipeClock) {
@@ -86,6 +100,11 @@ class Schedule implements Backups {
     return this;
   }
 
+  /** The application's own destinations count as equal, because a hot reload creates another object. */
+  conflictsWith({ destination }: BackupPlan): boolean {
+    return !this.#scope.closed && destination.prefix !== this.#plan.destination.prefix;
+  }
+
   async run(opts?: CallOptions): Promise<StoredBackup> {
     const limits = waitLimits(callOptions(opts));
     const abort = new AbortController();
@@ -107,15 +126,17 @@ class Schedule implements Backups {
     const isNeeded = ({ lastMs = 0 }: BackupStatus): boolean => lastMs < scheduledMs || lastMs > wallNow();
     while (!(await this.#tryIf(isNeeded, signal))) {
       await sleep(backoff.next(), this.#clock, signal);
+      // Cron repeats a lost run however it ends, and would report an exception as the application's.
+      if (hasCode(signal.reason, 'ERR_LOCK_LOST')) return;
       signal.throwIfAborted();
     }
   }
 
-  /** Retries a run that keeps failing in another process, because the fault may be that host's alone. */
+  /** Takes over a run that keeps failing, perhaps on one host alone, or that cron dropped with an older schedule. */
   async #standBy(): Promise<void> {
     const { signal } = this.#scope;
     const isNeeded = (status: BackupStatus): boolean =>
-      isOverdue(status) && wallNow() - (status.failedMs ?? Infinity) > standInMs;
+      isOverdue(status) && wallNow() - (status.failedMs ?? status.dueMs!) > standInMs;
     for (;;) {
       await sleep(standInMs + systemRandom.nextInt(standInMs), this.#clock, signal);
       // A hot reload closes only the job.
@@ -166,15 +187,17 @@ class Schedule implements Backups {
     const run: Run = {
       ...this.#plan,
       peer: this.#peer,
+      temporaryDisk: this.#temporaryDisk,
+      status: await this.#status(),
+      record: (fields) => fenced.update(backupStatusKey, (status) => ({ ...status, ...fields }), { signal }),
       step: (what, step) => this.#watchdog.run(what, signal, step),
       cleanupFailed: (error) => this.#warn('old files remain at the destination of the backups', error, signal),
     };
     const backup = await takeBackup(run).catch(async (error: unknown) => {
-      const failed = (status?: BackupStatus): BackupStatus => ({ ...status, failedMs: wallNow() });
-      await fenced.update(backupStatusKey, failed, { signal }).catch(() => undefined);
+      await run.record({ failedMs: wallNow() }).catch(() => undefined);
       throw error;
     });
-    await fenced.put(backupStatusKey, { lastMs: backup.wallMs, dueMs: this.#plan.next(backup.wallMs) }, { signal });
+    await run.record({ lastMs: backup.wallMs, dueMs: this.#plan.next(backup.wallMs), failedMs: undefined });
     await prune(run, backup).catch(run.cleanupFailed);
     return backup;
   }

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto';
 import fs, { type FileHandle } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { DiskQueue } from './disk-queue.js';
 
 const readBytes = 64 * 1024;
 
@@ -14,22 +15,27 @@ const readBytes = 64 * 1024;
 export class TemporaryFile {
   bytes = 0;
   readonly #hash = createHash('sha256');
-  readonly #file: Promise<FileHandle> = openUnnamed();
+  readonly #queue: DiskQueue;
+  #file: FileHandle | undefined;
 
-  async write(chunks: AsyncIterable<Uint8Array>, progress: () => void): Promise<void> {
-    const file = await this.#file;
+  constructor(queue: DiskQueue) {
+    this.#queue = queue;
+  }
+
+  async write(chunks: AsyncIterable<Uint8Array>, progress: () => void, signal: AbortSignal): Promise<void> {
+    const file = await this.#queue(async () => (this.#file = await openUnnamed()), signal);
     for await (const chunk of chunks) {
-      await file.writeFile(chunk);
+      await this.#queue(() => file.writeFile(chunk), signal);
       this.#hash.update(chunk);
       this.bytes += chunk.length;
       progress();
     }
   }
 
-  async *read(): AsyncGenerator<Uint8Array> {
-    const file = await this.#file;
+  async *read(signal: AbortSignal): AsyncGenerator<Uint8Array> {
     for (let at = 0; at < this.bytes;) {
-      const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(readBytes), 0, readBytes, at);
+      const into = Buffer.allocUnsafe(readBytes);
+      const { buffer, bytesRead } = await this.#queue(() => this.#file!.read(into, 0, readBytes, at), signal);
       if (bytesRead === 0) return;
       at += bytesRead;
       yield buffer.subarray(0, bytesRead);
@@ -51,7 +57,7 @@ export class TemporaryFile {
 
   /** Does not wait, because a disk that hangs must not keep the next run from starting. */
   [Symbol.dispose](): void {
-    this.#file.then((file) => file.close()).catch(() => undefined);
+    this.#queue(async () => this.#file?.close()).catch(() => undefined);
   }
 }
 

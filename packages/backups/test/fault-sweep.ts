@@ -8,7 +8,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
-import { expect, onTestFinished } from 'vitest';
+import { expect, onTestFinished, vi } from 'vitest';
 import { parseName, planBackups, startBackups } from '../src/parts.js';
 import { interceptFiles, numbering, optionsOf, type Gate, type Kind } from './faulty-world.mjs';
 import { ManualClock } from './manual-clock.js';
@@ -139,6 +139,17 @@ export async function sweep(root: string, kind: Kind, faults: readonly Fault[]):
   injector.arm();
   let good = await backups.run();
 
+  /** A stalled file system call keeps one of libuv's four threads, so no other call may join it. */
+  async function retryOnStalledDisk(target: string): Promise<void> {
+    // No run waits for this call, so only the next one finds that it has stalled.
+    const ticks = target.startsWith('tmp close') ? setInterval(() => injector.clock.advance(3_600_000), 5) : undefined;
+    await expect(backups.run().finally(() => clearInterval(ticks))).rejects.toBeInstanceOf(CoterieError);
+    await expect(backups.run()).rejects.toThrow('has not returned');
+    expect(injector.calls.filter((call) => call.startsWith(target.split(' ')[0]!))).toEqual([]);
+    injector.resume?.();
+    await vi.waitFor(() => backups.run(), { interval: 5, timeout: 20_000 });
+  }
+
   async function runCase(target: string, fault: Fault): Promise<void> {
     await model.put('case', `${fault} ${target}`);
     injector.arm(target, fault);
@@ -156,7 +167,8 @@ export async function sweep(root: string, kind: Kind, faults: readonly Fault[]):
     ).toContain(lastMs);
     if (fault !== 'kill') expect(lastMs).toBe((reported ?? good).wallMs);
 
-    good = await backups.run();
+    if (fault === 'stall' && /^(tmp|stored) /.test(target)) await retryOnStalledDisk(target);
+    else good = await backups.run();
     injector.resume?.();
     await expect.poll(files.openFiles, { interval: 5, timeout: 20_000 }).toBe(0);
     const leftovers = (): string[] => ['stored', 'tmp', 'uploads'].flatMap((folder) => model.files(folder));

@@ -167,6 +167,57 @@ test('a cluster that restarts empty evicts nothing', async () => {
   expect([...to.files.keys()]).toEqual(kept);
 });
 
+test.each([0, 1])('a disk that is rolled back to an image with %i backups evicts nothing', async (before) => {
+  const [to, dataDir, images] = [inMemory(), fresh(), [fresh(), fresh()]];
+  async function live(dir: string, writes: number, runs: number): Promise<string> {
+    await using peer = await openPeer({ ...member, dataDir: dir });
+    const backups = await scheduleBackups(peer, { to, schedule: rarely, keep: { last: 1 } });
+    for (let write = 0; write < writes; write++) await peer.put('time', 'passes');
+    for (let run = 0; run < runs; run++) await backups.run();
+    return [...to.files.keys()].at(-1)!;
+  }
+  await live(dataDir, 0, before);
+  for (const image of images) fs.cpSync(dataDir, image, { recursive: true });
+  // The first backup of one image is below the abandoned revision, and that of the other is above it.
+  const kept = [await live(dataDir, 3, 1), await live(images[0]!, 0, 3), await live(images[1]!, 20, 2)];
+  expect([...to.files.keys()]).toEqual(kept);
+  expect(new Set(kept.map((name) => name.split('_')[0])).size).toBe(3);
+});
+
+test('a reload may repeat the destination, but another one needs the first closed', async () => {
+  const [options, to] = [{ ...member, dataDir: fresh() }, fresh()];
+  await using peer = await openSharedPeer(options);
+  await using reloaded = await openSharedPeer(options);
+  await scheduleBackups(peer, { to, schedule: rarely });
+  await expect(scheduleBackups(reloaded, { to: fresh() })).rejects.toThrow('one schedule');
+  await (await scheduleBackups(reloaded, { to, schedule: rarely })).close();
+  const both = await Promise.allSettled([1, 2].map(() => scheduleBackups(peer, { to: fresh(), schedule: rarely })));
+  expect(both.map(({ status }) => status).sort()).toEqual(['fulfilled', 'rejected']);
+});
+
+test("a run that loses its session is repeated, and is not reported as the application's error", async () => {
+  const warned = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  onTestFinished(() => warned.mockRestore());
+  await using peer = await openPeer(member);
+  await missRun(peer);
+  const put = vi.fn().mockImplementationOnce(forever);
+  const to = inMemory(put);
+  await startBackups(peer, await planBackups({ to, schedule: rarely }), new ManualClock());
+  await expect.poll(() => put.mock.calls, eventually).toHaveLength(1);
+  for (const { id } of await peer.leases()) await (await peer.attachLease(id)).revoke();
+  await expect.poll(() => to.files.size, eventually).toBe(1);
+  expect(inspect(warned.mock.calls)).not.toContain('COTERIE_HANDLER');
+});
+
+test('a missed run is made up after a change of the schedule', async () => {
+  await using peer = await openPeer({ ...member, logger: false });
+  await missRun(peer);
+  const [to, clock] = [inMemory(), new ManualClock()];
+  await startBackups(peer, await planBackups({ to, schedule: '1 0 29 2 *' }), clock);
+  clock.advance(240_000);
+  await expect.poll(() => to.files.size, eventually).toBe(1);
+});
+
 test('a step may take any time while it progresses, and gets longer after a stall', async () => {
   const clock = new ManualClock();
   const watchdog = new Watchdog(clock);

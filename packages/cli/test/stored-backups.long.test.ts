@@ -43,6 +43,16 @@ test('a restore begins a history, and starts above every listed revision', async
   expect(JSON.parse((await coterie(...again, '--json')).out).revision).toBeGreaterThan(other.revision + 1e9);
 });
 
+test('older backups of a history do not raise the jump above that of a later restore from a copy', async () => {
+  const [dataDir, to, copy] = [fresh(), fresh(), fresh()];
+  const [older, newer] = [await backUp(dataDir, to), await backUp(dataDir, to)];
+  fs.renameSync(older.address, older.address.replace(/_\d{4}(?=-\d\d-\d\dT)/, '_2020'));
+  fs.copyFileSync(newer.address, copy);
+  const restore = async (file: string): Promise<number> =>
+    JSON.parse((await coterie('restore', file, '--data-dir', fresh(), '--json')).out).revision;
+  expect(await restore(newer.address)).toBeLessThan(await restore(copy));
+});
+
 test('an encrypted backup needs its identity, which no message quotes', async () => {
   const [identity, to, file] = [await generateIdentity(), fresh(), fresh()];
   const { address } = await backUp(fresh(), to, [await identityToRecipient(identity)]);

@@ -171,7 +171,7 @@ export class Hosting {
     const { peer } = this;
     if (peer === undefined || this.#locked()) return;
     this.peer = undefined;
-    const message = `the data directory ${this.#options.dataDir} was deleted or replaced while it was open`;
+    const message = `the data directory ${this.#options.dataDir} or its lock was deleted or replaced while it was open`;
     this.#failed(new CoterieError('ERR_STORAGE', { message }));
     void peer.close();
   }

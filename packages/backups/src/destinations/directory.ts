@@ -1,6 +1,7 @@
 import { retryWhileBusy, syncFile } from '@coterie/system';
 import fs from 'node:fs/promises';
 import { dirname, join, resolve, sep } from 'node:path';
+import { diskQueue } from '../disk-queue.js';
 import type { Destination } from './destination.js';
 
 const unfinished = '.partial';
@@ -8,22 +9,25 @@ const unfinished = '.partial';
 /** A directory, which is created at the first backup. */
 export function directoryDestination(path: string): Destination {
   const prefix = join(resolve(path), sep);
+  const queue = diskQueue();
   return {
     prefix,
     files: {
-      put: (name, data) => writeAtomically(prefix + name, data),
+      put: (name, data, { signal }) => queue(() => writeAtomically(prefix + name, data), signal),
       get: async (name) => (await fs.open(prefix + name)).createReadStream(),
-      list: () => fs.readdir(prefix),
-      delete: (name) => fs.rm(prefix + name, { force: true }),
+      list: ({ signal }) => queue(() => fs.readdir(prefix), signal),
+      delete: (name, { signal }) => queue(() => fs.rm(prefix + name, { force: true }), signal),
     },
-    async clearUploads(select) {
-      // The upload that follows creates a missing directory, and the listing after it reports an unreadable one.
-      for (const name of await fs.readdir(prefix).catch(() => [])) {
-        if (name.endsWith(unfinished) && select(name.slice(0, -unfinished.length)))
-          await fs.rm(prefix + name, { force: true });
-      }
-    },
+    clearUploads: (select, signal) => queue(() => clearUploads(prefix, select), signal),
   };
+}
+
+async function clearUploads(prefix: string, select: (name: string) => boolean): Promise<void> {
+  // The upload that follows creates a missing directory.
+  for (const name of await fs.readdir(prefix).catch(() => [])) {
+    if (name.endsWith(unfinished) && select(name.slice(0, -unfinished.length)))
+      await fs.rm(prefix + name, { force: true });
+  }
 }
 
 async function writeAtomically(path: string, data: AsyncIterable<Uint8Array>): Promise<void> {

@@ -44,10 +44,13 @@ async function readDestination(
   return { listed, open };
 }
 
+const newestOfEach = (listed: readonly StoredBackup[]): StoredBackup[] =>
+  listed.filter(({ history }, at) => history !== listed[at + 1]?.history);
+
 /** The newest history may be that of a cluster that restarted empty, so a person chooses among several. */
 export async function openLatest(to: string): Promise<Source> {
   const { listed, open } = await readDestination('--latest', to);
-  const newest = listed.filter(({ history }, at) => history !== listed[at + 1]?.history);
+  const newest = newestOfEach(listed);
   if (newest.length === 0) throw invalid('--latest', `found no backup in ${to}`);
   if (newest.length === 1) return open(newest[0]!.name);
   for (const backup of newest.sort((a, b) => a.wallMs - b.wallMs)) printError(columnsOf(backup).join('  '));
@@ -61,11 +64,11 @@ export async function openAddress(address: string): Promise<Source | undefined> 
   return (await readDestination('FILE', dirname(address))).open(basename(address));
 }
 
-/** Each listed history may have gone on since its backup. A restore starts where the highest one's restore would. */
+/** Each history may have gone on since its last backup. A restore starts where the highest one's restore would. */
 export function jumpAbove(listed: readonly StoredBackup[], header: BackupHeader, given: number | undefined): number {
   const reachOf = ({ revision, wallMs }: StoredBackup | BackupHeader): number =>
     revision + (given === undefined ? revisionJump(revision, undefined, wallNow() - wallMs) : 0);
-  const least = listed.reduce((highest, each) => Math.max(highest, reachOf(each)), reachOf(header)) - header.revision;
+  const least = Math.max(reachOf(header), ...newestOfEach(listed).map(reachOf)) - header.revision;
   if (given === undefined || given >= least) return given ?? least;
   throw invalid('--bump-revisions', `must be at least ${least}, because the destination has a later revision`);
 }

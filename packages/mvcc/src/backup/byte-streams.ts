@@ -6,6 +6,7 @@ import { clearTimeout, setTimeout, timeoutSignal } from '@coterie/system';
 
 /** How long the caller's stream may make no progress. */
 export const stallMs = 60_000;
+const closedEarly = 'the stream closed before the backup was complete';
 
 /** A stream that a backup is written to. */
 export type ByteSink = Writable | WritableStream<Uint8Array>;
@@ -122,7 +123,8 @@ export function checkSource(source: unknown): void {
 function writerOf(sink: unknown): SinkWriter {
   const given = sink as Partial<Writable & WritableStream<Uint8Array>> | null | undefined;
   if (typeof given?.getWriter === 'function') return webWriter(given as WritableStream<Uint8Array>);
-  if (typeof given?.write === 'function' && typeof given.end === 'function') return nodeWriter(given as Writable);
+  if ((['write', 'end', 'on'] as const).every((name) => typeof given?.[name] === 'function'))
+    return nodeWriter(given as Writable);
   throw invalid('to', 'must be a writable stream');
 }
 
@@ -144,14 +146,18 @@ function nodeWriter(sink: Writable): SinkWriter {
     fault ??= error;
     failed?.(error);
   };
+  // An object that only resembles a stream may emit no `finish`, so the callback of `end` completes it.
+  const isStream = typeof sink.writableFinished === 'boolean';
+  sink.on('error', onError);
   // A file can still fail when it closes. The listeners stay, so that no later error is unhandled.
   const complete = new Promise<void>((resolve) => {
-    finished(sink, { readable: false }, (error) => (error ? onError(error) : resolve()));
+    if (isStream) finished(sink, { readable: false }, (error) => (error ? onError(error) : resolve()));
+    else sink.on('close', () => onError(new Error(closedEarly)));
   });
   const step = (begin: (done: () => void) => void): Promise<void> =>
     new Promise((resolve, reject) => {
       // Node.js reports a destroyed stream as finished if it is ended before its `close` event.
-      if (sink.destroyed) fault ??= sink.errored ?? new Error('the stream closed before the backup was complete');
+      if (sink.destroyed) fault ??= sink.errored ?? new Error(closedEarly);
       if (fault !== undefined) {
         reject(fault);
         return;
@@ -170,11 +176,11 @@ function nodeWriter(sink: Writable): SinkWriter {
       }),
     end: () =>
       step((done) => {
-        sink.end((error?: Error | null) => error && onError(error));
+        sink.end((error?: Error | null) => (error ? onError(error) : isStream || done()));
         void complete.then(done);
       }),
     abort: (error) => {
-      sink.destroy(error);
+      (sink as Partial<Writable>).destroy?.(error);
     },
   };
 }

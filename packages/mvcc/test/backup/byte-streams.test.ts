@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
-import { readAll } from '../../src/backup/byte-streams.js';
+import { readAll, withSink } from '../../src/backup/byte-streams.js';
 
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;
@@ -17,4 +17,14 @@ test('a chunk that was read is not retained', async () => {
   collectGarbage();
   expect(chunks).toHaveLength(100);
   expect(chunks.filter((chunk) => chunk.deref() !== undefined).length).toBeLessThan(5);
+});
+
+test('a sink that is not a stream needs write, end and on, but emits no events', async () => {
+  const sink = { write: (_: unknown, done: () => void) => done(), end: (done: () => void) => done() };
+  const fill = (to: object): Promise<unknown> =>
+    withSink(to as never, (writer) => writer.write(new Uint8Array(1)).then(() => writer.end()));
+  await expect(fill(sink)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' });
+  await expect(fill({ ...sink, on: () => undefined })).resolves.toBeUndefined();
+  const write = (_: unknown, done: (error: Error) => void): void => done(new Error('full'));
+  await expect(fill({ ...sink, on: () => undefined, write })).rejects.toThrow('full');
 });

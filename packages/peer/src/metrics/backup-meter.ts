@@ -12,7 +12,11 @@ export interface BackupStatus {
   /** The first scheduled time that has no backup yet. */
   readonly dueMs?: number | undefined;
   /** When a run last failed, unless one has succeeded since. */
-  readonly failedMs?: number;
+  readonly failedMs?: number | undefined;
+  /** The revision of the last backup whose upload began. */
+  readonly revision?: number;
+  /** When a run last found that the store was rolled back. It is part of the names of the backups. */
+  readonly branch?: number | undefined;
 }
 
 /** If the store takes longer, a scrape gets the previous values. */

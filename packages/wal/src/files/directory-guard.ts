@@ -48,7 +48,7 @@ export class DirectoryGuard {
   }
 
   #gone(): Error {
-    const message = `the data directory ${this.dir} was deleted or replaced while it was open`;
+    const message = `the data directory ${this.dir} or its file lock/LOCK was deleted or replaced while it was open`;
     return new CoterieError('ERR_STORAGE', { message });
   }
 }
