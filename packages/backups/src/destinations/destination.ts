@@ -6,7 +6,7 @@ export interface BackupDestination {
   put(name: string, data: Readable, opts: { readonly signal: AbortSignal; readonly bytes: number }): Promise<unknown>;
   /** Reads a file, for example as a stream. */
   get(name: string, opts: { readonly signal: AbortSignal }): Promise<AsyncIterable<Uint8Array>>;
-  /** Returns all names, as they were passed to `put`. Names of other files are ignored. */
+  /** Returns all names, as they were passed to `put`, and none if the folder is missing. Other files are ignored. */
   list(opts: { readonly signal: AbortSignal }): Promise<Iterable<string>>;
   /** Deletes a file. */
   delete(name: string, opts: { readonly signal: AbortSignal }): Promise<unknown>;

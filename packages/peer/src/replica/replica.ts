@@ -1,6 +1,6 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import type { EngineStream } from '@coterie/kv';
-import { isUrgent, type MvccLimits } from '@coterie/kv/commands';
+import { isUrgent, type MvccLimits, type WriteRequest } from '@coterie/kv/commands';
 import {
   isBehind,
   isHalfFull,
@@ -166,13 +166,7 @@ export class Replica implements MaintenanceHost {
         new Promise<void>((resolve, reject) => {
           this.node.read({ cancelled: false, settle: (error) => (error === undefined ? resolve() : reject(error)) });
         }),
-      whyRefuse: (request) => {
-        const paused = parts.whyPaused();
-        if (paused !== undefined) return errorForCall(paused, 'not-applied');
-        const { overloaded, queuedBytes } = this.node;
-        const full = isUrgent(request) ? overloaded : isHalfFull(this, queuedBytes, parts.options.queueBytes);
-        return whyBehind(this, full) ?? whyRefuseWrite(this, request);
-      },
+      whyRefuse: (request) => this.#whyRefuse(request, parts.options.queueBytes),
       paced: () => this.proposer.open > 0 && this.proposer.whyFull() === undefined,
       take: (request, control) => this.proposer.write(request, control),
     });
@@ -202,6 +196,13 @@ export class Replica implements MaintenanceHost {
       await log.close();
       throw error;
     }
+  }
+
+  #whyRefuse(request: WriteRequest, queueBytes: number): CoterieError | undefined {
+    const paused = this.whyPaused();
+    if (paused !== undefined) return errorForCall(paused, 'not-applied');
+    const full = isUrgent(request) ? this.node.overloaded : isHalfFull(this, this.node.queuedBytes, queueBytes);
+    return whyBehind(this, full) ?? whyRefuseWrite(this, request);
   }
 
   /** Streams a backup of the current state. */

@@ -48,8 +48,8 @@ export interface NodeParts {
   /** Whether the log or state machine is overloaded. Local commands are refused, forwarded ones dropped. */
   readonly overloaded?: () => boolean;
   /**
-   * Whether they are behind for a moment, as until a checkpoint ends. A leader then keeps commands in its queue. Refused
-   * ones would cross the network again, and a lease could end while their sender backs off.
+   * Whether they are behind for a moment, as until a checkpoint ends. A leader then keeps commands in its queue.
+   * Refused ones would cross the network again, and a lease could end while their sender backs off.
    */
   readonly busy?: () => boolean;
   /** Detects resent commands while this member leads. Default: a leader accepts every copy. */
