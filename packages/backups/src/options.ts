@@ -54,7 +54,7 @@ export async function planBackups(opts: ScheduleBackupsOptions): Promise<BackupP
 }
 
 function retentionOf(keep: NonNullable<ScheduleBackupsOptions['keep']>): Retention {
-  if (!isPlainObject(keep as unknown) || Object.keys(keep).some((name) => name !== 'last' && name !== 'daily'))
+  if (!isPlainObject(keep) || Object.keys(keep).some((name) => name !== 'last' && name !== 'daily'))
     throw invalid('keep', 'must be an object with last, daily or both');
   if (keep.last === undefined && keep.daily === undefined) return { last: 24, daily: 30 };
   const { last = 1, daily = 0 } = keep;

@@ -137,7 +137,8 @@ describe.skipIf(lacks('shell', { minio: installed('minio'), age: installed('age'
       const written = await entriesOf(client);
       const stop = new AbortController();
       const load = (async () => {
-        for (let at = 0; !stop.signal.aborted; at++, await sleep(5)) {
+        for (let at = 0; !stop.signal.aborted; at++) {
+          await sleep(5);
           const entry = { key: `order/${String(at).padStart(6, '0')}`, value: `${at}` };
           written.push({ ...entry, modRevision: (await client.put(entry.key, entry.value)).revision });
         }

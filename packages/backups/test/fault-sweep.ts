@@ -155,7 +155,10 @@ export async function sweep(root: string, kind: Kind, faults: readonly Fault[]):
     injector.arm(target, fault);
     const reported = await (fault === 'kill'
       ? killRun(peer, { kind, root, target, member, encryptTo })
-      : backups.run().catch((error: unknown) => void expect(error).toBeInstanceOf(CoterieError)));
+      : backups.run().catch((error: unknown) => {
+          expect(error).toBeInstanceOf(CoterieError);
+          return undefined;
+        }));
     if (fault !== 'kill') expect(injector.calls).toContain(target);
     injector.arm();
     expect(files.renamedUnsynced(), 'backups that a power loss could truncate').toEqual([]);

@@ -28,7 +28,15 @@ test('a restore begins a history, and starts above every listed revision', async
       .split('\n')
       .map((line) => JSON.parse(line)),
   ).toEqual([older, newer]);
-  const restored = await coterie('restore', '--latest', to, '--data-dir', second, `--bump-revisions=${1e14}`, '--json');
+  const restored = await coterie(
+    'restore',
+    '--latest',
+    to,
+    '--data-dir',
+    second,
+    '--bump-revisions=100000000000000',
+    '--json',
+  );
   expect(JSON.parse(restored.out).backup.revision).toBe(newer.revision);
 
   const other = await backUp(second, to);

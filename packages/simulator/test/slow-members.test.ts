@@ -126,7 +126,7 @@ it('does not resend bulk writes on a link that stays slow', () =>
   simulate(async ({ world, leader, second }) => {
     await second.burst(1);
     const receive = leader.node.receiveForwarded.bind(leader.node);
-    leader.node.receiveForwarded = (bytes) => void world.time.schedule(3_500, () => receive(bytes));
+    leader.node.receiveForwarded = (bytes) => world.time.schedule(3_500, () => receive(bytes));
     expect(await second.burst(2)).toBeGreaterThan(3_500);
     expect(world.traffic.again).toBeLessThan(value.length);
   }));

@@ -73,7 +73,7 @@ export class End {
         }
       },
       onBytes: (_from, bytes) => void this.bytes.push(new Uint8Array(bytes)),
-      onArriving: () => void this.arrivals++,
+      onArriving: () => this.arrivals++,
       onSnapshot: (_from, meta, { signal }) => this.takeSnapshot?.(meta, signal) ?? Promise.reject(new Error('none')),
       onUnreachable: (id, reason) => void this.unreachable.push([id, reason]),
       ...(this.onLink === undefined ? {} : { onLink: this.onLink }),

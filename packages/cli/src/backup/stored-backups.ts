@@ -4,7 +4,7 @@ import { invalid } from '@coterie/errors';
 import { revisionJump, type BackupHeader } from '@coterie/mvcc';
 import { wallNow } from '@coterie/system';
 import { basename, dirname } from 'node:path';
-import type { Readable } from 'node:stream';
+import { Readable } from 'node:stream';
 import type { Command } from '../command.js';
 import { printError } from '../errors.js';
 
@@ -39,7 +39,7 @@ async function readDestination(
   const listed = await watchdog.run(`listing ${prefix}`, never, ({ signal }) => listBackups(destination, signal));
   const open = async (name: string): Promise<Source> => {
     const stream = await watchdog.run(`reading ${prefix}${name}`, never, ({ signal }) => files.get(name, { signal }));
-    return { file: prefix + name, stream: stream as Readable, listed };
+    return { file: prefix + name, stream: stream instanceof Readable ? stream : Readable.from(stream), listed };
   };
   return { listed, open };
 }

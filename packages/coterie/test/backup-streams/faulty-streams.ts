@@ -114,7 +114,7 @@ export const sources: Record<string, (plan: Plan, chunks: readonly Uint8Array[])
       start: (controller) => webCall(plan, 'open', () => controller.close()),
       pull: async (controller) => {
         await webCall(plan, 'read', () => (chunks = []));
-        if (chunks.length > 0) controller.enqueue(chunks.shift()!);
+        if (chunks.length > 0) controller.enqueue(chunks.shift());
         if (chunks.length === 0) controller.close();
       },
       cancel: () => release(plan),
