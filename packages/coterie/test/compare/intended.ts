@@ -32,6 +32,20 @@ const closingSingletons = /^createSingletons \/ all close \//;
 
 const table: Readonly<Record<string, readonly Row[]>> = {
   // 0.6.0
+  'A read whose request was lost is served by the next answer': [
+    // It returns before the second run.
+    [
+      both,
+      /^createCron: short runs \/ gap/,
+      /^callers$/,
+      /^\[{by: 'a', id: 'a@[^']*:01.000Z', ok: true[^}]*}\]( ×100)?$/,
+    ],
+    [both, /^CoterieModule \/ gap/, /^callers$/, /^{coterie: {status: 'up'}}( ×100)?$/],
+  ],
+  'on each of three voters, instead of two or three': [
+    // Two processes race for the key, so each gets other turns.
+    [v050, /^update: one key \/ all close \/ 100/, /^(callers|\w+ hook of b)$/, /^({changed: true[^}]*}(; |$))+$/],
+  ],
   'Once your function has started, an error has the outcome `unknown` instead of `not-applied`': [
     [both, /^createLocks: a long holder \/ outage/, /^end of run in a$/, 'ERR_LOCK_LOST/unknown'],
     [both, /^createLocks: mutexes/, /own.run\(\(\) => own.run/, 'rejects ERR_DEADLOCK/unknown'],
