@@ -224,7 +224,7 @@ const state = [
     place: ['store/ordered/snapshot-fence', 'SnapshotFence.read'],
     broken: () => () => () => undefined,
     why: 'batches do not wait for old reads, so LevelDB may part two versions of a key (google/leveldb #320)',
-    seed: 779,
+    seed: 79,
     world: practising([], { ...reading, checkpointBytes: 4 * kib, checkpointBatchBytes: 256 }),
   },
   {
@@ -237,7 +237,7 @@ const state = [
         return new CheckedCursor(range, unchecked, ...more);
       },
     why: 'a page of a range lacks the keys of a damaged block, and nobody says so (iterators of LevelDB)',
-    seed: 14,
+    seed: 79,
     // Nobody else looks for damage.
     world: practising(['block'], {
       simulatedMs: 12_000,
