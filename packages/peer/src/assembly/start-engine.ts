@@ -108,7 +108,7 @@ export async function startEngine(prepared: PreparedPeer, storage: PeerStorage):
   await engine.start();
   const stopped = engine.stopped(null, {});
   const watched = { status: () => engine.status, problems: engine.network.view.problems, stopped };
-  meter.watch(watched);
+  meter.watch!(watched);
   if (prepared.warns === true) warnOfLastingTrouble(watched, logger);
   const keepAlive = (on: boolean): void => {
     for (const each of holdsProcess(transport) ? [ownClock, transport] : [ownClock]) {

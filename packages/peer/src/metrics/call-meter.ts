@@ -15,7 +15,7 @@ export class CallMeter {
   readonly ranges = byConsistency();
   iterations = 0;
   /** Receives the error of each failed read and write before its caller does. */
-  onFailure: ((error: unknown) => void) | undefined;
+  onFailure?: (error: unknown) => void;
   #readFailures = 0;
   #applied = 0;
   /** By error code, of which there is a fixed set. */
