@@ -78,7 +78,9 @@ export class WindowPacer {
       const ceiling = Math.max(this.#startBytes, this.#limitBytes, round.bytes * Math.min(2, factor));
       // `factor` overestimates if the commands were nearly done when the round began. This is a lower bound.
       const provenBytes = (round.bytes * allowedMs) / Math.max(1, nowMs - this.#previousMs);
-      const grownBytes = Math.max(this.#limitBytes, round.bytes) * Math.min(2, factor);
+      // After a pause, the round has measured the whole time of its commands, which may exceed the window.
+      const measuredBytes = round.sinceMs === this.#first.sinceMs ? round.bytes : 0;
+      const grownBytes = Math.max(this.#limitBytes, measuredBytes) * Math.min(2, factor);
       if (factor >= 1) this.#setLimit(Math.max(provenBytes, Math.min(ceiling, grownBytes)));
       this.#afterLossBytes = Math.min(limitBytesMax, this.#afterLossBytes + bytesMin);
       this.#previousMs = round.sinceMs;

@@ -289,7 +289,7 @@ export class SimWorld {
     if (event.type === 'hint') this.counts.add(hintCounts[event.action]);
     if (event.type === 'catchUp') this.counts.add(catchUpCounts[event.action]);
     if (this.oneHistory) this.checks.onEvent(member, event);
-    if (event.type === 'hint' || event.type === 'catchUp' || event.type === 'slowMember') return;
+    if (event.type === 'hint' || event.type === 'catchUp') return;
     this.events.emit('raft', member, event);
   }
 

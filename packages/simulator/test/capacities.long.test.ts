@@ -20,6 +20,9 @@ it.each([
   expect(problems).toEqual([]);
 });
 
-it('a writer whose own link is the slowest uses both of its directions', async () => {
-  expect((await runSeed(1007, { capacities: {} })).problems).toEqual([]);
+it.each([
+  ['a writer whose own link is the slowest uses both of its directions', 1007],
+  ["several writers of large values wait for one follower's slow disk", 3021],
+])('%s', async (_, seed) => {
+  expect((await runSeed(seed, { capacities: {} })).problems).toEqual([]);
 });

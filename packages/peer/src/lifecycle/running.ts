@@ -156,7 +156,7 @@ export class Running {
   #onNotice(notice: RaftNotice): void {
     const { view, parts } = this.#host;
     parts.notices?.(notice);
-    if (notice.type === 'hint') return;
+    if (notice.type !== 'catchUp') return;
     const [fields, message] = catchUpWarning(notice, view.directory.members);
     parts.logger.warn({ ...fields, peer: parts.name }, message);
   }

@@ -17,13 +17,11 @@ const warnings = {
 
 /** The leader's warning about a member that does not keep up with the writes. */
 export function catchUpWarning(
-  notice: Exclude<RaftNotice, { type: 'hint' }>,
+  { action, peer: id, bytesPerSecond }: Extract<RaftNotice, { type: 'catchUp' }>,
   members: readonly { readonly id: number; readonly name: string }[],
 ): readonly [fields: object, message: string] {
-  const member = members.find((each) => each.id === notice.peer)?.name;
-  if (notice.type === 'slowMember')
-    return [{ event: 'slow-member', member, bytesPerSecond: notice.bytesPerSecond }, warnings.slow];
-  const { action } = notice;
+  const member = members.find((each) => each.id === id)?.name;
+  if (bytesPerSecond !== undefined) return [{ event: 'slow-member', member, bytesPerSecond }, warnings.slow];
   return [{ event: action === 'throttled' ? 'writes-throttled' : 'catch-up-abandoned', member }, warnings[action]];
 }
 

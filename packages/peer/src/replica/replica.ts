@@ -202,7 +202,9 @@ export class Replica implements MaintenanceHost {
     const paused = this.whyPaused();
     if (paused !== undefined) return errorForCall(paused, 'not-applied');
     const full = isUrgent(request) ? this.node.overloaded : isHalfFull(this, this.node.queuedBytes, queueBytes);
-    return whyBehind(this, full) ?? whyRefuseWrite(this, request);
+    // A checkpoint on a slow disk can outlast a lease.
+    const passes = isUrgent(request) && !full && whyNoSpace(this) === undefined;
+    return (passes ? undefined : whyBehind(this, full)) ?? whyRefuseWrite(this, request);
   }
 
   /** Streams a backup of the current state. */

@@ -111,7 +111,7 @@ export class CommandIntake {
   tick(): void {
     this.#queue.tick();
     this.#mayPass = true;
-    this.#lag.tick(this.#queue.bytes);
+    this.#lag.tick(this.#queue);
   }
 
   /** Call it when a member has shown a sign of life, or the local log has advanced. */
@@ -175,7 +175,7 @@ export class CommandIntake {
     const { throttle, parts } = this.#host;
     const queue = this.#queue;
     if (throttle.delays(queue.waitedTicks)) return 0;
-    if (queue.length === 0 || (parts.busy?.() !== true && !this.#lag.delays(queue.bytes))) return this.#lag.entryBytes;
+    if (queue.length === 0 || (parts.busy?.() !== true && !this.#lag.delays(queue))) return this.#lag.entryBytes;
     if (!this.#mayPass) return 0;
     this.#mayPass = false;
     return queue.preferSmall(parts.filter, passingBytes);

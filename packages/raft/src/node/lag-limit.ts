@@ -22,6 +22,7 @@ const inUseMs = 15_000;
 /** A window takes this many entries, so that acknowledgements come while it is being sent. */
 const entriesPerWindow = 4;
 
+type Queue = Readonly<Record<'bytes' | 'waitedTicks', number>>;
 type Parts = Pick<NodeParts, 'clock' | 'options' | 'notices'>;
 
 interface Member {
@@ -68,8 +69,8 @@ export class LagLimit {
   }
 
   /** Whether the next entry must wait. */
-  delays(queuedBytes: number): boolean {
-    if (this.#roomBytes <= 0) this.#measure(queuedBytes);
+  delays(queue: Queue): boolean {
+    if (this.#roomBytes <= 0) this.#measure(queue);
     return this.#roomBytes <= 0;
   }
 
@@ -85,10 +86,10 @@ export class LagLimit {
     return this.#roomBytes <= 0;
   }
 
-  tick(queuedBytes: number): void {
+  tick(queue: Queue): void {
     this.#tick++;
     this.heard(this.#core.id);
-    this.#measure(queuedBytes);
+    this.#measure(queue);
     for (const [peer, member] of this.#members) {
       member.spanMs = lagMs;
       const share = member.slows === true ? 1 : -slowedMsMax.recovery;
@@ -96,14 +97,17 @@ export class LagLimit {
       if (member.slowedMs === 0) member.reported = false;
       if (member.reported === true || member.slowedMs < slowedMsMax.unreported) continue;
       member.reported = true;
-      this.#parts.notices?.({ type: 'slowMember', peer, bytesPerSecond: Math.round(1_000 * member.rate) });
+      const bytesPerSecond = Math.round(1_000 * member.rate);
+      this.#parts.notices?.({ type: 'catchUp', action: 'throttled', peer, bytesPerSecond });
     }
   }
 
-  #measure(queuedBytes: number): void {
+  #measure(queue: Queue): void {
     const { clock, options } = this.#parts;
     const { lagBytes = Infinity } = options;
     const [core, known, nowMs] = [this.#core, this.#members, clock.now()];
+    // The rate of a slow disk varies too much to judge a queue that has not waited long.
+    const queuedBytes = queue.waitedTicks * options.heartbeatMs >= (3 / 4) * delayMsMax ? queue.bytes : 0;
     this.#members = new Map();
     this.#roomBytes = this.entryBytes = Infinity;
     core.visitProgress((id, state, match) => {

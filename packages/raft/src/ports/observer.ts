@@ -66,8 +66,12 @@ export type RaftNotice =
    * A member that needs a snapshot does not keep up with the writes. `throttled`: this leader has begun to slow them.
    * `logLimit`, `timeLimit`: it has stopped retaining the log for the member, which may need another snapshot.
    */
-  | { readonly type: 'catchUp'; readonly action: 'throttled' | 'logLimit' | 'timeLimit'; readonly peer: NodeId }
-  /** Writes have waited for ten seconds for a member that is slower than the majority. */
-  | { readonly type: 'slowMember'; readonly peer: NodeId; readonly bytesPerSecond: number }
+  | {
+      readonly type: 'catchUp';
+      readonly action: 'throttled' | 'logLimit' | 'timeLimit';
+      readonly peer: NodeId;
+      /** Set with `throttled` if it needs no snapshot, but has slowed a faster majority for ten seconds. */
+      readonly bytesPerSecond?: number;
+    }
   /** In an election, another member has reported the commit of a membership change, or a later log time. */
   | { readonly type: 'hint'; readonly action: 'commit' | 'logTime' };

@@ -91,7 +91,7 @@ export class CapacitiesWorld implements Network {
       history: defaultHistoryLimits,
       featureLevel: newestFeatureLevel,
       closeTimeoutMs: 5_000,
-      notices: ({ type }) => this.counts.add('slow member reported', Number(type === 'slowMember')),
+      notices: (notice) => this.counts.add('slow member reported', Number('bytesPerSecond' in notice)),
       observer: (event) => this.#observe(name, event),
     }));
     await engine.start();
