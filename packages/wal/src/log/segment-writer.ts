@@ -321,7 +321,8 @@ export class SegmentWriter {
     if (this.#preparer.ready || (this.#outOfSpace && !idle)) return false;
     const used = this.#offset / this.#capacity;
     if (used < prepareFrom) return false;
-    return idle || this.#preparer.filledBytes < this.#offset;
+    // Spread over the rest of the segment, so that no commit waits for several slices.
+    return idle || this.#preparer.filledBytes < (this.#capacity * (used - prepareFrom)) / (1 - prepareFrom);
   }
 
   #removable(released: number): boolean {
