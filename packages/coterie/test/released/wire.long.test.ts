@@ -1,5 +1,6 @@
 import { MemoryNetwork, type Message, type Transport } from '@coterie/raft';
 import { decodeMessages, encodeMessages } from '@coterie/transport-ws';
+import assert from 'node:assert';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -160,7 +161,8 @@ describe.each(releases)('to peers of %s', (release) => {
     for (const messages of now.messages) {
       const frame = encodeMessages(messages);
       expect(Buffer.from(frame).equals(codec.encodeMessages(messages))).toBe(true);
-      expect(codec.decodeMessages(frame)).toEqual(decodeMessages(frame));
+      // `toEqual` takes most of a minute for these megabytes.
+      assert.deepStrictEqual(codec.decodeMessages(frame), decodeMessages(frame));
       expect(decodeMessages(frame)).toHaveLength(messages.length);
     }
   });
