@@ -228,7 +228,7 @@ export class WriteQueue {
       if (signal !== undefined)
         waiting.unlisten = onceAborted(signal, () => this.#end(waiting, abortError(signal, 'not-applied')));
       const passes = isUrgent(request) && !(request.kind === 'attachLease' && this.#leases.has(request.id));
-      if (request.kind === 'grantLease' || request.kind === 'revokeLease') this.#leases.add(request.id);
+      if (!passes && (request.kind === 'grantLease' || request.kind === 'revokeLease')) this.#leases.add(request.id);
       (passes ? this.#urgent : this.#writes).add(waiting);
       this.#bytes += bytes;
       this.#nextDeadline = Math.min(this.#nextDeadline, this.#deadlineOf(waiting));
