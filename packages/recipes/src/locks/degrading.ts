@@ -70,7 +70,8 @@ export class Degrading {
         const earlierMs = earlier !== undefined && earlier.answered === answeredWrites?.() ? earlier.ms : 0;
         const ms = earlierMs + clock.now() - startMs;
         mutex.silence = { ms, answered };
-        // The wait for other local callers may have left too little time for a round trip.
+        // The wait for other local callers may have left too little time for a round trip. So half of the timeout
+        // must have gone to asking the cluster. The time that they held the lock is no sign of an outage.
         if (timeoutMs !== Infinity && ms < timeoutMs / 2) throw timedOut(timeoutMs);
         const message = 'the cluster could not be reached: a lock is held only within this process';
         warn(this.#logger, { lock: wanted.name }, message);

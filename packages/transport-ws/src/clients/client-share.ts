@@ -28,6 +28,7 @@ class Tally {
 
 /** What all connections of one account may take of a member's memory and event loop. */
 export class ClientShare {
+  /** Beyond this many bytes of unhandled frames, only the connection with the oldest one is read. */
   readonly #receivedMax = heapLimitBytes() / 8;
   /** Lower, because the reads that are under way add to it, and sent responses remain as garbage for a while. */
   readonly #unsentMax = heapLimitBytes() / 16;

@@ -31,6 +31,7 @@ export function longPoll(delivery: Delivery, waitMs: number): void {
     else if (release === undefined) exchange.fail(404, undefined, 'the namespace has no release');
     else send(assignment, release);
   });
+  // Without `If-None-Match`, a version that was used before is ambiguous, so the poll ends with the release, not 304.
   // After the wait and not at once, because a caller that has the release would then poll without a pause.
   const expire = async (): Promise<void> => {
     const assignment = view.resolve(query.target);
