@@ -152,7 +152,11 @@ silent), address, and lag (committed entries that the member lacks, or - if unkn
 add registers a member before its process starts with --join. It becomes a voter once it has caught up.
 remove is permanent. update changes the address at which the others dial a member.
 Every change is safe to repeat. One that would lose the quorum is refused with exit code 1.
-${permission}`,
+${permission}
+
+can-stop exits with 0 if the other voters that respond and have caught up are a majority of all voters.
+It reserves nothing, and any client may call it.`,
+    optionHelp: { wait: 'repeat can-stop for this long, until it passes (default: check once)' },
     examples: ['coterie members', 'coterie members add d wss://d.example.internal:7001', 'coterie members remove a'],
     defaultSubcommand: 'list',
     subcommands: {
@@ -167,6 +171,12 @@ ${permission}`,
       promote: { usage: ['members promote NAME'], operands: [1, 1], load: async () => (await members()).promote },
       demote: { usage: ['members demote NAME'], operands: [1, 1], load: async () => (await members()).demote },
       update: { usage: ['members update NAME URL'], operands: [2, 2], load: async () => (await members()).update },
+      'can-stop': {
+        usage: ['members can-stop NAME [--wait TIME]'],
+        options: ['wait'],
+        operands: [1, 1],
+        load: async () => (await members()).canStop,
+      },
     },
   },
   transfer: {

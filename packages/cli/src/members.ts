@@ -1,6 +1,14 @@
+import { CoterieError } from '@coterie/errors';
 import type { Members } from '@coterie/peer';
+import { monotonicNow, pause } from '@coterie/system';
 import type { Call, Command } from './command.js';
+import { exitCodes, fail } from './errors.js';
+import { duration } from './quantities.js';
 import type { Status } from './quorum.js';
+import { whyNotStop } from './stop-check.js';
+
+/** The pause between two checks of `can-stop --wait`. */
+const recheckMs = 250;
 
 export const list: Command = async ({ out, connect }) => {
   const { client } = await connect();
@@ -37,6 +45,21 @@ export const remove: Command = async ({ operands, out, connect }) => {
   const result = (await client.members.list()).some((member) => member.name === name) ? 'removed' : 'absent';
   await client.members.remove(name);
   await out.line([name, result], { name, result });
+};
+
+export const canStop: Command = async ({ operands: [name = ''], options, out, connect }) => {
+  const untilMs = monotonicNow() + duration('--wait', options.wait ?? '0s');
+  for (; ; await pause(recheckMs)) {
+    try {
+      const reason = await whyNotStop((await connect()).client, name);
+      if (reason === undefined) break;
+      if (monotonicNow() >= untilMs) return fail(`'${name}' cannot stop: ${reason}`);
+    } catch (error) {
+      if (!(error instanceof CoterieError && error.retryable) || monotonicNow() >= untilMs) throw error;
+    }
+  }
+  await out.line([name, 'can stop'], { name, result: 'can stop' });
+  return exitCodes.success;
 };
 
 export const transfer: Command = async ({ operands: [to], out, connect }) => {

@@ -55,7 +55,9 @@ async function runCommand(action: Action, request: Request, script: string): Pro
   const command = await action.load();
   const out = new Output(request.options.json === true);
   try {
-    const connect: Call['connect'] = (keepAliveMs) => (connection ??= open(keepAliveMs));
+    // A call after a failed attempt tries again.
+    const connect: Call['connect'] = (keepAliveMs) =>
+      (connection = connection?.catch(() => open(keepAliveMs)) ?? open(keepAliveMs));
     return (await command({ ...request, out, script, connect })) ?? exitCodes.success;
   } catch (error) {
     throw established === undefined ? error : await explainTimeout(established.client, error);

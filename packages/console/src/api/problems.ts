@@ -26,6 +26,18 @@ function refusalProblem({ message, fields }: NonNullable<PeerStatus['doubt']>): 
     : { title: 'Members have diverged, and writes are refused', remedy: `${message}. See docs/integrity.md.` };
 }
 
+/** A cluster of one gets no warning, because it was never meant to survive a failure. */
+function quorumProblem(members: readonly Member[]): Problem | undefined {
+  const voters = members.filter(({ role }) => role !== 'learner');
+  const up = voters.filter(({ healthy }) => healthy).length;
+  if (voters.length === 1 || up !== Math.floor(voters.length / 2) + 1) return undefined;
+  const first = up < voters.length ? 'Bring the others back' : 'Add a third voter';
+  return {
+    title: 'No further voter may fail',
+    remedy: `${up} of ${voters.length} voters respond, which is just a quorum. ${first} before you restart one.`,
+  };
+}
+
 /** What needs an operator's attention. @param sees whether the user may learn of a quota on this prefix */
 export function problemsOf(
   status: PeerStatus,
@@ -36,7 +48,7 @@ export function problemsOf(
   const silent = members.filter(({ name, healthy }) => !healthy && !reported.some((each) => each.name === name));
   const full = quotas.filter(({ prefix, bytes, used }) => sees(prefix) && used >= bytes * quotaWarningShare);
   return [
-    ofState[state],
+    ofState[state] ?? quorumProblem(members),
     ...reported.map(({ name, reason, message }) => ({
       title: `${name}: ${reason.replaceAll('-', ' ')}`,
       remedy: message,

@@ -1,0 +1,117 @@
+import type { ClusterClient } from '@coterie/client';
+import { CoterieError } from '@coterie/errors';
+import type { MemberInfo } from '@coterie/peer';
+import { expect, test, vi } from 'vitest';
+import { whyNotStop } from '../src/stop-check.js';
+
+const time = vi.hoisted(() => ({ nowMs: 0 }));
+vi.mock('@coterie/system', async (original) => ({
+  ...(await original<object>()),
+  monotonicNow: () => time.nowMs,
+  pause: async (ms: number) => void (time.nowMs += ms),
+}));
+
+/**
+ * `stuck` has everything from before the command, and looks healthy, but stores nothing more: it crashed a moment ago,
+ * is partitioned from the leader only, or has a failed disk.
+ */
+const conditions = ['up', 'stuck', 'lagging', 'down'] as const;
+type Condition = (typeof conditions)[number];
+
+interface State {
+  /** Of the voters v0, v1 and so on. v0 leads. A learner and a standby are always up. */
+  readonly voters: readonly Condition[];
+  /** The last two have only a report from before the command. */
+  readonly asked: 'leader' | 'follower' | 'follower without a report' | 'follower at level 4';
+  /** Under load, even a follower that is up always lacks the newest entries. */
+  readonly load: boolean;
+  /** In a joint configuration, the last voter replaces the member `old`, which is up. */
+  readonly joint: boolean;
+}
+
+/** The followers are interchangeable, so their order does not matter. */
+function combinations(length: number, from: readonly Condition[] = conditions): Condition[][] {
+  if (length === 0) return [[]];
+  return from.flatMap((first, at) => combinations(length - 1, from.slice(at)).map((rest) => [first, ...rest]));
+}
+
+function hasMajority(voters: readonly Condition[], without?: string): boolean {
+  return 2 * voters.filter((each, at) => each === 'up' && `v${at}` !== without).length > voters.length;
+}
+
+function clientOf({ voters, asked, load, joint }: State): ClusterClient {
+  const startIndex = 5000;
+  let commitIndex = startIndex;
+  let probed = false;
+  const memberOf = (name: string, condition: Condition, voter: boolean): MemberInfo => {
+    const matchIndex = { up: commitIndex - (load ? 15 : 0), stuck: startIndex, lagging: 100, down: 4990 }[condition];
+    const lag = Math.max(0, (asked.startsWith('follower ') ? startIndex : commitIndex) - matchIndex);
+    const member = { name, url: '', voter, healthy: condition !== 'down' };
+    if (name === 'v0') return { ...member, role: 'leader', lag: 0 };
+    return { ...member, role: voter ? 'voter' : 'learner', lag, ...(asked === 'leader' && { matchIndex }) };
+  };
+  const members = (): MemberInfo[] => [
+    ...voters.map((condition, at) => memberOf(`v${at}`, condition, true)),
+    ...['learner', 'standby', 'old'].map((name) => memberOf(name, 'up', name === 'old' && joint && !probed)),
+  ];
+  let listed = members();
+  const list = async (): Promise<MemberInfo[]> => {
+    if (asked === 'follower without a report') time.nowMs += 500;
+    return (listed = members());
+  };
+  const status = async (): Promise<object> => {
+    if (load) commitIndex += 10;
+    const featureLevel = asked === 'follower at level 4' ? 4 : 8;
+    return { name: asked, leader: 'v0', term: 1, commitIndex, featureLevel, members: listed };
+  };
+  const attachLease = async (): Promise<never> => {
+    if (!hasMajority(voters)) throw new CoterieError('ERR_NO_LEADER', { message: 'no leader' });
+    commitIndex++;
+    probed = true;
+    throw new CoterieError('ERR_LEASE_NOT_FOUND', { message: 'no such lease' });
+  };
+  return { members: { list }, status, attachLease } as unknown as ClusterClient;
+}
+
+function oracle({ voters, asked }: State, name: string): string {
+  if (!hasMajority(voters)) return 'ERR_NO_LEADER';
+  if (name === 'unknown') return 'ERR_INVALID_ARGUMENT';
+  const provable = !asked.startsWith('follower ') || voters.length === 1;
+  return provable && hasMajority(voters, name) ? 'yes' : 'no';
+}
+
+function* statesOf(size: number): Iterable<State> {
+  for (const followers of combinations(size - 1))
+    for (const asked of ['leader', 'follower', 'follower without a report', 'follower at level 4'] as const)
+      for (const load of [false, true])
+        for (const joint of [false, true]) yield { voters: ['up', ...followers], asked, load, joint };
+}
+
+test.each([1, 2, 3, 4, 5])('every state of %i voters gets the answer of the oracle', async (size) => {
+  const wrong: object[] = [];
+  for (const state of statesOf(size))
+    for (const name of [...state.voters.map((_, at) => `v${at}`), 'learner', 'unknown']) {
+      const answer = await whyNotStop(clientOf(state), name).then(
+        (reason) => (reason === undefined ? 'yes' : 'no'),
+        (error: unknown) => (error as CoterieError).code,
+      );
+      if (answer !== oracle(state, name)) wrong.push({ ...state, name, answer });
+    }
+  expect(wrong.slice(0, 3)).toEqual([]);
+});
+
+const calm = { asked: 'leader', load: false, joint: false } as const;
+
+test('a refusal names each voter that does not count', async () => {
+  expect(await whyNotStop(clientOf({ ...calm, voters: ['up', 'up', 'up', 'lagging', 'down'] }), 'v1')).toBe(
+    "2 of 5 voters would remain, and a quorum is 3; 'v3' has not caught up; 'v4' does not respond",
+  );
+});
+
+test.each(['name', 'term', 'leader'])('views with different values of %s are never combined', async (field) => {
+  const client = clientOf({ ...calm, voters: ['up', 'up', 'up'] });
+  const status = client.status.bind(client);
+  let changes = 0;
+  client.status = async () => ({ ...(await status()), [field]: changes++ });
+  await expect(whyNotStop(client, 'v1')).rejects.toThrow('keep changing');
+});
