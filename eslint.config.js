@@ -79,7 +79,7 @@ export default tseslint.config(
     languageOptions: { parserOptions: { project: './packages/console/ui/tsconfig.json' } },
   },
   {
-    files: ['**/*.{js,mjs}'],
+    files: ['**/*.{js,mjs,cjs}'],
     languageOptions: {
       globals: {
         process: 'readonly',

@@ -7,8 +7,7 @@ import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { lacks } from '@coterie/test-support/requirements';
 import { chromiumPath, launch, Tab } from './browser.js';
 
-// COTERIE_CONSOLE_FULL=1 selects the size for which docs/console.md has figures. They are measured without an engine
-// thread, which is the default.
+// COTERIE_CONSOLE_FULL=1 selects the full size, which is measured without an engine thread.
 const full = process.env['COTERIE_CONSOLE_FULL'] === '1';
 const [keys, instances] = full ? [1_000_000, 10_000] : [12_000, 200];
 const fresh = temporaryPaths();

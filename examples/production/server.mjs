@@ -1,0 +1,77 @@
+// One worker. All workers of a host share one member of the cluster.
+import { closeOnSignals, createHttpHandler, openSharedPeer } from 'coterie';
+import { scheduleBackups } from 'coterie/backups';
+import { createConsole } from 'coterie/console';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { basename, join } from 'node:path';
+import { address, peers, settings } from './settings.cjs';
+
+// The AWS SDK reads its region and credentials from the environment.
+Object.assign(process.env, settings);
+
+function openMember() {
+  // Only `deploy.sh bootstrap` creates this file. Otherwise an empty member joins, and never starts an empty cluster.
+  const bootstrap = existsSync(join(import.meta.dirname, 'BOOTSTRAP'));
+  return openSharedPeer({
+    name: settings.NAME,
+    dataDir: settings.DATA_DIR,
+    listen: { host: address.hostname, port: Number(address.port), tls: 'secret' },
+    cluster: {
+      id: 'shop',
+      secret: settings.SECRET.split(','), // two during a rotation
+      peers,
+      join: bootstrap ? undefined : Object.values(peers),
+    },
+    memoryBytes: Number(settings.MEMORY_MIB) * 2 ** 20,
+    // A host that only votes passes the leadership on.
+    leaderPriority: settings.PORT ? 1 : 0,
+    featureLevelMax: settings.FEATURE_LEVEL_MAX ? Number(settings.FEATURE_LEVEL_MAX) : undefined,
+    logger: { ...console, debug() {} },
+    onHost: serveConsole,
+  });
+}
+
+/** Runs in whichever worker hosts the member. */
+function serveConsole(peer) {
+  const server = createServer(createConsole(peer)).on('error', console.error);
+  server.listen({ host: '127.0.0.1', port: Number(settings.CONSOLE_PORT), exclusive: true });
+  peer.onClose(() => server.close().closeAllConnections());
+}
+
+async function listen(port, handler) {
+  const server = createServer(handler).listen(Number(port), address.hostname);
+  await once(server, 'listening');
+  return server;
+}
+
+/** Waits for a quorum. */
+async function startApplication(kv) {
+  await scheduleBackups(kv, {
+    to: settings.BACKUP_TO,
+    schedule: settings.BACKUP_SCHEDULE,
+    encryptTo: settings.BACKUP_ENCRYPT_TO ? [settings.BACKUP_ENCRYPT_TO] : undefined,
+  });
+  const { createApp } = await import('./app.mjs');
+  return listen(settings.PORT, await createApp(kv, settings));
+}
+
+try {
+  const kv = await openMember();
+  // Metrics come first, so that they are available without a quorum. A deploy waits for /release and /readyz.
+  let release = 'starting';
+  const probes = createHttpHandler(kv);
+  const metrics = await listen(settings.METRICS_PORT, (request, response) =>
+    request.url === '/release' ? response.end(`${release}\n`) : probes(request, response),
+  );
+  const servers = settings.PORT ? [await startApplication(kv), metrics] : [metrics];
+  // The servers close first, so that their last requests can use the member.
+  closeOnSignals([...servers, kv]);
+  release = basename(import.meta.dirname);
+  process.send?.('ready');
+} catch (error) {
+  // PM2 would keep a worker online whose top-level await has rejected.
+  console.error(error);
+  process.exit(1);
+}

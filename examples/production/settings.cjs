@@ -1,0 +1,17 @@
+// Every process reads ~/shop.env when it starts. So a reload applies changes, and PM2 never stores the secret.
+const { readFileSync } = require('node:fs');
+const { homedir } = require('node:os');
+const { isAbsolute, join } = require('node:path');
+const { parseEnv } = require('node:util');
+
+const file = join(homedir(), 'shop.env');
+const settings = parseEnv(readFileSync(file, 'utf8'));
+for (const name of ['NAME', 'PEERS', 'SECRET', 'DATA_DIR', 'MEMORY_MIB', 'METRICS_PORT', 'CONSOLE_PORT'])
+  if (!settings[name]) throw new Error(`set ${name} in ${file}`);
+if (!isAbsolute(settings.DATA_DIR)) throw new Error(`DATA_DIR in ${file} must be an absolute path`);
+
+const peers = Object.fromEntries(settings.PEERS.split(',').map((peer) => peer.split('=')));
+if (!peers[settings.NAME]) throw new Error(`NAME in ${file} must be one of the names in PEERS`);
+const address = new URL(peers[settings.NAME]);
+
+module.exports = { settings, peers, address };
