@@ -24,6 +24,7 @@ it.each([
   ['a writer whose own link is the slowest uses both of its directions', 1007],
   ["several writers of large values wait for one follower's slow disk", 3021],
   ['a leader prepares its next log segment during a checkpoint', 4013],
-])('%s', async (_, seed) => {
+  ["a leader's log write waits for the group before it, during a checkpoint", 710000],
+])('%s', { timeout: 300_000 }, async (_, seed) => {
   expect((await runSeed(seed, { capacities: {} })).problems).toEqual([]);
 });

@@ -8,6 +8,8 @@ import type { Observer } from '../ports/observer.js';
 interface Started {
   readonly batch: AppendBatch;
   readonly bytes: number;
+  /** The bytes that were pending with it. */
+  readonly backlog: number;
   /** When a slow but healthy disk has written it. */
   readonly dueMs: number;
 }
@@ -27,6 +29,8 @@ export class LogWriter {
   readonly #started: Started[] = [];
   #pendingBytes = 0;
   #dueMs = -Infinity;
+  /** The batches that waited for the last durable one are written after it, and become durable together. */
+  #groupDueMs = -Infinity;
 
   /** @param stalledMs a batch that is overdue for longer means that the disk is stalled */
   constructor(core: RaftCore, storage: LogStorage, clock: Clock, observer: Observer, stalledMs: number) {
@@ -40,17 +44,19 @@ export class LogWriter {
   /** Ignores batches that nothing waits for: a log may delay those, and misses them while the event loop is blocked. */
   get stalled(): boolean {
     const oldest = this.#started.find(({ batch }) => batch.mustSync || batch.entries.length > 0);
-    return oldest !== undefined && this.#clock.now() - oldest.dueMs > this.#stalledMs;
+    if (oldest === undefined) return false;
+    // Limited, so that a disk that advances but falls ever further behind counts as stalled too.
+    const groupDueMs = Math.min(this.#groupDueMs, oldest.dueMs + extensionMax * this.#stalledMs);
+    return this.#clock.now() - Math.max(oldest.dueMs, groupDueMs) > this.#stalledMs;
   }
 
   /** @param done as in `LogStorage.append`: called once, in order, and never synchronously */
   append(batch: AppendBatch, done: (error?: Error) => void): void {
     const bytes = dataBytes(batch.entries);
     this.#pendingBytes += bytes;
-    const writeMs = Math.min(this.#pendingBytes / rateMin, extensionMax * this.#stalledMs);
     // Never earlier than the previous one: after a large batch, the log prepares as much space in its next segment.
-    this.#dueMs = Math.max(this.#dueMs, this.#clock.now() + writeMs);
-    this.#started.push({ batch, bytes, dueMs: this.#dueMs });
+    this.#dueMs = Math.max(this.#dueMs, this.#dueFor(this.#pendingBytes));
+    this.#started.push({ batch, bytes, backlog: this.#pendingBytes, dueMs: this.#dueMs });
     this.#emit('started', batch);
     this.#storage.append(batch, done);
   }
@@ -61,9 +67,15 @@ export class LogWriter {
     if (started === undefined) return;
     const { batch, bytes } = started;
     this.#pendingBytes -= bytes;
+    // The log first prepares as much space as the last group took.
+    this.#groupDueMs = this.#dueFor(Math.max(this.#pendingBytes, this.#started[0]?.backlog ?? 0));
     this.#emit('durable', batch);
     if (batch.hardState !== undefined) this.#observer({ type: 'hardState', ...batch.hardState });
     this.#observer({ type: 'durable', index: this.#core.durableIndex });
+  }
+
+  #dueFor(bytes: number): number {
+    return this.#clock.now() + Math.min(bytes / rateMin, extensionMax * this.#stalledMs);
   }
 
   #emit(action: 'started' | 'durable', { seq, entries, mustSync }: AppendBatch): void {

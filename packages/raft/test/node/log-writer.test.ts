@@ -27,13 +27,18 @@ it('takes a disk for one that stands still when somebody waits for it, and not f
   expect(writer.stalled).toBe(false);
 });
 
-// A number appends a batch of so many KB.
+// A number appends a batch of so many KB, and `wait` lets 900 ms pass.
 it.each([
   ['grows with the size of a batch', [250], 2_000],
   ['includes the batches before it', [250, 250, 'durable'], 3_000],
   ['excludes those that are durable', [250, 'durable', 250], 2_000],
   ['is never before that of the previous batch', [500, 'durable', 1], 3_000],
   ['has a limit', [2_000], 4_000],
+  ['counts from the last durable batch', [0, 250, 'wait', 'durable'], 2_900],
+  ['allows for the space that the last group took', [250, 0, 'wait', 'durable'], 2_900],
+  ['includes the later batches of its group', [0, 0, 250, 'durable'], 2_000],
+  ['excludes what arrives during a stall', [0, 0, 'durable', 2_000], 1_000],
+  ['has a limit although the disk advances', [0, 0, 2_000, 'wait', 'durable'], 4_000],
 ] as const)('the deadline of a write %s', (_, steps, deadlineMs) => {
   let now = 0;
   const ignore = (): void => undefined;
@@ -41,6 +46,7 @@ it.each([
   const writer = new LogWriter({ durableIndex: 0 } as never, { append: ignore } as never, clock, ignore, 1_000);
   for (const [seq, step] of steps.entries()) {
     if (step === 'durable') writer.durable();
+    else if (step === 'wait') now += 900;
     else writer.append({ seq, entries: [{ ...entry, data: new Uint8Array(step * 1_000) }], mustSync: true }, ignore);
   }
   now = deadlineMs;
