@@ -1,9 +1,19 @@
 import { CoterieError, hasCode, invalid } from '@coterie/errors';
-import { onceAborted, placeOf, type AnyKv, type CallOptions, type Closable, type Kv } from '@coterie/kv';
+import { onceAborted, placeOf, systemClock, type AnyKv, type CallOptions, type Closable, type Kv } from '@coterie/kv';
 import type { Peer } from '@coterie/peer';
 import { backupStatusKey, type BackupStatus } from '@coterie/peer/parts';
 import { createCron, createLocks, type CronJob, type RecipeClock } from '@coterie/recipes';
-import { callOptions, checkObject, loggerOf, sleep, TaskScope, waitLimits, within } from '@coterie/recipes/runtime';
+import {
+  callOptions,
+  checkObject,
+  isOutage,
+  loggerOf,
+  retry,
+  sleep,
+  TaskScope,
+  waitLimits,
+  within,
+} from '@coterie/recipes/runtime';
 import { Backoff, inRootContext, SystemClock, systemRandom, wallNow } from '@coterie/system';
 import { prune, takeBackup, type Run } from './backup-run.js';
 import type { StoredBackup } from './catalog.js';
@@ -36,7 +46,7 @@ const schedules = (shared[Symbol.for('coterie.backups')] ??= new WeakMap<object,
 
 /**
  * Backs up the cluster on a schedule. Call it in every process: one of them executes each run. A missed run is made up,
- * and a failed one is reported as a warning and retried.
+ * and a failed one is reported as a warning and retried. Like `cron.schedule`, the call waits for a quorum.
  *
  * @param peer a peer or a shared peer
  * @throws CoterieError ERR_INVALID_ARGUMENT, also for a missing library or another `to`; the errors of any write
@@ -84,11 +94,9 @@ class Schedule implements Backups {
   }
 
   async start(): Promise<this> {
-    // The alert needs a due time before the first success. A restart must not postpone one that has passed.
-    await statusIn(this.#peer).update(backupStatusKey, (status) => {
-      const dueMs = this.#plan.next(wallNow());
-      return status?.dueMs === dueMs || isOverdue(status) ? undefined : { ...status, dueMs };
-    });
+    // A host may boot before the others. If this failed then, its process would exit, and take its vote with it.
+    const loop = { clock: systemClock, signal: this.#scope.signal, logger: undefined, what: 'scheduling the backups' };
+    await retry({ ...loop, isFatal: (error) => !isOutage(error) }, () => this.#recordDueTime());
     this.#job = await createCron(this.#peer).schedule(
       recipeName,
       this.#plan.schedule,
@@ -117,6 +125,14 @@ class Schedule implements Backups {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** The alert needs a due time before the first success. A restart must not postpone one that has passed. */
+  async #recordDueTime(): Promise<void> {
+    await statusIn(this.#peer).update(backupStatusKey, (status) => {
+      const dueMs = this.#plan.next(wallNow());
+      return status?.dueMs === dueMs || isOverdue(status) ? undefined : { ...status, dueMs };
+    });
   }
 
   /** The cron run lasts until there is a backup. If this process stops first, cron repeats the run in another. */

@@ -8,7 +8,7 @@ export { loggerOf } from './kernel/background.js';
 export { isOutage, isPassing, revisionIsGone } from './kernel/errors.js';
 export { follow } from './kernel/follow.js';
 export { reportVisibly } from './kernel/report.js';
-export { repeat } from './kernel/retry.js';
+export { repeat, retry } from './kernel/retry.js';
 export { TaskScope } from './kernel/task-scope.js';
 export { clockOf } from './kernel/unfenced.js';
 export { sleep, waitLimits, within } from './kernel/waiting.js';
