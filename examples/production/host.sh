@@ -33,7 +33,8 @@ await_ready() {
   local deadline=$((SECONDS + WAIT))
   until [[ $(probe release) == "${release##*/}" ]] && is_ready; do
     if ((SECONDS >= deadline)); then
-      echo "$NAME is not ready after $WAIT s: see 'pm2 logs' or 'journalctl -u shop' there. $(probe readyz)" >&2
+      echo "$NAME is not ready after $WAIT s: see 'pm2 logs' or 'journalctl -u shop' there" >&2
+      echo "application: $(probe release || echo down); member: $(probe readyz || echo down)" >&2
       exit 1
     fi
     sleep 1
