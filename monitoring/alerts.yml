@@ -148,6 +148,37 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Peer {{ $labels.peer }} of {{ $labels.cluster_id }} lost a lock or a leadership that it held.
+      - alert: CoterieJobsFailing
+        # A series that first appears above 0 has no increase. The range of 5 minutes bridges missed scrapes.
+        expr: >-
+          sum by (cluster_id, queue) (
+            increase(coterie_queue_jobs_failed_total[15m]) > 0
+            or coterie_queue_jobs_failed_total > 0 unless last_over_time(coterie_queue_jobs_failed_total[5m] offset 15m)
+          )
+        labels: { severity: warning }
+        annotations:
+          summary: Jobs of the queue {{ $labels.queue }} in {{ $labels.cluster_id }} have failed their last attempt.
+      - alert: CoterieQueueBacklogGrowing
+        # Minimums ignore bursts that drain. One bulk insert raises them for only 15 minutes.
+        expr: >-
+          max by (cluster_id, queue) (
+            min_over_time(coterie_queue_jobs{state="waiting"}[15m])
+            > min_over_time(coterie_queue_jobs{state="waiting"}[15m] offset 15m)
+          )
+        for: 20m
+        labels: { severity: warning }
+        annotations:
+          summary: The backlog of the queue {{ $labels.queue }} in {{ $labels.cluster_id }} keeps growing.
+      - alert: CoterieCronRunsFailing
+        # The second condition is explained at CoterieJobsFailing.
+        expr: >-
+          sum by (cluster_id, cron_job) (
+            increase(coterie_cron_runs_total{result="error"}[15m]) > 0
+            or coterie_cron_runs_total{result="error"} > 0 unless last_over_time(coterie_cron_runs_total[5m] offset 15m)
+          )
+        labels: { severity: warning }
+        annotations:
+          summary: A run of the cron job {{ $labels.cron_job }} in {{ $labels.cluster_id }} has failed.
       - alert: CoterieConfigStale
         expr: coterie_config_stale == 1
         for: 10m

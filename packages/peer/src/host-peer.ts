@@ -1,10 +1,12 @@
 import fs from 'node:fs';
 import { hasCode, invalid } from '@coterie/errors';
+import { placeOf, recipeMeterOf } from '@coterie/kv';
 import { directoryError, diskPorts, type DataDirLock } from '@coterie/mvcc';
 import { preloadLevel } from '@coterie/store';
 import { ensureWorkingDirectory } from '@coterie/system';
 import type { Peer } from './api/peer.js';
 import { preparePeer, type PreparedPeer } from './assembly/start-engine.js';
+import { HostedMember } from './calls/hosted-member.js';
 import { openPeerHandle } from './open-peer.js';
 import type { PeerOptions, ReplicaOptions } from './options/peer-options.js';
 
@@ -37,12 +39,14 @@ export async function prepareSharedPeer(given: PeerOptions | ReplicaOptions): Pr
  * Opens a peer with a local socket, if the data directory is free. The lock comes first, so that only one of several
  * processes reads the directory and binds the port.
  *
+ * @param meterOwner whose recipe meter the peer shares. Without one, the peer reports its recipes itself.
  * @returns undefined if the directory is in use, or `signal` has aborted
  * @throws CoterieError as `openPeer`, after releasing the lock
  */
 export async function tryHostPeer(
   options: (PeerOptions | ReplicaOptions) & { readonly dataDir: string },
   signal: AbortSignal,
+  meterOwner?: object,
 ): Promise<Peer | undefined> {
   const { dir, lock: locks } = diskPorts(options.dataDir, undefined);
   let lock: DataDirLock;
@@ -58,9 +62,18 @@ export async function tryHostPeer(
   try {
     ensureWorkingDirectory();
     if (!signal.aborted) peer = await openPeerHandle(options, { check: () => undefined, take: async () => lock });
+    if (peer !== undefined) meterRecipes(peer, options, meterOwner);
     return peer;
   } finally {
     if (peer === undefined) await lock.release();
     else lock.keepCrashMark?.(false);
   }
+}
+
+function meterRecipes(peer: Peer, { dataDir, cluster }: Parameters<typeof tryHostPeer>[0], owner?: object): void {
+  const meter = recipeMeterOf(placeOf(peer).store, owner);
+  if (owner !== undefined) return;
+  const expected = { clusterId: cluster.id, name: peer.name };
+  const member = new HostedMember({ dataDir, expected, meter, requestTimeoutMs: 0, whyUnhosted: () => undefined });
+  void peer.closed.then(() => member.close());
 }

@@ -1,4 +1,4 @@
-import { placeOf, recipeMeterOf, type OrSilent } from '@coterie/kv';
+import type { OrSilent } from '@coterie/kv';
 import type { DataDirPorts } from '@coterie/mvcc';
 import { inRootContext } from '@coterie/system';
 import type { Engine, PeerStatus } from './api/engine.js';
@@ -9,10 +9,8 @@ import { PeerGatewayEngine } from './calls/peer-gateway-engine.js';
 import { PeerHandle } from './calls/peer-handle.js';
 import { accountPartOf } from './clients/client-reads.js';
 import { withGatewayHost } from './clients/gateway-host.js';
-import type { RecipeReader } from './calls/host-calls.js';
 import { serveLocally } from './clients/serve-locally.js';
 import { diskStorage, memoryStorage, PortStorage, sharedPorts } from './data-dir/port-storage.js';
-import { recipeReadings } from './metrics/recipe-readings.js';
 import type { PeerOptions, ReplicaOptions } from './options/peer-options.js';
 import { ThreadedPeer } from './thread/threaded-peer.js';
 
@@ -45,10 +43,8 @@ export async function openPeerHandle(
   const prepared = await preparePeer(options);
   const { logger, limits } = prepared;
   const { thread = false, closeTimeoutMs = 5000 } = options;
-  let store: object | undefined = undefined;
-  const recipes: RecipeReader = async () => store && recipeReadings(recipeMeterOf(store));
   const open: RunningEngine =
-    thread === false ? await openHere(prepared, held, recipes) : await ThreadedPeer.open(prepared, held, recipes);
+    thread === false ? await openHere(prepared, held) : await ThreadedPeer.open(prepared, held);
   const peer = new PeerHandle({
     name: open.status.name,
     engine: open.engine,
@@ -59,7 +55,6 @@ export async function openPeerHandle(
     onHandlerError: (error) => logger.error({ warning: 'HANDLER', error: String(error) }, 'an onClose handler failed'),
     keepAlive: (on) => open.keepAlive(on),
   });
-  store = placeOf(peer).store;
   return withGatewayHost(peer, {
     engine: open.gateway,
     accounts: { ...options.clients },
@@ -71,16 +66,12 @@ export async function openPeerHandle(
   });
 }
 
-async function openHere(
-  prepared: PreparedPeer,
-  held: DataDirPorts['lock'],
-  recipes: RecipeReader,
-): Promise<RunningEngine> {
+async function openHere(prepared: PreparedPeer, held: DataDirPorts['lock']): Promise<RunningEngine> {
   const { options, limits, logger } = prepared;
   const { checkpointBytes, memory } = limits;
   const ports = held && { ...sharedPorts(options.dataDir!, checkpointBytes, memory.memoryBytes), lock: held };
   const open = await (ports === undefined ? startHere(prepared) : startEngine(prepared, new PortStorage(ports)));
-  if (held !== undefined) await serveLocally(open.engine, options, logger, recipes);
+  if (held !== undefined) await serveLocally(open.engine, options, logger);
   return { ...open, gateway: new PeerGatewayEngine(open.engine), status: open.engine.status };
 }
 

@@ -128,7 +128,7 @@ export interface MemberEngine extends Omit<KvEngine, 'write' | 'iterate'>, Parti
   iterate(request: IterateRequest): EngineStream<IteratePage>;
   /** The bytes of a backup. Optional, because members serve it only from 0.3.0 on. */
   backup?(request: { readonly consistency: Consistency }): EngineStream<Uint8Array>;
-  /** The member's `peer.metrics()`, without those of recipes. Members serve it from 0.4.0 on. */
+  /** The member's `peer.metrics()`, with those of recipes only on a shared peer. Members serve it from 0.4.0 on. */
   metrics?(request: null, control: CallControl): Promise<object>;
   /** The member's `peer.status()`. */
   status(request: null, control: CallControl): Promise<Readonly<Record<string, unknown>>>;

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { loggerFor, placeOf, recipeMeterOf } from '@coterie/kv';
+import { loggerFor } from '@coterie/kv';
 import { tryHostPeer, type Peer } from '@coterie/peer';
 import {
   clearInterval,
@@ -133,7 +133,7 @@ export class Hosting {
     this.fault = this.#whyOnlyAttach ?? this.fault;
     if (this.#whyOnlyAttach !== undefined || monotonicNow() < this.#notBeforeMs) return undefined;
     const { onHost: _hook, openTimeoutMs: _, ...options } = this.#options;
-    const peer = await tryHostPeer(options, signal);
+    const peer = await tryHostPeer(options, signal, this);
     return peer && { ended: this.#host(peer) };
   }
 
@@ -143,8 +143,6 @@ export class Hosting {
       this.peer = peer.unref();
       this.name = peer.name;
       this.fault = undefined;
-      // The peer reports the recipes that run on this process's handles.
-      recipeMeterOf(placeOf(peer).store, this);
       loggerFor(this.#options.logger).info({ pid: process.pid }, 'this process hosts the shared peer');
       this.#locked = lockCheck(this.#options.dataDir);
       const timer = setInterval(() => this.#checkLock(), lockCheckMs.every).unref();

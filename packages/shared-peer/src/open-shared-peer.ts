@@ -90,11 +90,14 @@ async function open(given: SharedPeerOptions): Promise<SharedPeer> {
     ...{ dataDir, expected: { clusterId, name: given.name }, requestTimeoutMs: given.requestTimeoutMs ?? 10_000 },
     whyUnhosted: () => hosting.fault,
     logger: placeOf(client).logger,
+    meter: recipeMeterOf(placeOf(client).store),
   }));
   const end = async (): Promise<void> => {
     attachments().delete(dataDir);
+    const untilMs = monotonicNow() + (given.closeTimeoutMs ?? 5_000);
     // The client's last writes need a host, which may have to be this process if all of them are closing.
     await client.close();
+    await member.flush?.(untilMs - monotonicNow());
     member.close();
     await hosting.close();
   };

@@ -57,6 +57,7 @@ describe('openSharedPeer', () => {
     expect([first.peer === hosted[0], second.peer]).toEqual([true, undefined]);
     expect((await second.members.list()).map(({ name }) => name)).toEqual(['a']);
     const lock = await createLocks(second).mutex('job').acquire();
+    await second.metrics();
     const watch = second.watch('n');
     await second.put('n', '0');
     const closed = first.close();
@@ -64,6 +65,8 @@ describe('openSharedPeer', () => {
     await closed;
     await second.put('n', '31');
     expect([first.peer, second.peer === hosted[1], lock.held]).toEqual([undefined, true, true]);
+    // The new host counts from zero.
+    await createLocks(second).mutex('next').acquire();
     const waits = JSON.stringify((await second.peer!.metrics()).metrics.coterie_lock_waits_total);
     expect(waits).toMatch(/"kind":"mutex","result":"ok"},"value":1/);
     const seen: string[] = [];
@@ -253,7 +256,9 @@ describe('the local socket', () => {
     const { address } = endpointOf(dataDir);
     await once(net.connect(unix ? path.resolve(dataDir, address) : address).resume(), 'close');
     await shared.put('k', 'v');
-    expect(debug.mock.calls.filter(([, message]) => message === 'client connected')).toHaveLength(1);
+    // One connection for keys, and one for metrics.
+    await shared.metrics();
+    expect(debug.mock.calls.filter(([, message]) => message === 'client connected')).toHaveLength(2);
   });
 
   it('has a short path for a deep directory, and a copy of the directory does not lead to it', async () => {
@@ -359,7 +364,7 @@ describe('hot reload', () => {
     expect([out.join(''), ended[1]]).toEqual(['closed\n', 'SIGTERM']);
   });
 
-  it('shares one connection, session and lease among 200 handles, and keeps only the newest cron job', async () => {
+  it('shares its connections, session and lease among 200 handles, and keeps only the newest cron job', async () => {
     const dataDir = temporaryFolder();
     const debug = vi.fn();
     const logger = { ...recordingLogger().logger, debug };
@@ -372,7 +377,9 @@ describe('hot reload', () => {
     const before = runs.length;
     await vi.waitFor(() => expect(runs.length).toBeGreaterThan(before), patient);
     expect(runs.at(-1)).toBe(199);
-    expect(debug.mock.calls.filter(([, message]) => message === 'client connected')).toHaveLength(1);
+    // One connection for keys, and one for metrics.
+    await shared.metrics();
+    expect(debug.mock.calls.filter(([, message]) => message === 'client connected')).toHaveLength(2);
     expect(await shared.leases()).toHaveLength(1);
     expect((await shared.range({ all: true })).entries.length).toBeLessThan(20);
   });

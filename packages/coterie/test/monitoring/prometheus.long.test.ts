@@ -186,6 +186,9 @@ const faults: Record<string, Record<string, string>> = {
   },
   EventLoopBlocked: { event_loop_delay_seconds_sum: '0+30x60' },
   LocksLost: { 'locks_lost_total{kind="mutex"}': '0x55 1x5' },
+  JobsFailing: { 'queue_jobs_failed_total{queue="mail"}': '0x55 1x5' },
+  QueueBacklogGrowing: { 'queue_jobs{queue="mail",state="waiting"}': '0+5x60' },
+  CronRunsFailing: { 'cron_runs_total{cron_job="report",result="error"}': '0x55 1x5' },
   BackupOverdue: { backup_due_timestamp_seconds: '60x60' },
   ConfigStale: { 'config_stale{config="pay"}': '1x60' },
 };
@@ -230,6 +233,47 @@ test.skipIf(lacks({ Prometheus: installed }))('backups that are on time, or not 
     })),
     promql_expr_test: [{ expr: 'ALERTS', eval_time: '1h', exp_samples: [] }],
   }));
+  fs.writeFileSync(file, JSON.stringify({ rule_files: [rules], tests }));
+  promtool(['test', 'rules', file]);
+});
+
+type Course = readonly [what: string, values: string, fires: boolean];
+
+const failureCourses: readonly Course[] = [
+  ['first appears at 1', '_x55 1x5', true],
+  ['first appears at 0', '_x55 0x5', false],
+  ['rises after a takeover', '7x54 1x5', true],
+  ['is reset by a takeover', '7x54 0x5', false],
+  ['rose long ago', '0x9 1x50', false],
+  ['misses a scrape', '1x39 stale 1x19', false],
+];
+const courses: Record<string, readonly Course[]> = {
+  'queue_jobs_failed_total{queue="mail"}': failureCourses,
+  'cron_runs_total{cron_job="report",result="error"}': failureCourses,
+  'cron_runs_total{cron_job="report",result="ok"}': [['appears and rises', '_x50 1+1x10', false]],
+  'queue_jobs{queue="mail",state="delayed"}': [['grows', '0+5x60', false]],
+  'queue_jobs{queue="mail",state="waiting"}': [
+    ['grows unevenly', '50-2x9 100-2x9 150-2x9 200-2x9 250-2x9 300-2x10', true],
+    ['grows across a takeover', '0+5x29 stale 155+5x29', true],
+    ['is large and steady', '9000x60', false],
+    ['drains after a bulk insert', '0x15 9000-10x44', false],
+    ['has growing bursts that drain', '0+1x9 0+2x9 0+3x9 0+4x9 0+5x9 0+6x10', false],
+  ],
+};
+
+test.skipIf(lacks({ Prometheus: installed }))('the alerts of queues and cron jobs fire only for faults', () => {
+  const directory = temporaryDirectory();
+  const [rules, file] = [path.join(directory, 'alerts.yml'), path.join(directory, 'tests.yml')];
+  fs.writeFileSync(rules, shipped('alerts.yml'));
+  const expr = 'count(last_over_time(ALERTS{alertstate="firing"}[30m]))';
+  const tests = Object.entries(courses).flatMap(([series, each]) =>
+    each.map(([what, values, fires]) => ({
+      name: `${series} ${what}`,
+      interval: '1m',
+      input_series: [{ series: `coterie_${series}`, values }],
+      promql_expr_test: [{ expr, eval_time: '1h', exp_samples: fires ? [{ labels: '{}', value: 1 }] : [] }],
+    })),
+  );
   fs.writeFileSync(file, JSON.stringify({ rule_files: [rules], tests }));
   promtool(['test', 'rules', file]);
 });

@@ -10,7 +10,11 @@ export async function openSolo(name = 'a', options: Partial<PeerOptions> = {}): 
 }
 
 /** The sum of the series that have these labels; for a histogram, of their counts. Undefined if there is none. */
-export async function read(peer: Peer, name: string, labels: Record<string, string> = {}): Promise<number | undefined> {
+export async function read(
+  peer: Pick<Peer, 'metrics'>,
+  name: string,
+  labels: Record<string, string> = {},
+): Promise<number | undefined> {
   const { samples } = (await peer.metrics()).metrics[`coterie_${name}`]!;
   const values = [...samples]
     .filter((sample) => Object.entries(labels).every(([label, text]) => sample.labels[label] === text))

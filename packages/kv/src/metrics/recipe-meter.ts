@@ -45,6 +45,8 @@ export class QueueMeter {
   lost = 0;
   /** The result of the last `counts()`. */
   counts: Readonly<Record<string, number>> | undefined;
+  /** The revision that it was read at. */
+  countsRevision?: number;
 }
 
 /** The waits and losses of one kind of lock. */
@@ -85,6 +87,8 @@ export class RecipeMeter {
   readonly queues = new NamedMeters(QueueMeter);
   /** One entry per open configuration client. */
   readonly configClients = new Set<() => ConfigReading>();
+  /** On a shared peer: sends the meter to the host's engine, which reports all processes. Never rejects. */
+  flush?: () => Promise<void>;
 }
 
 const meters = new WeakMap<object, RecipeMeter>();

@@ -2,7 +2,7 @@ import { invalidWrite } from '@coterie/errors';
 import type { Surface } from '@coterie/kv';
 import { checkRequest } from '@coterie/kv/commands';
 import type { Engine } from '../api/engine.js';
-import { describe, type Readings } from '../metrics/catalog.js';
+import type { RecipeReport, ReportReceiver } from '../metrics/recipe-report.js';
 
 /** What the host of a shared peer serves on its local socket besides the calls of a client, from release 0.5.0 on. */
 export interface HostEngine extends Pick<
@@ -11,23 +11,22 @@ export interface HostEngine extends Pick<
 > {
   readonly writeQuota: Engine['write'];
   readonly backupChunks: Engine['backup'];
+  /** From release 0.6.0 on. */
+  readonly reportRecipes: ReportReceiver['reportRecipes'];
 }
 
 export const hostSurface: Surface<HostEngine> = {
   ...{ ready: 'read', metrics: 'read', quotas: 'read', diagnostics: 'read' },
-  ...{ statuses: 'stream', writeQuota: 'write', backupChunks: 'stream' },
+  ...{ statuses: 'stream', writeQuota: 'write', backupChunks: 'stream', reportRecipes: 'write' },
 };
 
-/** Reads the metrics of the hosting process's recipes. */
-export type RecipeReader = () => Promise<Readings | undefined>;
-
-export function hostCalls(engine: Required<Engine>, recipes: RecipeReader): HostEngine {
+export function hostCalls(engine: Required<Engine>, onReport: (report: RecipeReport) => void): HostEngine {
   return {
-    // Workers may share a port, so each must report the same series.
-    metrics: async (_, control) => {
-      const [own, readings = {}] = await Promise.all([engine.metrics(null, control), recipes()]);
-      return { ...own, metrics: describe(readings, own.metrics) };
+    reportRecipes: async (report) => {
+      onReport(report);
+      return null;
     },
+    metrics: (_, control) => engine.metrics(null, control),
     ready: (_, control) => engine.ready(null, control),
     quotas: (_, control) => engine.quotas(null, control),
     diagnostics: (_, control) => engine.diagnostics(null, control),

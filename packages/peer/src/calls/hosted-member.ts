@@ -1,14 +1,16 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import { callControl, connectEngine, onceAborted, options, ProcessHold, signalOf, type Logger } from '@coterie/kv';
 import type { CallControl, CallOptions, EndlessOptions, EngineConnection, EngineStream, Surface } from '@coterie/kv';
+import type { RecipeMeter } from '@coterie/kv';
 import { backUp, type BackupOptions, type BackupReport, type ByteSink } from '@coterie/mvcc';
 import { Deadlines, memberSurface, remaining, withOutcome, type MemberEngine } from '@coterie/session';
-import { monotonicNow, pause, SystemClock, timerMsMax } from '@coterie/system';
+import { clearTimeout, monotonicNow, pause, setTimeout, SystemClock, systemRandom, timerMsMax } from '@coterie/system';
 import { LocalDialler, type ExpectedPeer } from '@coterie/transport-ws/local';
 import type { PeerDiagnostics, PeerStatus } from '../api/engine.js';
 import type { PeerMetrics } from '../api/metrics.js';
 import type { Quotas } from '../api/peer.js';
 import { hostSurface, type HostEngine } from './host-calls.js';
+import { RecipeReporter } from '../metrics/recipe-report.js';
 import { closedError } from '../replica/peer-errors.js';
 import { deferredStream } from './deferred-stream.js';
 import { quotaCalls } from './quota-calls.js';
@@ -21,6 +23,8 @@ export interface HostedMemberParts {
   readonly expected: ExpectedPeer;
   readonly requestTimeoutMs: number;
   readonly logger?: Logger | undefined;
+  /** This process's recipes, which are reported to the host. */
+  readonly meter?: RecipeMeter | undefined;
   /** Why no process hosts the peer, if that is known. */
   whyUnhosted(): string | undefined;
 }
@@ -28,6 +32,8 @@ export interface HostedMemberParts {
 const redialMs = 25;
 /** The host's own timeout names the cause, so its answer is awaited for this much longer. */
 const answerMs = 150;
+/** How often the recipes' metrics are reported, and the longest wait for a report outside a call. */
+const reportMs = 1_000;
 
 /**
  * The calls on a shared peer's own member, in whichever process hosts it. They have a connection of their own, because
@@ -40,6 +46,8 @@ export class HostedMember {
   readonly #deadlines: Deadlines;
   readonly #hold = new ProcessHold();
   readonly #closing = new AbortController();
+  readonly #reporter: RecipeReporter | undefined;
+  #reportTimer: NodeJS.Timeout | undefined;
   #connection: Promise<EngineConnection<Host>> | undefined;
 
   constructor(parts: HostedMemberParts) {
@@ -62,6 +70,27 @@ export class HostedMember {
         });
       },
     });
+    if (parts.meter === undefined) return;
+    this.#reporter = new RecipeReporter(parts.meter, systemRandom.nextInt(2 ** 47).toString(36));
+    parts.meter.flush = () => this.flush!(reportMs);
+    this.#reportLater();
+  }
+
+  /** Reports the recipes' metrics, if a host answers in time. Never rejects. */
+  async flush?(withinMs: number): Promise<void> {
+    await this.#hold.during(this.#deadlines.within(this.#report(), Math.max(1, Math.min(withinMs, reportMs))));
+  }
+
+  /** The timer starts after the answer, so reports do not pile up in front of a stalled host. */
+  #reportLater(): void {
+    if (this.#closing.signal.aborted) return;
+    this.#reportTimer = setTimeout(() => void this.#report().then(() => this.#reportLater()), reportMs).unref();
+  }
+
+  /** What fails here goes out with the next report. A host before release 0.6.0 refuses them all. */
+  async #report(): Promise<void> {
+    if (this.#closing.signal.aborted) return;
+    await (this.#connection ??= this.#dial()).then(({ engine }) => this.#reporter?.send(engine)).catch(String);
   }
 
   #control(opts: CallOptions | undefined): CallControl {
@@ -79,7 +108,10 @@ export class HostedMember {
   }
 
   async metrics(opts?: CallOptions): Promise<PeerMetrics> {
-    return this.#held('metrics', this.#control(opts), (host, left) => host.metrics(null, left));
+    return this.#held('metrics', this.#control(opts), async (host, left) => {
+      await this.#report();
+      return host.metrics(null, left);
+    });
   }
 
   async diagnostics(opts?: CallOptions): Promise<PeerDiagnostics> {
@@ -117,6 +149,7 @@ export class HostedMember {
 
   close(): void {
     this.#closing.abort();
+    clearTimeout(this.#reportTimer);
     void this.#connection?.then((connection) => connection.close(), String);
     this.#dialler.close();
     this.#hold.storeHolds(true);

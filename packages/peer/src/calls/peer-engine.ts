@@ -24,6 +24,7 @@ import { PeerLifecycle } from '../lifecycle/peer-lifecycle.js';
 import type { PeerParts } from '../lifecycle/peer-parts.js';
 import { diagnosticsOf, quotaInfos, statusOf } from '../lifecycle/status.js';
 import type { CallMeter } from '../metrics/call-meter.js';
+import type { Readings } from '../metrics/catalog.js';
 import { collectMetrics } from '../metrics/engine-meter.js';
 import { transfer } from '../replica/leadership-transfer.js';
 import { inMemorySuffix } from '../data-dir/identity.js';
@@ -50,6 +51,8 @@ export type ReadTurn = <T>(
  */
 export class PeerEngine implements Engine {
   readonly calls: CallMeter | undefined;
+  /** On a shared peer: the metrics that its processes have reported. */
+  readRecipes?: () => Readings;
   readonly #parts: PeerParts;
   readonly #deadlines: Deadlines;
   readonly #lifecycle: PeerLifecycle;
@@ -320,7 +323,7 @@ export class PeerEngine implements Engine {
   async metrics(_: null, _control: CallControl): Promise<PeerMetrics> {
     // The published status may be a heartbeat old.
     const { stage, view } = this.#lifecycle;
-    return collectMetrics(this.#parts, statusOf(this.#parts.name, stage, view), stage.replica);
+    return collectMetrics(this.#parts, statusOf(this.#parts.name, stage, view), stage.replica, this.readRecipes?.());
   }
 
   statuses(_: null): EngineStream<PeerStatus> {

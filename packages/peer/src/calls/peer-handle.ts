@@ -138,12 +138,15 @@ export class PeerHandle extends KvHandle implements Peer {
   }
 
   async metrics(opts?: CallOptions): Promise<PeerMetrics> {
-    const collected = this.#parts.engine.metrics?.(null, this.#control(opts));
+    const [control, meter] = [this.#control(opts), recipeMeterOf(placeOf(this).store)];
+    const { flush } = meter;
+    if (flush !== undefined) await flush();
+    const collected = this.#parts.engine.metrics?.(null, control);
     // An application's own engine may have no metrics.
     const ofEngine = collected
       ? await this.hold.duringRead(collected)
       : { clusterId: '', peer: this.name, metrics: {} };
-    return { ...ofEngine, metrics: describe(recipeReadings(recipeMeterOf(placeOf(this).store)), ofEngine.metrics) };
+    return flush ? ofEngine : { ...ofEngine, metrics: describe(recipeReadings(meter), ofEngine.metrics) };
   }
 
   async diagnostics(opts?: CallOptions): Promise<PeerDiagnostics> {

@@ -5,7 +5,8 @@ import { LocalServer } from '@coterie/transport-ws/local';
 import type { PeerEngine } from '../calls/peer-engine.js';
 import type { PeerOptions } from '../options/peer-options.js';
 import { ClientServer } from './client-server.js';
-import { hostCalls, type RecipeReader } from '../calls/host-calls.js';
+import { hostCalls } from '../calls/host-calls.js';
+import { RecipeTotals } from '../metrics/recipe-totals.js';
 
 /** How long the only member's open waits for overdue leases to end, and how often it checks. */
 const overdueMs = { wait: 2_000, every: 5 };
@@ -16,17 +17,16 @@ const overdueMs = { wait: 2_000, every: 5 };
  *
  * @throws CoterieError ERR_LISTEN, after closing the engine
  */
-export async function serveLocally(
-  engine: PeerEngine,
-  options: PeerOptions,
-  logger: Logger,
-  recipes: RecipeReader,
-): Promise<void> {
+export async function serveLocally(engine: PeerEngine, options: PeerOptions, logger: Logger): Promise<void> {
   const clients = new ClientServer({}, logger);
   clients.open(engine, {});
-  const server = new LocalServer(options.name, (port) =>
-    clients.accept(port, { name: '', address: 'local' }, hostCalls(engine, recipes)),
-  );
+  const recipes = new RecipeTotals();
+  engine.readRecipes = () => recipes.read();
+  const server = new LocalServer(options.name, (port) => {
+    const calls = hostCalls(engine, (report) => recipes.add(port, report));
+    port.on('close', () => recipes.disconnect(port));
+    clients.accept(port, { name: '', address: 'local' }, calls);
+  });
   try {
     await endOverdueLeases(engine, logger);
     await server.start(options.dataDir!, options.cluster.id);

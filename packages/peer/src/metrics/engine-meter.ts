@@ -96,6 +96,7 @@ export async function collectMetrics(
   }: { readonly clusterId: string; readonly meter?: EngineMeter; readonly memory?: MemorySizes },
   status: PeerStatus,
   replica: Replica | undefined,
+  recipes?: Readings,
 ): Promise<PeerMetrics> {
   const gauges = { ...stateGauges(status), ...(replica && isRunning(status) ? replicaGauges(status, replica) : {}) };
   const budget = memory && { coterie_memory_budget_bytes: [sample(memory.memoryBytes)] };
@@ -103,5 +104,9 @@ export async function collectMetrics(
     meter?.read(),
     replica && isRunning(status) ? meter?.backups?.read(replica) : {},
   ]);
-  return { clusterId, peer: status.name, metrics: describe({ ...gauges, ...budget, ...counted, ...backups }) };
+  return {
+    clusterId,
+    peer: status.name,
+    metrics: describe({ ...gauges, ...budget, ...counted, ...backups, ...recipes }),
+  };
 }

@@ -2,7 +2,6 @@ import type { CallControl, Logger, PortLimits, Surface } from '@coterie/kv';
 import type { Engine, PeerStatus } from '../api/engine.js';
 import type { PeerMetrics } from '../api/metrics.js';
 import type { DiscoverySource, Listing } from '../discovery/source.js';
-import type { Readings } from '../metrics/catalog.js';
 import type { AutopilotSettings } from '../options/autopilot-options.js';
 import type { PeerLimits } from '../options/peer-limits.js';
 import type { PeerOptions } from '../options/peer-options.js';
@@ -64,8 +63,6 @@ export interface WorkerHost {
   lock(request: null, control: CallControl): Promise<boolean>;
   list(request: Parameters<DiscoverySource['list']>[0], control: CallControl): Promise<Listing>;
   record(request: number, control: CallControl): Promise<number>;
-  /** The metrics of the application's recipes. */
-  readonly recipes: (request: null, control: CallControl) => Promise<Readings | undefined>;
   unregister(request: null, control: CallControl): Promise<null>;
 }
 
@@ -73,7 +70,6 @@ export const hostSurface: Surface<WorkerHost> = {
   lock: 'read',
   list: 'read',
   record: 'read',
-  recipes: 'read',
   unregister: 'read',
 };
 

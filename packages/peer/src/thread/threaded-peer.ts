@@ -14,14 +14,7 @@ import { describe } from '../metrics/catalog.js';
 import { stateGauges } from '../metrics/gauges.js';
 import { portableOptions } from '../options/thread-options.js';
 import { EngineThread } from './engine-thread.js';
-import {
-  channels,
-  controlSurface,
-  writerSurface,
-  type WorkerControl,
-  type WorkerHost,
-  type Writer,
-} from './protocol.js';
+import { channels, controlSurface, writerSurface, type WorkerControl, type Writer } from './protocol.js';
 import { startWorker } from './system-worker.js';
 import { ApplicationHost } from './worker-host.js';
 
@@ -53,15 +46,10 @@ export class ThreadedPeer {
    * @param held the lock of a shared peer
    * @throws the errors of `openPeer`, after the worker has exited
    */
-  static async open(
-    prepared: PreparedPeer,
-    held?: DataDirPorts['lock'],
-    recipes?: WorkerHost['recipes'],
-  ): Promise<ThreadedPeer> {
+  static async open(prepared: PreparedPeer, held?: DataDirPorts['lock']): Promise<ThreadedPeer> {
     const { options, limits, autopilot } = prepared;
     const source = options.cluster.discovery && prepared.discovery?.parts.source;
     const host = new ApplicationHost(options.dataDir, source, held);
-    if (recipes !== undefined) host.recipes = recipes;
     const setup = {
       ...{ options: { ...portableOptions(options), dataDir: host.dataDir }, limits, autopilot },
       logs: Boolean(options.logger),

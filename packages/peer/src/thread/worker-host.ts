@@ -12,7 +12,6 @@ import type { WorkerHost } from './protocol.js';
  * open or closing, and the lock outlives a worker that dies.
  */
 export class ApplicationHost implements WorkerHost {
-  recipes: WorkerHost['recipes'] = () => Promise.resolve(undefined);
   readonly #ports: DataDirPorts | undefined;
   readonly #source: DiscoverySource | undefined;
   #locking: Promise<DataDirLock | undefined> | undefined;

@@ -2,7 +2,7 @@ import { parentPort, type MessagePort } from 'node:worker_threads';
 import { invalid, invariant } from '@coterie/errors';
 import { connectEngine, guardedLogger, serveEngine, type EngineServer, type Logger, type Surface } from '@coterie/kv';
 import { diskPorts } from '@coterie/mvcc';
-import { monotonicNow, pause, systemTurns } from '@coterie/system';
+import { monotonicNow, systemTurns } from '@coterie/system';
 import { engineSurface, type Engine, type PeerStatus } from '../api/engine.js';
 import { gatewaySurface, type GatewayEngine } from '../api/gateway-engine.js';
 import type { PeerMetrics } from '../api/metrics.js';
@@ -61,10 +61,7 @@ class EngineWorker implements WorkerControl {
     const storage = this.#storage(options.dataDir, setup);
     const started = await startEngine({ options, limits, logger, warns, autopilot, discovery }, storage);
     const { engine } = started;
-    // A blocked application must not delay the scrapes of other workers.
-    const recipes = () =>
-      Promise.race([this.#host.recipes(null, {}), pause(250, { ref: false }).then(() => undefined)]);
-    if (setup.shared) await serveLocally(engine, options, logger, recipes);
+    if (setup.shared) await serveLocally(engine, options, logger);
     // Only the port keeps this thread alive, so that `idle` can detect when the engine has no work left.
     started.keepAlive(false);
     this.#serve<Engine>(engine, channels.engine, engineSurface);

@@ -108,6 +108,8 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     this.#parts = parts;
     this.#kv = parts.kv.withEncoding<Ticket | JobState>({ value: 'json' }).withEncoding({ key: 'utf8' });
     this.#place = placeOfJob(parts.name);
+    // Its series start at zero, so that the first run is an increase.
+    meterOf(parts.kv).cronRuns.of(parts.name);
     const { expression, tz, logger, sessions } = parts;
     const [what, fields] = [this.#place.runs.name, { job: parts.name }];
     this.#loop = { clock: sessions.clock, signal: this.#scope.signal, logger, what: `${what}: a store call`, fields };

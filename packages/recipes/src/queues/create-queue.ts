@@ -89,6 +89,7 @@ async function countJobs({ kv, prefix, meter }: QueuePlace, opts: CallOptions | 
   const { count: active, revision } = await count('running');
   const others = await Promise.all(['waiting', 'delayed', 'failed'].map((state) => count(state, revision)));
   const [waiting, delayed, failed] = others.map((each) => each.count) as [number, number, number];
+  meter.countsRevision = revision;
   return { ...(meter.counts = { waiting, delayed, active, failed }) };
 }
 

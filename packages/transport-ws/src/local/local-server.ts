@@ -19,7 +19,7 @@ import { closeCodes, decodeHello } from '../wire/hello.js';
 import { agree, formatOffer, parseOffer, protocolHeader } from '../wire/protocol-header.js';
 import { fileName, newAddresses, socketPath, standbyName, writeEndpoint } from './endpoint.js';
 
-/** Two for each attached process. */
+/** Three for each attached process. */
 const connectionsMax = 4_096;
 /** What a connection may send, and how long it may stay open, before it has proved the token. */
 const unproven = { bytes: 16 << 10, ms: 5_000 };
