@@ -148,7 +148,8 @@ export class Hosting {
       const timer = setInterval(() => this.#checkLock(), lockCheckMs.every).unref();
       this.#runHook();
       const { reason, error } = await peer.closed;
-      if (reason === 'failed') this.#failed(error);
+      // If `#checkLock` has closed it, that failure is counted, and an open may have ended its backoff.
+      if (reason === 'failed' && this.peer === peer) this.#failed(error);
       // A removed member would be removed in every other process too. Its status explains that.
       if (reason === 'removed') for await (const { state } of peer.statusChanges()) if (state === 'closed') break;
       clearInterval(timer);
