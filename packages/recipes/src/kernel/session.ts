@@ -120,7 +120,7 @@ export class Session {
 
   /** Whether it must be renewed before it is used for a lock, which would otherwise be lost at once. */
   get isExpiring(): boolean {
-    return this.lease.remainingMs() < this.lease.ttlMs * remainingShareMin;
+    return isExpiring(this.lease);
   }
 
   /** Reads the clock each time, so that it is correct immediately after a pause. */
@@ -258,6 +258,11 @@ export class Session {
     this.#removals.length = 0;
     for (const { dependent } of dependents) dependent.lost(ended);
   }
+}
+
+/** Whether a lease may be lost before its next background renewal is confirmed. */
+export function isExpiring(lease: Lease): boolean {
+  return lease.remainingMs() < lease.ttlMs * remainingShareMin;
 }
 
 /** The key that notifies a session that one of its entries was removed. */

@@ -4,7 +4,7 @@ import { inRootContext } from '@coterie/system';
 import { checkKv, optionsOf } from './arguments.js';
 import { backgroundOf, type Background } from './background.js';
 import { checkInteger } from './numbers.js';
-import { Session } from './session.js';
+import { isExpiring, Session } from './session.js';
 import type { RecipeClock } from './system-clock.js';
 import { placeIn, unfenced } from './unfenced.js';
 
@@ -87,6 +87,8 @@ export class Sessions {
     const forever: CallOptions = { timeoutMs: Infinity };
     for (let grant = 1; ; grant++) {
       const lease = await this.#kv.lease({ ...forever, ttlMs: this.ttlMs });
+      // The TTL counts from the request, so an outage can use up most of it. A failed renewal is repeated by the lease.
+      if (lease.held && isExpiring(lease)) await lease.renew({ timeoutMs: this.ttlMs }).catch(() => undefined);
       // The response took longer than the TTL, as after an outage. Entries under this lease would be lost, and would
       // block other processes until the store expires it.
       if (!lease.held && grant < grantsMax) continue;

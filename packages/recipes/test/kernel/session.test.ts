@@ -38,6 +38,20 @@ describe('a session', () => {
     expect(await a.kv.leases()).toHaveLength(1);
   });
 
+  it.each([300, 600, 700, 800, 850, 890, 900, 1_200])(
+    'lasts if its grant waited %i ms for an outage to end',
+    async (ms) => {
+      const { world, a } = threeProcesses();
+      a.cut = true;
+      const opening = sessionsOf(a.kv, { ttlMs: 1_000, clock: a.clock }).open();
+      await world.pass(ms, 10);
+      a.cut = false;
+      const session = await opening;
+      await world.pass(1_000);
+      expect(session.held).toBe(true);
+    },
+  );
+
   it('leaves no timer behind when it is granted to a store that has closed meanwhile', async () => {
     const world = new World();
     const process = world.process('a');
