@@ -1,4 +1,5 @@
 import { MemoryNetwork } from '@coterie/raft';
+import { vi } from 'vitest';
 import { openPeer, type Peer } from '../../src/index.js';
 
 /** Peers of one process whose network can be cut. */
@@ -24,6 +25,11 @@ export class CutNetwork {
     all.peers.push(...(await Promise.all(names.map(open))));
     await Promise.all(all.peers.map((peer) => peer.ready()));
     return all;
+  }
+
+  /** Waits for an election that is in progress. */
+  leader(): Promise<Peer> {
+    return vi.waitUntil(() => this.peers.find((peer) => peer.status().role === 'leader'), { timeout: 30_000 });
   }
 
   /** Cuts a peer off from all others. */

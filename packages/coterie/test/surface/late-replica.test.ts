@@ -4,7 +4,7 @@ import { CutNetwork } from './cut-network.js';
 
 test('a peer that lags behind shows and awaits what is so now, and not what it has', async () => {
   await using network = await CutNetwork.open(['a', 'b', 'c']);
-  const leader = network.peers.find((peer) => peer.status().role === 'leader')!;
+  const leader = await network.leader();
   const late = network.peers.find((peer) => peer !== leader)!;
   network.cutOff(late);
 

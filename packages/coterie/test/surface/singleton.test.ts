@@ -9,8 +9,8 @@ test('a service runs on one peer at a time, is called from all, and moves when t
   let stuck!: () => void;
   const isStuck = new Promise<void>((resolve) => (stuck = resolve));
 
-  const serve = (peer: Peer) =>
-    createSingletons(peer, { ttlMs: 1_000 }).singleton('seats', (lead) => {
+  const serve = (peer: Peer, ttlMs: number) =>
+    createSingletons(peer, { ttlMs }).singleton('seats', (lead) => {
       running.add(peer.name);
       began.push(peer.name);
       lead.signal.addEventListener('abort', () => running.delete(peer.name));
@@ -22,24 +22,25 @@ test('a service runs on one peer at a time, is called from all, and moves when t
         },
       };
     });
-  const services = network.peers.map(serve);
+  // Only the first host's session is to expire. The others must outlast the election that the cut causes.
+  const host = await network.leader();
+  const hosted = serve(host, 3_000);
+  await hosted.call('where');
+  const others = network.peers.filter((peer) => peer !== host).map((peer) => serve(peer, 30_000));
+  const services = [hosted, ...others];
   const ask = () => Promise.all(services.map((service) => service.call('where', undefined, { timeoutMs: 20_000 })));
 
-  const first = (await ask())[0]!.by;
+  const first = host.name;
   expect(await ask()).toEqual(services.map(() => ({ by: first, alone: true })));
   expect(began).toEqual([first]);
 
-  const at = network.peers.findIndex(({ name }) => name === first);
-  const others = services.filter((_, i) => i !== at);
   const hanging = others[0]!.call('hang').then(
     () => 'answered',
     (error: unknown) => error,
   );
   await isStuck;
-  network.cutOff(network.peers[at]!);
-  // Where that peer led the cluster too, the caller's own session may run out before there is another leader.
-  const code = expect.stringMatching(/^ERR_(LEADER_LOST|SESSION_EXPIRED)$/) as string;
-  expect(await hanging).toMatchObject({ code, outcome: 'unknown', retryable: false });
+  network.cutOff(host);
+  expect(await hanging).toMatchObject({ code: 'ERR_LEADER_LOST', outcome: 'unknown', retryable: false });
   const second = await others[0]!.call('where');
   expect(second.by).not.toBe(first);
   expect(second.alone).toBe(true);
