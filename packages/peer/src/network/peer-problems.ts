@@ -49,6 +49,8 @@ const loggedMax = 8;
 
 /** The two ends of a new link learn of it at different times, and refuse each other until both have. */
 const graceMs = 3000;
+/** A joining member learns of its admission only from its next request, which a slow link delays. */
+const joinGraceMs = 30_000;
 const refusals: readonly (ProblemReason | undefined)[] = ['other-list', 'misdirected', 'one-way', 'unreachable'];
 /** The most peers without a link whose problems are shown. */
 const unlinkedMax = 16;
@@ -249,13 +251,22 @@ export class PeerProblems {
   /** Expires reports, waits and grace periods. */
   tick(): void {
     const now = this.#now();
-    for (const [key, { report, wait, graceUntilMs }] of this.#records) {
+    for (const [key, each] of this.#records) {
+      const { report, wait, graceUntilMs } = each;
       if (wait && wait.untilMs <= now) this.#change(key, (record) => (record.wait = record.slow = undefined));
-      if (graceUntilMs !== 0 && graceUntilMs <= now) this.#change(key, (record) => (record.graceUntilMs = 0));
+      if (graceUntilMs !== 0 && graceUntilMs <= now && !this.#mayBeJoining(each, now))
+        this.#change(key, (record) => (record.graceUntilMs = 0));
       if (report === undefined || report.untilMs > now) continue;
       this.#change(key, (record) => (record.report = undefined));
       if (typeof key === 'string') this.#records.delete(key);
     }
+  }
+
+  /** Every member joins as a non-voter, so this never hides why a quorum is missing. */
+  #mayBeJoining({ peer, reached, link, graceUntilMs }: PeerRecord, nowMs: number): boolean {
+    if (reached || (link && link.reason !== 'other-list') || nowMs >= graceUntilMs - graceMs + joinGraceMs)
+      return false;
+    return this.#context.directory.book?.members.findLast((member) => member.link === peer.id)?.voter === false;
   }
 
   #change(id: NodeId | string, change: (record: PeerRecord) => void): void {

@@ -54,6 +54,42 @@ test('discovered founders that start a moment apart cause no warning, and no adv
   expect(world.warned.join()).not.toContain('cluster.peers');
 });
 
+describe('a new member that has not learned of its admission', () => {
+  const unlisted: LinkFault = { reason: 'other-list', detail: 'it does not list this peer' };
+
+  /** The second of the first warning, given the link's state at some seconds. */
+  function warnsAt(states: Record<number, LinkFault | undefined>, voter = false): number | undefined {
+    const { world, problems, directory } = desk({});
+    const a = { id: 1, name: 'a', url: 'ws://a:1', incarnation: 'a', link: 100, voter: true };
+    const b = { id: 2, name: 'b', url: 'ws://b:1', incarnation: 'b', link: 101, voter };
+    directory.enter({ memberId: 1, founders: [a], book: { version: 1, members: [a, b], retired: [] } });
+    problems.sync();
+    for (let second = 0; second < 60; second++) {
+      world.nowMs = second * 1000;
+      if (second in states) problems.link(b.link, states[second]);
+      problems.tick();
+      if (world.warned.length > 0) return second;
+    }
+    return undefined;
+  }
+
+  test('causes no warning during a slow join', () => {
+    expect(warnsAt({ 0: unlisted, 20: undefined })).toBeUndefined();
+    expect(warnsAt({ 5: unlisted, 20: undefined })).toBeUndefined();
+  });
+
+  test('is reported if it never does', () => {
+    expect(warnsAt({ 0: unlisted })).toBe(30);
+  });
+
+  test('is not confused with a voter, a wiped member or a wrong address', () => {
+    expect(warnsAt({ 0: unlisted }, true)).toBe(3);
+    expect(warnsAt({ 0: undefined, 5: unlisted })).toBe(5);
+    expect(warnsAt({ 0: { reason: 'misdirected', detail: 'another peer' } })).toBe(3);
+    expect(warnsAt({ 0: unlisted, 5: refused })).toBe(5);
+  });
+});
+
 test('a certificate that is to be renewed keeps nobody out, and the log does not say so', () => {
   const texts: (string | undefined)[] = [];
   const none = (): void => undefined;
