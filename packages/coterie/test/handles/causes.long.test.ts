@@ -44,6 +44,8 @@ const mistakes: Record<string, Mistake> = {
     async make(site, open) {
       const [other, kv] = await Promise.all([site.other(1), open()]);
       await kv.put('k', 'v', { timeoutMs: 30_000 });
+      // An idle client that loses its connection in a stall does not reconnect, and has nothing to warn of.
+      await kv.lease({ ttlMs: 120_000, timeoutMs: 30_000 });
       await other.close();
       return kv;
     },
@@ -72,6 +74,18 @@ const mistakes: Record<string, Mistake> = {
 
 let warnings: ReturnType<typeof collectWarnings> | undefined;
 afterAll(() => warnings?.[Symbol.dispose]());
+
+test.for(['thread', 'shared host', 'shared worker'] as const)(
+  'an event loop that is blocked across a timeout does not hide the cause from a %s',
+  async (kind, { expect }) => {
+    await using site = await Site.of(2);
+    const kv = await site.open(kind, { logger: false });
+    const outcome = () => kv.ready({ timeoutMs: 500 }).then(String, String);
+    await expect.poll(outcome, { timeout: 30_000 }).toMatch(/start 'm\d+b'/);
+    setTimeout(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 700), 400);
+    expect(await outcome()).toMatch(/start 'm\d+b'/);
+  },
+);
 
 // Each test waits 10 s for its warning, so all handles of a mistake run at once.
 describe.each(Object.entries(mistakes))('%s', (_, mistake) => {

@@ -34,9 +34,11 @@ function warningLogger(): Logger {
     const what = named.length === 0 ? message : `${message} (${named.join(', ')})`;
     const [times, nowMs] = [shown.get(code) ?? new Map<string, number>(), monotonicNow()];
     for (const [each, atMs] of times) if (nowMs - atMs >= repeatMs) times.delete(each);
+    // A warning of slowness must not suppress one that names a definite cause.
+    const key = `${what} ${fields['isSlow']}`;
     // Several layers notice the same lack of space.
-    if (times.has(what) || times.size >= (code === 'NO_SPACE' ? 1 : warningsMax)) return;
-    shown.set(code, times.set(what, nowMs));
+    if (times.has(key) || times.size >= (code === 'NO_SPACE' ? 1 : warningsMax)) return;
+    shown.set(code, times.set(key, nowMs));
     // A schema's messages may quote stored values.
     const error: unknown = code === 'CONFIG' ? undefined : fields['error'];
     const cause = error === undefined ? '' : `: ${textOf(error).split('\n    at ', 1)[0]}`;

@@ -189,8 +189,15 @@ export class HostedMember {
         await pause(redialMs, { ref: false });
       }
     };
+    let answer: Promise<T> | undefined;
+    const wait = (ms: number): Promise<T> =>
+      this.#deadlines.race(what, { ...control, timeoutMs: ms }, 0, () => (answer ??= repeat()));
     try {
-      return await this.#deadlines.race(what, { ...control, timeoutMs: timeoutMs && timeoutMs + answerMs }, 0, repeat);
+      // Two waits, because a blocked event loop would use up a single one before the answer is read.
+      return await wait(timeoutMs).catch((error: unknown) => {
+        if (hasCode(error, 'ERR_TIMEOUT')) return wait(answerMs);
+        throw error;
+      });
     } catch (cause) {
       const old = `${what} needs release 0.5.0 or newer in the process that hosts the shared peer: finish the reload`;
       if (hasCode(cause, 'ERR_PROTOCOL'))

@@ -13,7 +13,7 @@ export interface Watched {
 interface Trouble {
   readonly afterMs: number;
   readonly message: string;
-  readonly fields: { readonly warning: string; readonly member: string; readonly error: string };
+  readonly fields: { readonly warning: string; readonly member: string; readonly error: string; isSlow?: boolean };
 }
 
 /** Checks are counted instead of time, so that a blocked event loop is not taken for an outage. */
@@ -47,7 +47,8 @@ export function warnOfLastingTrouble(peer: Watched, logger: Logger): void {
   });
 }
 
-function* troublesOf(peer: Watched): Generator<Trouble> {
+/** The conditions that cause a warning if they last. */
+export function* troublesOf(peer: Watched): Generator<Trouble> {
   const { name, state, noSpace, members, problems = [] } = peer.status();
   if (noSpace !== undefined)
     yield {
@@ -56,7 +57,8 @@ function* troublesOf(peer: Watched): Generator<Trouble> {
       fields: { warning: 'NO_SPACE', member: name, error: noSpace.message },
     };
   if (state === 'starting' || state === 'no-quorum') {
-    const fields = { warning: 'NO_QUORUM', member: name, error: peer.problems.describe() };
+    const isSlow = problems.every(({ reason }) => reason === 'no-answer');
+    const fields = { warning: 'NO_QUORUM', member: name, error: peer.problems.describe(), isSlow };
     yield { afterMs: lastingMs, message: 'there is no quorum', fields };
   }
   for (const { name: member, reason, message: error } of problems) {
@@ -69,6 +71,10 @@ function* troublesOf(peer: Watched): Generator<Trouble> {
       };
     // A learner that was shut down remains a member until autopilot removes it.
     else if (state === 'ready' && members.find((each) => each.name === member)?.voter !== false)
-      yield { afterMs: lastingMs, message: 'a member needs attention', fields: { warning: 'MEMBER', member, error } };
+      yield {
+        afterMs: lastingMs,
+        message: 'a member needs attention',
+        fields: { warning: 'MEMBER', member, error, isSlow: reason === 'no-answer' },
+      };
   }
 }
