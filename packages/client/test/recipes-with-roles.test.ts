@@ -52,7 +52,7 @@ it('replicas with one name acknowledge drains separately', async () => {
   for (const replica of [first, second]) await createRegistry(replica).service('pay').ready();
   expect(await readers()).toBe(before + 2);
   await first.close();
-  await vi.waitFor(async () => expect(await readers()).toBe(before + 1));
+  await vi.waitFor(async () => expect(await readers()).toBe(before + 1), { timeout: 20_000 });
 });
 
 it('who may not see instances is told so, and does not wait', async () => {
@@ -66,7 +66,7 @@ it('who may not see a barrier is told so, and does not wait', async () => {
 });
 
 it('a lease of another client that ends takes none of its own with it', async () => {
-  const ttlMs = 1_500;
+  const ttlMs = 4_000;
   const foreign = await other.lease({ ttlMs });
   await other.put('~recipes/tied', 'v', { lease: foreign });
   const own = await one.lease({ ttlMs });

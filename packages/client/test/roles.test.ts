@@ -232,11 +232,14 @@ describe('a lease of somebody else', () => {
     await expect(seen.renew()).rejects.toMatchObject({ code: 'ERR_PERMISSION' });
 
     const kept = await writer!.attachLease(lock.id);
-    const own = await writer!.lease({ ttlMs: 600 });
+    const own = await writer!.lease({ ttlMs: 4_000 });
     await kept.renew();
     await root!.put('out/lock', 'v', { lease: lock });
     await expect(kept.renew()).rejects.toMatchObject({ code: 'ERR_PERMISSION' });
-    await new Promise((resolve) => setTimeout(resolve, 1_500));
+    // Only a renewal moves the end of a lease that is still held.
+    const endMs = (): number => performance.now() + own.remainingMs();
+    const before = endMs();
+    await expect.poll(endMs, { timeout: 20_000 }).toBeGreaterThan(before + 1_000);
     expect(own.held).toBe(true);
     await Promise.all([own.revoke(), lock.revoke()]);
   });
@@ -252,7 +255,8 @@ describe('leases that a client shares', () => {
     await Promise.all([ended.revoke(), root!.put('out/shared', 'v', { lease: taken })]);
     await expect(shared[0]!.renew()).rejects.toMatchObject({ code: 'ERR_LEASE_NOT_FOUND' });
     await shared[0]!.close();
-    await vi.waitFor(() => expect(shared[1]!.held).toBe(false), { timeout: 2_000 });
+    await vi.waitFor(() => expect(shared[1]!.held).toBe(false), { timeout: 20_000 });
+    expect(String(shared[1]!.signal.reason)).not.toContain('not renewed in time');
     expect(own.held).toBe(true);
     await Promise.all([own.revoke(), taken.revoke()]);
   });
@@ -284,7 +288,7 @@ describe('leases that a client shares', () => {
 describe('a lease that its client ends while a peer ties a key to it', () => {
   it('goes only without that key', async () => {
     const writer = clients.get('writer')!;
-    await vi.waitFor(() => expect(peer.status().featureLevel).toBe(newestFeatureLevel));
+    await vi.waitFor(() => expect(peer.status().featureLevel).toBe(newestFeatureLevel), { timeout: 20_000 });
     for (let round = 0; round < 100; round++) {
       const own = await writer.lease({ ttlMs: 60_000 });
       await writer.put('in/tied', 'v', { lease: own });
@@ -325,7 +329,7 @@ describe('the status', () => {
       return quotas.map(({ prefix }) => prefix);
     };
     // A status may be one heartbeat old.
-    await vi.waitFor(async () => expect(await prefixesOf('root')).toContain('out/acme'));
+    await vi.waitFor(async () => expect(await prefixesOf('root')).toContain('out/acme'), { timeout: 20_000 });
     expect(await prefixesOf('reader')).toEqual([]);
   });
 

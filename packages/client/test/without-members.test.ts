@@ -8,13 +8,14 @@ it('an iteration ends like every read when no member is there', async () => {
   const url = `ws://127.0.0.1:${port}`;
   const peer = await openPeer({ name: 'a', listen: { port }, cluster: { id: 'gone', peers: { a: url } } });
   await peer.ready();
-  const client = await connect({ urls: [url], cluster: { id: 'gone' }, requestTimeoutMs: 300 });
-  await client.put('k', 'v');
+  // The timeout also limits the first connection.
+  const client = await connect({ urls: [url], cluster: { id: 'gone' }, requestTimeoutMs: 2_000 });
+  await client.put('k', 'v', { timeoutMs: 30_000 });
   await peer.close();
   const iterate = async (): Promise<void> => {
     for await (const { key } of client.iterate({ prefix: 'k' })) expect.unreachable(key);
   };
-  await expect(iterate()).rejects.toMatchObject({ code: 'ERR_NO_LEADER' });
-  await expect(client.get('k')).rejects.toMatchObject({ code: 'ERR_NO_LEADER' });
+  const reads = [iterate(), client.get('k')];
+  await Promise.all(reads.map((read) => expect(read).rejects.toMatchObject({ code: 'ERR_NO_LEADER' })));
   await client.close();
 });

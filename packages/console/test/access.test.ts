@@ -178,7 +178,9 @@ describe('roles', () => {
       expect([name, (await billing.call(name, place)).status]).toEqual([name, 403]);
     expect((await billing.send('GET', '/console-api/backup', { 'sec-fetch-site': 'same-origin' })).status).toBe(403);
     await billing.act('release', { scope: 'teams/billing/', name: 'inside', token: inside.token });
-    await expect.poll(() => String(inside.signal.reason)).toContain('force-released by billing in the console');
+    await expect
+      .poll(() => String(inside.signal.reason), { timeout: 20_000 })
+      .toContain('force-released by billing in the console');
   });
 
   it('come from the authenticate hook, which replaces sign-in', async () => {

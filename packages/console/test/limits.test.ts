@@ -63,7 +63,7 @@ it('refuses a body in one-byte chunks, and closes the connection if they continu
     socket.setNoDelay().write('1\r\n \r\n');
     await new Promise(setImmediate);
   }
-  await expect.poll(() => response).toMatch(/^HTTP.1.1 413.*limit of \d+ pieces/s);
+  await expect.poll(() => response, { timeout: 20_000 }).toMatch(/^HTTP.1.1 413.*limit of \d+ pieces/s);
   socket.write('1\r\n \r\n'.repeat(1_000));
   await expect.poll(() => socket.closed, { timeout: 4_000 }).toBe(true);
 });

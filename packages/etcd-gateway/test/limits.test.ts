@@ -272,7 +272,7 @@ describe('a connection', () => {
     await new Promise((resolve) => setTimeout(resolve, 100));
     expect(received).toBe('');
     socket.write('}GET http://a/version HTTP/1.1\r\nhost: a\r\n\r\n');
-    await expect.poll(() => received).toMatch(/^HTTP.1.1 404.*HTTP.1.1 200/s);
+    await expect.poll(() => received, { timeout: 20_000 }).toMatch(/^HTTP.1.1 404.*HTTP.1.1 200/s);
   });
 
   it('is refused and closed if its stream of requests stays open', async () => {

@@ -8,7 +8,8 @@ const keptSeeds = [26, 700_130];
 /** CI names one by its commit, so that a run can be repeated. */
 const anySeed = (): number => Number(process.env['SIM_SEED'] ?? 1 + Math.floor(Math.random() * 1e9));
 
-describe('the whole stack in virtual time', () => {
+// The limit only catches hangs. A case takes up to a minute of a busy machine, depending on the seed that it draws.
+describe('the whole stack in virtual time', { timeout: 300_000 }, () => {
   it('survives faults, comes together again and loses nothing', async () => {
     const first = anySeed();
     for (let seed = first; seed < first + 4; seed++) {

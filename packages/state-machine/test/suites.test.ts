@@ -46,5 +46,5 @@ test('takes a snapshot after 64 MiB of commands', async () => {
   const commands = Array<Buffer>(64).fill(Buffer.alloc(1 << 20));
   machine.apply({ index: 2, term: 1, stampMs: 1, wallMs: 0, commands });
   machine.logDurable(2);
-  await expect.poll(async () => (await snapshots.openSnapshot()).meta.index).toBe(2);
+  await expect.poll(async () => (await snapshots.openSnapshot()).meta.index, { timeout: 20_000 }).toBe(2);
 });

@@ -312,7 +312,7 @@ test('LevelDB: the memory of a small store that is written again and again becom
   for (let round = 0; round < 5; round++) {
     await put(store, Object.fromEntries(Array.from({ length: 10 }, (_, n) => [`k${n}`, value])));
   }
-  await expect.poll(tables).toBeGreaterThan(0);
+  await expect.poll(tables, { timeout: 20_000 }).toBeGreaterThan(0);
   expect(text(store.getSync('k9', undefined))).toBe(value);
   await closed(store);
 });

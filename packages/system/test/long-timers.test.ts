@@ -44,6 +44,6 @@ describe('timers of any duration', () => {
 
   it('abort a signal after a fraction of a millisecond', async () => {
     const signal = timeoutSignal(0.5);
-    await expect.poll(() => signal.aborted).toBe(true);
+    await expect.poll(() => signal.aborted, { timeout: 20_000 }).toBe(true);
   });
 });

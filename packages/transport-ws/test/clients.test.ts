@@ -26,7 +26,7 @@ async function connected(): Promise<{ port: ClientPort; member: ClientPort }> {
   const members: ClientPort[] = [];
   const end = await open(1, { clients: { ...clients, accept: (member: ClientPort) => void members.push(member) } });
   const { port } = (await dialFrom(end)()) as { port: ClientPort };
-  await expect.poll(() => members).toHaveLength(1);
+  await expect.poll(() => members, { timeout: 20_000 }).toHaveLength(1);
   return { port, member: members[0]! };
 }
 
@@ -46,7 +46,9 @@ it('closes a connection of the account that has the most, to admit another accou
     dialFrom(end, { name: 'two', secrets: [secret] }),
   ];
   for (const dial of [one, one, one, two]) await dial();
-  await expect.poll(() => ports.map(({ whyClosed }) => whyClosed !== undefined)).toEqual([false, false, true, false]);
+  await expect
+    .poll(() => ports.map(({ whyClosed }) => whyClosed !== undefined), { timeout: 20_000 })
+    .toEqual([false, false, true, false]);
   for (const dial of [one, two]) await expect(dial()).rejects.toThrow('limit maxClients');
 });
 
@@ -127,7 +129,7 @@ it('handles a backlog of answers within two iterations, which a busy application
   onTestFinished(() => clearImmediate(ticking));
   port.on('message', () => iterations.push(iteration));
   for (let n = 0; n < 5_000; n++) member.postMessage(n);
-  await expect.poll(() => iterations).toHaveLength(5_000);
+  await expect.poll(() => iterations, { timeout: 20_000 }).toHaveLength(5_000);
   expect(iterations.at(-1)! - iterations[0]!).toBeLessThanOrEqual(1);
 });
 

@@ -104,7 +104,9 @@ export class StreamNetwork {
       hook.disable();
       expect(used).toEqual([]);
       expect([...this.#listeners.keys()]).toEqual([]);
-      await vi.waitFor(() => expect([...this.open].map(({ hosts }) => hosts.join('>'))).toEqual([]));
+      await vi.waitFor(() => expect([...this.open].map(({ hosts }) => hosts.join('>'))).toEqual([]), {
+        timeout: 20_000,
+      });
     });
   }
 

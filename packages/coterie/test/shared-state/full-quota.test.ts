@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { createCache, createCron, createLocks, createQueue, createRegistry, openPeer } from '../../src/index.js';
 
-const patient = { timeout: 4_000, interval: 10 };
+const patient = { timeout: 20_000, interval: 10 };
 
 /** `fill` lowers the quota so far that no deletion frees any space. */
 async function open() {

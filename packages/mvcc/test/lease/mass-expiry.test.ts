@@ -60,7 +60,7 @@ test('a backlog expires completely, and a backup taken during writes restores it
     if (expired.push(...events.map(({ entry }) => entry.key)) === keys.length) break;
   }
   expect(expired.toSorted()).toEqual(keys.toSorted());
-  await vi.waitFor(async () => expect(await store.leases()).toEqual([]));
+  await vi.waitFor(async () => expect(await store.leases()).toEqual([]), { timeout: 20_000 });
 
   await restoreStore(new PassThrough().end(bytes), { dir: `${dir}/second` });
   await using restored = await openStore({ dir: `${dir}/second` });

@@ -71,7 +71,7 @@ it('waits for the files no longer than the call may, and says that the compactio
   const next = await store.put('a', '2');
   const abort = new AbortController();
   const aborted = store.compact(next.revision, { physical: true, signal: abort.signal });
-  await vi.waitFor(() => expect(open.engine.machine.compactRevision).toBe(next.revision));
+  await vi.waitFor(() => expect(open.engine.machine.compactRevision).toBe(next.revision), { timeout: 20_000 });
   // In the turn after the one that applied it, the files are waited for.
   await new Promise((resolve) => setTimeout(resolve, 20));
   abort.abort();

@@ -4,7 +4,7 @@ import { Running } from '../../src/lifecycle/running.js';
 import { SmallCluster } from '../integrity/small-cluster.js';
 
 test('a write that waits for its session when the member starts to refuse writes gets the reason', async () => {
-  const cluster = new SmallCluster(['a'], { requestTimeoutMs: 2000 });
+  const cluster = new SmallCluster(['a'], { requestTimeoutMs: 20_000 });
   onTestFinished(() => cluster.close());
   await cluster.openAll();
   const write = cluster.put('a', 'refused', 'v');

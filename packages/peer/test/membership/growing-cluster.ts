@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
-import { createServer, type AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { freePort } from '@coterie/examples/free-ports';
 import { openPeer, type ClusterOptions, type Peer, type PeerOptions } from '../../src/index.js';
 import { until } from '../integrity/small-cluster.js';
 
@@ -102,12 +102,4 @@ export async function untilProblem(peer: Peer, pattern: RegExp): Promise<void> {
   await until(`the problem ${pattern}`, found).catch((error: unknown) => {
     throw new Error(`${String(error)}: ${JSON.stringify(peer.status())}`);
   });
-}
-
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return port;
 }

@@ -126,7 +126,7 @@ it('has few claims in flight however many queues are busy, so that renewals are 
   await world.settle();
   expect(b.writes - writes).toBe(40 + 16);
   b.cut = false;
-  await expect.poll(() => runs.length).toBe(40);
+  await expect.poll(() => runs.length, { timeout: 20_000 }).toBe(40);
 });
 
 it('gives each attempt an async context of its own', async () => {

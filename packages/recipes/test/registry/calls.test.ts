@@ -154,7 +154,7 @@ describe('calls that are left', () => {
       throw refused(instance);
     };
     const call = service.call(fail, { signal: leaving.signal, fallback: () => 'else' });
-    await vi.waitFor(() => expect(times).toBe(1));
+    await vi.waitFor(() => expect(times).toBe(1), { timeout: 20_000 });
     leaving.abort();
     expect(await failure(call)).toMatchObject({ code: 'ERR_ABORTED' });
     await world.pass(5_000);

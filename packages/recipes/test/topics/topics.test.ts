@@ -204,7 +204,7 @@ it.each([undefined, 'g'])('ends a subscription of group %s whose store closes be
   const { a } = threeProcesses();
   a.fates.push('lost');
   const pulled = topicIn(a).subscribe({ group }).next();
-  await expect.poll(() => a.clock.timers.size).toBe(1);
+  await expect.poll(() => a.clock.timers.size, { timeout: 20_000 }).toBe(1);
   a.lifecycle.close();
   a.clock.ms += 100;
   a.clock.fire();

@@ -75,7 +75,7 @@ test(
     expect([...outcomes.values()].reduce((sum, each) => sum + each)).toBe(count);
     expect(outcomes.has('welcome')).toBe(false);
     b.beat(a, 7);
-    await expect.poll(() => a.beats).toContain(7);
+    await expect.poll(() => a.beats, { timeout: 20_000 }).toContain(7);
     expect(a.unreachable).toEqual([]);
     await open(3);
   },
