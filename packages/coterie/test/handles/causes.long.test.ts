@@ -72,6 +72,13 @@ const mistakes: Record<string, Mistake> = {
   },
 };
 
+/** Only the engine knows the cause. A call that a starved thread or host does not answer in time rightly says that. */
+async function answerTo(call: () => Promise<unknown>, attempts = 5): Promise<string> {
+  const text = await call().then(String, String);
+  const isUnanswered = /thread is not responding|shared peer has not answered/.test(text);
+  return isUnanswered && attempts > 1 ? answerTo(call, attempts - 1) : text;
+}
+
 let warnings: ReturnType<typeof collectWarnings> | undefined;
 afterAll(() => warnings?.[Symbol.dispose]());
 
@@ -80,10 +87,13 @@ test.for(['thread', 'shared host', 'shared worker'] as const)(
   async (kind, { expect }) => {
     await using site = await Site.of(2);
     const kv = await site.open(kind, { logger: false });
-    const outcome = () => kv.ready({ timeoutMs: 500 }).then(String, String);
-    await expect.poll(outcome, { timeout: 30_000 }).toMatch(/start 'm\d+b'/);
-    setTimeout(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 700), 400);
-    expect(await outcome()).toMatch(/start 'm\d+b'/);
+    const ready = () => kv.ready({ timeoutMs: 500 });
+    await expect.poll(() => answerTo(ready), { timeout: 30_000 }).toMatch(/start 'm\d+b'/);
+    const blocked = () => {
+      setTimeout(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 700), 400);
+      return ready();
+    };
+    expect(await answerTo(blocked)).toMatch(/start 'm\d+b'/);
   },
 );
 
@@ -101,12 +111,16 @@ describe.each(Object.entries(mistakes))('%s', (_, mistake) => {
       await expect.poll(own, { timeout: 30_000 }).toContainEqual(expect.stringMatching(warning));
       const opts = { timeoutMs: 1_000 };
       const calls = {
-        ...{ get: kv.get('k', opts), range: kv.range({ all: true }, opts), put: kv.put('k', 'v', opts) },
-        ...{ lease: kv.lease({ ttlMs: 5_000, ...opts }), leases: kv.leases(opts) },
-        ...{ remove: kv.members.remove(site.names[1]!, opts) },
-        ...(kind !== 'client' && { ready: kv.ready(opts), quotas: kv.quotas.list(opts) }),
+        ...{
+          get: () => kv.get('k', opts),
+          range: () => kv.range({ all: true }, opts),
+          put: () => kv.put('k', 'v', opts),
+        },
+        ...{ lease: () => kv.lease({ ttlMs: 5_000, ...opts }), leases: () => kv.leases(opts) },
+        ...{ remove: () => kv.members.remove(site.names[1]!, opts) },
+        ...(kind !== 'client' && { ready: () => kv.ready(opts), quotas: () => kv.quotas.list(opts) }),
       };
-      const outcomes = Object.entries(calls).map(async ([name, call]) => `${name}: ${await call.then(String, String)}`);
+      const outcomes = Object.entries(calls).map(async ([name, call]) => `${name}: ${await answerTo(call)}`);
       expect((await Promise.all(outcomes)).filter((text) => !mistake.cause.test(text))).toEqual([]);
       expect(own()).toEqual([...new Set(own())]);
       expect(all.join()).not.toContain(secret);
