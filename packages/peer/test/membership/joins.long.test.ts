@@ -14,7 +14,8 @@ function certified(name: string): Pick<PeerOptions, 'listen'> {
   };
 }
 
-describe.concurrent('joins', { timeout: 90_000 }, () => {
+// One at a time: on a busy machine, several clusters in one event loop miss their join and close timeouts.
+describe('joins', { timeout: 90_000 }, () => {
   test('a wiped sole founder bootstraps a cluster that never mixes with the grown one, unless it has join', async () => {
     await using cluster = new GrowingCluster();
     const [a] = await cluster.found(['a']);
