@@ -1,9 +1,7 @@
-// Tests of which CI runs a share that another seed draws each time, run in full.
+// Runs in full the generated tests of which CI runs a sample. Both print their seed.
 //
-//   npm run fuzz -- [--inputs 1000000] [--seed N]    decoders of the store, the log and the wire over bytes that nobody
-//   encoded npm run faults -- [--seed N]                     a fault or a crash at every call of a port, in every way
-//
-// Both name the seed of what fails.
+//   npm run fuzz -- [--inputs 1000000] [--seed N]   damaged input for the decoders of the store, the log and the wire
+//   npm run faults -- [--seed N]                    every kind of fault or crash at every disk call
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';

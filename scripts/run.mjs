@@ -14,8 +14,9 @@ import { withLock } from './run/lock.mjs';
 const root = fileURLToPath(new URL('..', import.meta.url));
 
 /**
- * A task that is a program of ours or of a dependency. @type {(file: string, ...fixed: string[]) => (args: string[]) =>
- * Promise<number>}
+ * A task that is a program of ours or of a dependency.
+ *
+ * @type {(file: string, ...fixed: string[]) => (args: string[]) => Promise<number>}
  */
 const program =
   (file, ...fixed) =>
@@ -42,10 +43,7 @@ const tasks = {
     return code;
   },
   check: () => check(root),
-  format: async () => {
-    await program('scripts/tidy/wrap-comments.mjs')([]);
-    return program('node_modules/prettier/bin/prettier.cjs', '--write', '--log-level=warn', '.')([]);
-  },
+  format: program('node_modules/prettier/bin/prettier.cjs', '--write', '--log-level=warn', '.'),
   docs: program('node_modules/typedoc/bin/typedoc'),
   demo: program('examples/dist/demo/main.js'),
   chaos: program('examples/dist/chaos/main.js'),

@@ -69,8 +69,9 @@ export const throughPorts = {
 const state = ['Date', 'process', 'queueMicrotask', 'fetch', 'WebSocket', 'MessageChannel', ...ambient];
 
 /**
- * Like {@link deterministic}, where the contract of the file has promises at its edges. @type
- * {import('eslint').Linter.RulesRecord}
+ * Like {@link deterministic}, where the contract of the file has promises at its edges.
+ *
+ * @type {import('eslint').Linter.RulesRecord}
  */
 export const deterministicEdge = {
   'no-restricted-globals': globals(state, equalEverywhere),

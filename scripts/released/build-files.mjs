@@ -4,8 +4,11 @@ import ts from 'typescript';
 import { typesOf } from '@coterie/test-support/exported-names';
 
 /**
- * @typedef {{ readonly name: string; readonly exports?: Record<string, string | Record<string, string>>; readonly bin?:
- *   Record<string, string>; readonly imports?: Record<string, Record<string, string>> }} Manifest
+ * @typedef {object} Manifest
+ * @property {string} name
+ * @property {Record<string, string | Record<string, string>>} [exports]
+ * @property {Record<string, string>} [bin]
+ * @property {Record<string, Record<string, string>>} [imports]
  */
 
 /** What a module leads to inside its package. @param {string} text */

@@ -83,7 +83,8 @@ export function run(command, args, { cwd, capture = false, env = {}, shell = fal
 }
 
 /**
- * Runs another Node program. @type {(script: string, args: readonly string[], options: Parameters<typeof run>[2]) =>
- * ReturnType<typeof run>}
+ * Runs another Node program.
+ *
+ * @type {(script: string, args: readonly string[], options: Parameters<typeof run>[2]) => ReturnType<typeof run>}
  */
 export const runNode = (script, args, options) => run(process.execPath, [script, ...args], options);

@@ -3,8 +3,8 @@ import path from 'node:path';
 import { run, runNode } from './child.mjs';
 
 /**
- * Whether node_modules holds what the lock file asks for, whoever put it there: a tree made by the developer's own `npm
- * ci` is as good as ours. npm writes its own lock file into node_modules as the last step of an install.
+ * Whether node_modules holds what the lock file asks for, whoever put it there: a tree made by the developer's own
+ * `npm ci` is as good as ours. npm writes its own lock file into node_modules as the last step of an install.
  *
  * @param {string} root
  */

@@ -15,7 +15,6 @@ import {
 } from '../tidy/page-rules.js';
 import { leadsTo, missingEntries, reachable, unreachableSources } from '../tidy/reachability.js';
 import { codeFiles, pages, read } from '../tidy/source-tree.js';
-import { wrapComments } from '../tidy/wrap-comments.mjs';
 
 const lines = (count: number, line: string): string => `${line}\n`.repeat(count);
 const inSrc = 'packages/raft/src/node/sample.ts';
@@ -75,18 +74,6 @@ describe('the rules find what breaks them', () => {
     expect(leadsTo('a/index.ts', tree['a/index.ts'] ?? '')).toEqual(['a/x.ts', 'a/y.ts', 'a/w.ts']);
     const seen = reachable(['a/index.ts'], (file) => tree[file]);
     expect(Object.keys(tree).filter((file) => !seen.has(file))).toEqual(['a/dead.ts']);
-  });
-
-  it('long comments, which are wrapped without touching anything else', () => {
-    const words = (count: number): string => Array.from({ length: count }, () => 'word').join(' ');
-    const code = `const text = '${words(40)}';`;
-    expect(wrapComments(code)).toBe(code);
-    expect(wrapComments(`// ${words(30)}\n// more\n${code}`)).toBe(`// ${words(23)}\n// ${words(7)} more\n${code}`);
-    expect(wrapComments(`  /** ${words(30)}. @returns it */`)).toBe(
-      `  /**\n   * ${words(23)}\n   * ${words(7)}.\n   * @returns it\n   */`,
-    );
-    const example = ` * \`\`\`ts\n * ${words(30)}\n * \`\`\``;
-    expect(wrapComments(example)).toBe(example);
   });
 
   it('links that lead nowhere, codes without an entry', () => {

@@ -24,13 +24,13 @@ export const fileLength: FileRule = ({ file, text }) => {
     : [`${file}:1 has ${lines} lines; ${limits.fileLines} at most: is that one concern?`];
 };
 
-/** Prettier breaks code and `npm run format` wraps comments; a long literal (a message, a title of a test) is left. */
+/** Prettier wraps code, but not comments. A long literal, such as a message or a test's title, is allowed. */
 export const lineLength: FileRule = byLine((line) =>
   line.length <= limits.lineColumns ||
   /https?:\/\/\S{40}/.test(line) ||
   (/['"`]/.test(line) && !/^\s*(\/\/|\*|\/\*)/.test(line))
     ? undefined
-    : `has ${line.length} columns; ${limits.lineColumns} at most: npm run format`,
+    : `has ${line.length} columns; ${limits.lineColumns} at most`,
 );
 
 /** In tests the callback of a describe block holds many tests, so only named functions count there. */

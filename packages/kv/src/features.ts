@@ -76,7 +76,9 @@ export function heldLevel(given: unknown): number {
 }
 
 /**
- * Checks up to which level a state machine takes part. @throws CoterieError ERR_INVALID_ARGUMENT
+ * Checks up to which level a state machine takes part.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT
  */
 export function supportedLevel(given = newestFeatureLevel): number {
   if (Number.isSafeInteger(given) && given >= firstFeatureLevel && given <= newestFeatureLevel) return given;

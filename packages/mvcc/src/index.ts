@@ -1,8 +1,8 @@
 /**
  * A multi-version key-value store: the `Kv` API, its types, and the state machine behind it.
  *
- * `openStore` opens a single-process store with its own write-ahead log. `createKv` builds a `Kv` on any {@link
- * KvEngine}, such as a replicated peer or an engine in another thread behind a `MessagePort`.
+ * `openStore` opens a single-process store with its own write-ahead log. `createKv` builds a `Kv` on any
+ * {@link KvEngine}, such as a replicated peer or an engine in another thread behind a `MessagePort`.
  *
  * @packageDocumentation
  * @example

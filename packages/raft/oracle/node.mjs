@@ -82,7 +82,9 @@ export class TestNode {
   }
 
   /**
-   * Does something to the core, and notes what etcd's core would have said to itself. @template T
+   * Does something to the core, and notes what etcd's core would have said to itself.
+   *
+   * @template T
    * @param {() => T} action
    */
   act(action) {

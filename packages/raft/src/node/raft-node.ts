@@ -245,8 +245,8 @@ export class RaftNode {
 
   /**
    * Whether this member was down or partitioned, so that its log time is only its newest stamp, which may be hours old.
-   * If it led next, expiries would be late by that much. Any entry with a command fixes that; see {@link
-   * RaftNode.logTimeSeen}.
+   * If it led next, expiries would be late by that much. Any entry with a command fixes that; see
+   * {@link RaftNode.logTimeSeen}.
    */
   get logTimeBehind(): boolean {
     return this.#loop.logTime.behind;

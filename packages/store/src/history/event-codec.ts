@@ -10,13 +10,15 @@ import type { KeyEvent, KeyRecord, RevisionEvents } from '../types.js';
  * | --- | --- | --- |
  * | 0 | 4 | bytes of the whole frame |
  * | 4 | 4 | CRC32C of the frame up to the values, without this field |
- * | 8 | 4 | flags: 1 there is a version after it, 2 one before it, 4 it is the last event of its revision, 8 its lease
- * expired, 16 its lease was revoked |
+ * | 8 | 4 | flags |
  * | 12 | 4 | position in its revision, from 0 |
  * | 16 | 8 | revision, float64 |
  * | 24 | 12 | bytes of the key, of the value after, of the value before |
  * | 36 | 36 each | head of the record after, of the record before, where there is one |
  * | … | | key, value after, value before |
+ *
+ * Flags: 1 there is a version after it, 2 there is one before it, 4 it is the last event of its revision, 8 its lease
+ * expired, 16 its lease was revoked.
  *
  * The values are covered by the checksums in their records' heads, which apply has computed: nothing is summed twice on
  * the way here.

@@ -39,8 +39,8 @@ export function crc32c(bytes: Uint8Array, seed = 0, start = 0, end = bytes.lengt
     at = end - ((end - start) % 16);
     crc = bySixteen(bytes, crc, start, at);
   }
-  // The `as number` casts are safe: every table index below is a byte plus the base of its table, and `at + 7 < end <=
-  // length`.
+  // The `as number` casts are safe: every table index below is a byte plus the base of its table, and
+  // `at + 7 < end <= length`.
   for (const lastStep = end - 8; at <= lastStep; at += 8) {
     const low =
       crc ^
