@@ -224,8 +224,13 @@ const state = [
     place: ['store/ordered/snapshot-fence', 'SnapshotFence.read'],
     broken: () => () => () => undefined,
     why: 'batches do not wait for old reads, so LevelDB may part two versions of a key (google/leveldb #320)',
-    seed: 79,
-    world: practising([], { ...reading, checkpointBytes: 4 * kib, checkpointBatchBytes: 256 }),
+    seed: 1,
+    world: practising(['unevenStore'], {
+      ...reading,
+      simulatedMs: 3000,
+      checkpointBytes: 4 * kib,
+      checkpointBatchBytes: 256,
+    }),
   },
   {
     name: 'damaged-block-passed-over',
@@ -237,10 +242,11 @@ const state = [
         return new CheckedCursor(range, unchecked, ...more);
       },
     why: 'a page of a range lacks the keys of a damaged block, and nobody says so (iterators of LevelDB)',
-    seed: 79,
-    // Nobody else looks for damage.
+    seed: 2,
+    // Nobody else looks for damage. A limited range must reach the block first, which takes many drills and few writes.
     world: practising(['block'], {
-      simulatedMs: 12_000,
+      simulatedMs: 150_000,
+      paceMs: 1000,
       checkpointBytes: 4 * kib,
       integrity: { scrub: { periodMs: 0, bytesPerSecond: 1 }, hashEvery: 1e6 },
     }),

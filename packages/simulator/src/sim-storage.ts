@@ -16,6 +16,7 @@ import { through } from './through.js';
 const logMs = { write: 0.05, sync: 0.4, maintain: 1 } as const;
 /** The same for one operation of store or history. */
 const storeMs = 0.3;
+const outliers = { share: 0.2, slowness: 20 } as const;
 
 /** How long a struggling disk may take for one write or sync without an error, in ms. */
 const longStallMs = 5000;
@@ -67,6 +68,8 @@ export class SimMachine {
   misread: ((bits: number) => Misread | undefined) | undefined;
   /** Operations of store and history that have ended. */
   storeOperations = 0;
+  /** Some operations of the ordered store are outliers, which take much longer. */
+  unevenStore = false;
   readonly #logDisk: DiskLatency;
   readonly #storeDisk: DiskLatency;
   #lostBefore = 0;
@@ -238,7 +241,8 @@ export class SimMachine {
   }
 
   #newOrdered(): ModelOrderedStores {
-    return new ModelOrderedStores((fn) => this.#afterStore(this.#storeLatency(), fn), this.random);
+    const factor = (): number => (this.unevenStore && this.random.chance(outliers.share) ? outliers.slowness : 1);
+    return new ModelOrderedStores((fn) => this.#afterStore(this.#storeLatency() * factor(), fn), this.random);
   }
 }
 

@@ -360,6 +360,12 @@ const drills: Record<DrillName, Drill> = {
     restart(context, member);
     return 10 * t;
   },
+
+  /** Some store operations take much longer than others, so that a read can outlast two batches of a checkpoint. */
+  unevenStore: ({ world, electionTimeoutMs: t }) => {
+    for (const machine of world.machines.values()) machine.unevenStore = true;
+    return 10 * t;
+  },
 };
 
 /** Runs one drill after another. Drills script the combinations that random faults produce too rarely. */

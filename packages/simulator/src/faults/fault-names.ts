@@ -25,6 +25,7 @@ export type DrillName =
   | 'handover'
   | 'stall'
   | 'storeStall'
+  | 'unevenStore'
   | 'changes'
   | 'lag'
   | 'overtaken'
