@@ -2,16 +2,14 @@
 // found: first the one that is recorded for it, then N fresh ones, and where none of these finds it, others up to
 // --seeds. The first that finds it counts only if nothing is wrong in its world without the mutant. One that hangs
 // finds nothing.
-import { execFile } from 'node:child_process';
+import fs from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { writeMutableBundle } from './mutable-bundle.mjs';
 import { mutants } from './mutants.mjs';
+import { WorldProcess } from './world-process.mjs';
 
 /** @typedef {import('./mutants.mjs').Mutant} Mutant */
-
-const worldFile = fileURLToPath(new URL('mutant-world.mjs', import.meta.url));
-/** A seed that takes longer hangs. */
-const timeout = 120_000;
 
 const usage = `Usage: npm run sim -- --mutants [options]
 
@@ -63,34 +61,36 @@ function count(name, least = 0) {
 
 const [first, fresh, seeds, jobs] = [count('seed'), count('fresh'), count('seeds'), count('jobs', 1)];
 
-/**
- * @param {Mutant} mutant
- * @param {number} seed
- * @param {'sound'[]} sound without the mutant
- * @returns {Promise<string>} what is wrong; empty: nothing
- */
-const problemOf = ({ name }, seed, ...sound) =>
-  new Promise((resolve, reject) => {
-    // The mutant takes the place of one module, so the world runs module by module and not from the bundles.
-    const args = ['--conditions=@coterie/modules', worldFile, name, String(seed), ...sound];
-    execFile(process.execPath, args, { timeout, killSignal: 'SIGKILL' }, (error, problem, errors) => {
-      if (errors.includes('has lost its place')) reject(new Error(errors));
-      else if (error === null || error.killed === true) resolve(problem);
-      else resolve(`process ended with ${error.code}`);
-    });
-  });
+const bundle = fileURLToPath(new URL(`../../build/mutants-${process.pid}.mjs`, import.meta.url));
+
+/** Mutants with the same seed and world share one run without a mutant. @type {Map<string, Promise<unknown>>} */
+const controls = new Map();
+
+/** @param {WorldProcess} sound @param {number} seed @param {Mutant['world']} world */
+async function passes(sound, seed, world) {
+  const key = JSON.stringify([seed, world]);
+  if (!controls.has(key)) controls.set(key, sound.problemOf(seed, world));
+  return (await controls.get(key)) === '';
+}
 
 /** `at 1.234 s: log matching: a holds …` @param {string} problem */
 const checkOf = (problem) => problem.replace(/^at \S+ s: /, '').replace(/^(.{1,40}?): .*|^(.{70}).*/s, '$1$2');
 
-/** @param {Mutant} mutant @returns {Promise<{ found: boolean, text: string }>} */
-async function look(mutant) {
+/**
+ * @param {Mutant} mutant
+ * @param {WorldProcess} broken has the mutant
+ * @param {WorldProcess} sound has none
+ * @returns {Promise<{ found: boolean, text: string }>}
+ */
+async function look(mutant, broken, sound) {
   /** @type {{ seed: number, problem: string }[]} */
   const findings = [];
   const tryOut = async (/** @type {number} */ seed) => {
-    const problem = await problemOf(mutant, seed);
-    if (problem === '') return;
-    const proven = findings.length > 0 || (await problemOf(mutant, seed, 'sound')) === '';
+    const problem = await broken.problemOf(seed, mutant.world);
+    if (problem === '' || problem === undefined) return;
+    // Some mutants keep state from earlier seeds, so a seed that will be recorded must also fail in a new process.
+    if (findings.length === 0 && seed !== mutant.seed && !(await broken.problemOf(seed, mutant.world))) return;
+    const proven = findings.length > 0 || (await passes(sound, seed, mutant.world));
     if (proven) findings.push({ seed, problem });
   };
   await tryOut(mutant.seed);
@@ -111,12 +111,20 @@ const chosen = mutants.filter(({ name }) => names.includes(name));
 const waiting = [...chosen];
 let survivors = 0;
 async function work() {
+  const sound = new WorldProcess(bundle);
   for (let mutant = waiting.shift(); mutant !== undefined; mutant = waiting.shift()) {
-    const { found, text } = await look(mutant);
+    const started = performance.now();
+    const broken = new WorldProcess(bundle, mutant.name);
+    const { found, text } = await look(mutant, broken, sound);
+    broken.close();
+    const seconds = ((performance.now() - started) / 1000).toFixed(0).padStart(3);
     if (!found) survivors++;
-    console.log(`${found ? 'found   ' : 'SURVIVES'} ${mutant.name.padEnd(32)} ${text}`);
+    console.log(`${found ? 'found   ' : 'SURVIVES'} ${mutant.name.padEnd(32)} ${seconds} s  ${text}`);
   }
+  sound.close();
 }
+process.on('exit', () => fs.rmSync(bundle, { force: true }));
+await writeMutableBundle(bundle);
 await Promise.all(Array.from({ length: jobs }, work));
 console.log(`${chosen.length} mutants, ${survivors} not found; ${Math.round(performance.now() / 1000)} s`);
 process.exitCode = survivors === 0 ? 0 : 1;

@@ -1,44 +1,35 @@
-// `node --conditions=@coterie/modules mutant-world.mjs NAME SEED [sound]`: runs one seed in the world of a mutant and
-// prints what went wrong first, if anything did. The mutant is in it, unless it is to be `sound`.
-import { register } from 'node:module';
-import { changesOf } from './broken-export.mjs';
+// The program of a `WorldProcess`: `mutant-world.mjs BUNDLE [MUTANT]`. It answers each seed with its first problem.
+import { pathToFileURL } from 'node:url';
+import { brokenExport, changesOf } from './broken-export.mjs';
 import { mutants } from './mutants.mjs';
 
-const [name, seed, sound] = process.argv.slice(2);
-const mutant = mutants.find((each) => each.name === name);
-if (mutant === undefined) throw new Error(`there is no mutant '${name}'`);
+const [bundle = '', name] = process.argv.slice(2);
+const changes = mutants.filter((mutant) => mutant.name === name).flatMap(changesOf);
 
-if (sound === undefined) {
-  const changed = changesOf(mutant).map(({ place: [file, path] }, i) => {
-    const url = new URL(`../../packages/${file.replace('/', '/build/')}.js`, import.meta.url).href;
-    const here = (/** @type {string} */ module) => new URL(module, import.meta.url).href;
-    // With a query it is another module to Node: the one on disk, which the broken one stands on.
-    const source = `
-      import * as original from '${url}?original';
-      import { brokenExport, changesOf } from '${here('broken-export.mjs')}';
-      import { mutants } from '${here('mutants.mjs')}';
-      export * from '${url}?original';
-      const broken = brokenExport(changesOf(mutants.find(({ name }) => name === '${name}'))[${i}], original);
-      export { broken as ${path.split('.')[0]} };`;
-    return [url, source];
-  });
-  register('./module-hooks.mjs', import.meta.url, { data: Object.fromEntries(changed) });
+/** @param {string} file @param {string} exported @param {Record<string, unknown>} original the module's exports */
+function mutate(file, exported, original) {
+  const change = changes.find(({ place }) => place[0] === file && place[1].split('.')[0] === exported);
+  return change === undefined ? original[exported] : brokenExport(change, original);
 }
+Object.assign(globalThis, { mutate });
 
-/** What a broken stack throws where nobody waits is a finding like any other. @type {string | undefined} */
+/** @type {Pick<typeof import('../../packages/simulator/build/index.js'), 'runSeed'>} */
+const { runSeed } = await import(pathToFileURL(bundle).href);
+
+/** An unhandled rejection is a finding like any other. @type {string | undefined} */
 let stray;
 process.on('unhandledRejection', (error) => (stray ??= `unhandled: ${error}`));
 
 /** Short and with busy clients: most of what a mutant breaks shows soon or not at all. Leases where they matter. */
 const short = { simulatedMs: 20_000, paceMs: 50, leaseClients: 0, heldMs: 0 };
-const { runSeed } = await import('../../packages/simulator/build/index.js');
-/** @type {string | undefined} */
-let problem;
-try {
-  problem = (await runSeed(Number(seed), { ...short, ...mutant.world })).problems[0];
-} catch (error) {
-  // A mutant may break the world itself.
-  problem = `thrown: ${error}`;
-}
-// Timers of a world that was left in the middle must not keep the process.
-process.stdout.write(problem ?? stray ?? '', () => process.exit());
+
+process.on('message', async (/** @type {Pick<import('./mutants.mjs').Mutant, 'seed' | 'world'>} */ { seed, world }) => {
+  const problem = await runSeed(seed, { ...short, ...world }).then(
+    ({ problems }) => problems[0],
+    // A mutant may break the world itself.
+    (error) => `thrown: ${error}`,
+  );
+  process.send?.(problem ?? stray ?? '');
+});
+process.on('disconnect', () => process.exit());
+process.send?.('ready');
