@@ -3,17 +3,19 @@
 // packages if the lock files are equal, and writes to
 // packages/coterie/test/released/COMMIT/:
 //
-// - `build.br`, the packages as they run; `data.br`, data directories and backups that they wrote, with what they read
-//   of them; `manifest.json`, the rest
+// - `build.br`: the packages as they run
+// - `data.br`: data directories and backups that they wrote, with what they read of them
+// - `manifest.json`: the commit, its version and its feature level
 //
-// With `--build-only`, it repacks `build.br` and keeps the other two.
+// With `--build-only`, it repacks `build.br` and keeps the other two. With `--check`, it writes nothing, and fails if
+// `build.br` differs from the commit's build.
 import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
-import { filesBelow, pack } from '@coterie/test-support/archive';
+import { filesBelow, pack, unpack } from '@coterie/test-support/archive';
 import { packagesIn } from '@coterie/test-support/exported-names';
 import { checkout, fixture, linkDependencies } from '../../packages/coterie/test/released/released-build.mjs';
 import { buildFiles } from './build-files.mjs';
@@ -76,13 +78,35 @@ function writeData(folder, level) {
 }
 
 /**
+ * Compares the files and not the archives, whose bytes depend on the version of Brotli.
+ *
+ * @param {string} release
+ * @param {Map<string, Buffer>} built
+ * @param {string} folder to unpack into
+ */
+function checkStored(release, built, folder) {
+  unpack(fixture(release, 'build.br'), folder);
+  const stored = filesBelow(folder);
+  const differences = [...new Set([...stored.keys(), ...built.keys()])].flatMap((file) => {
+    const [ofStored, ofBuilt] = [stored.get(file), built.get(file)];
+    if (ofStored === undefined) return `not stored: ${file}`;
+    if (ofBuilt === undefined) return `not built: ${file}`;
+    return ofStored.equals(ofBuilt) ? [] : `differs: ${file}`;
+  });
+  for (const line of differences) console.log(line);
+  console.log(`${release}: ${stored.size} stored files, ${differences.length} differences from the commit's build`);
+  if (differences.length > 0) process.exitCode = 1;
+}
+
+/**
  * @param {string} given
  * @param {string | undefined} name its version, if package.json has another
- * @param {boolean} buildOnly
+ * @param {{ 'build-only'?: boolean, check?: boolean }} flags
  */
-async function make(given, name, buildOnly) {
+async function make(given, name, flags) {
   const commit = git('rev-parse', '--verify', `${given}^{commit}`);
   const release = commit.slice(0, 7);
+  if (flags.check && !fs.existsSync(fixture(release, 'build.br'))) throw new Error(`${release} has no stored build`);
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-release-'));
   try {
     const source = path.join(folder, 'source');
@@ -92,7 +116,8 @@ async function make(given, name, buildOnly) {
     for (const name of packagesIn(modules)) {
       for (const [file, content] of buildFiles(path.join(modules, name))) files.set(`${name}/${file}`, content);
     }
-    if (buildOnly) return fs.writeFileSync(fixture(release, 'build.br'), pack(files));
+    if (flags.check) return checkStored(release, files, path.join(folder, 'stored'));
+    if (flags['build-only']) return fs.writeFileSync(fixture(release, 'build.br'), pack(files));
     const installed = path.join(folder, 'installed');
     for (const [file, content] of files) {
       fs.mkdirSync(path.dirname(path.join(installed, 'node_modules', file)), { recursive: true });
@@ -117,9 +142,12 @@ async function make(given, name, buildOnly) {
   }
 }
 
-const { values, positionals } = parseArgs({ allowPositionals: true, options: { 'build-only': { type: 'boolean' } } });
+const { values, positionals } = parseArgs({
+  allowPositionals: true,
+  options: { 'build-only': { type: 'boolean' }, check: { type: 'boolean' } },
+});
 const [commit, version, ...rest] = positionals;
-if (commit === undefined || rest.length > 0) {
-  console.error('usage: node scripts/released/make.mjs COMMIT [VERSION] [--build-only]');
+if (commit === undefined || rest.length > 0 || (values.check && values['build-only'])) {
+  console.error('usage: node scripts/released/make.mjs COMMIT [VERSION] [--build-only | --check]');
   process.exitCode = 2;
-} else await make(commit, version, values['build-only'] === true);
+} else await make(commit, version, values);
