@@ -1,8 +1,9 @@
-import { spawn, spawnSync } from 'node:child_process';
+import { execFile, spawn, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 
 /** The checkout. */
 export const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -11,7 +12,7 @@ export const tsc = path.join(root, 'node_modules/typescript/bin/tsc');
 export const rolldown = path.join(root, 'node_modules/rolldown/bin/cli.mjs');
 
 /** Whatever hangs here is a fault. A git URL is cloned, installed and built by npm. */
-const commandMsMax = 600_000;
+const commandMsMax = 1_200_000;
 
 /**
  * The environment without what npm tells its scripts: a stranger's shell has none of it, and some of it (the prefix,
@@ -58,23 +59,36 @@ export class Folder {
     fs.writeFileSync(path.join(this.path, name), text);
   }
 
+  /** @param {string[]} args @returns {[string, ...string[]]} */
+  #npmCommand(args) {
+    const { node, npmProgram } = this.runtime;
+    return npmProgram === undefined ? ['npm', ...args] : [node, npmProgram, ...args];
+  }
+
+  /** The arguments of `spawnSync` and `execFile`. @param {string} command @param {string[]} args */
+  #call(command, ...args) {
+    // On Windows, npm is a batch file. Its shell would split a path at a space.
+    const shell = process.platform === 'win32' && command === 'npm';
+    return /** @type {const} */ ([
+      command,
+      shell ? args.map((arg) => `"${arg}"`) : args,
+      { cwd: this.path, env: this.environment, encoding: 'utf8', timeout: commandMsMax, shell },
+    ]);
+  }
+
   /** @param {string[]} args @returns {string} what it printed */
   npm(...args) {
-    const { node, npmProgram } = this.runtime;
-    return npmProgram === undefined ? this.run('npm', ...args) : this.run(node, npmProgram, ...args);
+    return this.run(...this.#npmCommand(args));
+  }
+
+  /** @param {string[]} args */
+  async npmInBackground(...args) {
+    await promisify(execFile)(...this.#call(...this.#npmCommand(args)));
   }
 
   /** @param {string} command @param {string[]} args @returns {string} what it printed */
   run(command, ...args) {
-    // On Windows, npm is a batch file. Its shell would split a path at a space.
-    const shell = process.platform === 'win32' && command === 'npm';
-    const result = spawnSync(command, shell ? args.map((arg) => `"${arg}"`) : args, {
-      cwd: this.path,
-      env: this.environment,
-      encoding: 'utf8',
-      timeout: commandMsMax,
-      shell,
-    });
+    const result = spawnSync(...this.#call(command, ...args));
     if (result.status === 0) return result.stdout;
     const why = result.error?.message ?? result.signal ?? `exit code ${result.status}`;
     throw new Error(`${[command, ...args].join(' ')}: ${why}\n${result.stdout}${result.stderr}`);

@@ -72,20 +72,29 @@ function repack(folder) {
   return `npm pack of the installed copy has ${packed.length} files, with the README's ${links.length} link targets`;
 }
 
+/** @param {string} how @param {Folder} folder */
+function reporter(how, folder) {
+  const versions = `Node ${folder.run(folder.runtime.node, '--version').trim()}, npm ${folder.npm('--version').trim()}`;
+  return (/** @type {string} */ what) => console.log(`${how}, ${versions}: ${what}`);
+}
+
 /** @param {string} how @param {Folder} folder @param {string[]} specs */
-async function tryOut(how, folder, specs) {
-  const { node } = folder.runtime;
-  const versions = `Node ${folder.run(node, '--version').trim()}, npm ${folder.npm('--version').trim()}`;
-  const say = (/** @type {string} */ what) => console.log(`${how}, ${versions}: ${what}`);
-  const started = Date.now();
-  folder.npm('install', '--no-audit', '--no-fund', ...specs);
-  say(`installed in ${((Date.now() - started) / 1000).toFixed(0)} s`);
+async function installAndCompile(how, folder, specs) {
+  const say = reporter(how, folder);
+  await folder.npmInBackground('install', '--no-audit', '--no-fund', ...specs);
   say(repack(folder));
   for (const types of ['@types/node@latest', '@types/node@20']) {
     folder.npm('install', '--no-audit', '--no-fund', '--save-dev', types);
     await compile(folder);
     say(`its types compile with ${types}`);
   }
+  return folder;
+}
+
+/** @param {string} how @param {Folder} folder */
+async function runPrograms(how, folder) {
+  const { node } = folder.runtime;
+  const say = reporter(how, folder);
   for (const { name, prints } of readmePrograms) {
     folder.write(`${name}.mjs`, await readmeProgram(name));
     const printed = folder.run(node, `${name}.mjs`);
@@ -137,19 +146,36 @@ async function tryPackages(runtimes) {
 }
 
 /** @param {import('./folder.mjs').Runtime[]} runtimes */
-async function tryCoterie(runtimes) {
+async function installFromGit(runtimes) {
+  const specs = [...gitFlags(), `git+${pathToFileURL(root).href.replace(/\/$/, '')}`];
+  const installed = [];
+  for (const runtime of runtimes) installed.push(await installAndCompile('git URL', folderFor(runtime), specs));
+  return installed;
+}
+
+/** @param {import('./folder.mjs').Runtime[]} runtimes */
+async function installFromTarball(runtimes) {
   const tarball = releaseTarball(folderFor(thisRuntime).path);
-  for (const runtime of runtimes) {
-    const isLast = runtime === runtimes.at(-1);
-    if (isLast || !quick) {
-      const fromGit = folderFor(runtime);
-      await tryOut('git URL', fromGit, [...gitFlags(), `git+${pathToFileURL(root).href.replace(/\/$/, '')}`]);
-      if (isLast && !quick) tryIntegrations('git URL', fromGit);
-      installLocked(fromGit);
-    }
-    const fromTarball = folderFor(runtime);
-    await tryOut('tarball', fromTarball, [tarball]);
-    if (isLast) {
+  const installed = [];
+  for (const runtime of runtimes) installed.push(await installAndCompile('tarball', folderFor(runtime), [tarball]));
+  return { tarball, installed };
+}
+
+/** @param {import('./folder.mjs').Runtime[]} runtimes */
+async function tryCoterie(runtimes) {
+  // Each keeps about one core busy. The programs have real timers, so they run afterwards.
+  const [ofGit, ofTarball] = [installFromGit(quick ? runtimes.slice(-1) : runtimes), installFromTarball(runtimes)];
+  await Promise.allSettled([ofGit, ofTarball]);
+  const { tarball, installed } = await ofTarball;
+  for (const fromGit of await ofGit) {
+    await runPrograms('git URL', fromGit);
+    if (fromGit.runtime === runtimes.at(-1) && !quick) tryIntegrations('git URL', fromGit);
+    installLocked(fromGit);
+  }
+  for (const fromTarball of installed) {
+    const { runtime } = fromTarball;
+    await runPrograms('tarball', fromTarball);
+    if (runtime === runtimes.at(-1)) {
       tryIntegrations('tarball', fromTarball);
       fromTarball.npm('install', '--no-audit', '--no-fund', '--save-dev', 'jest@30', 'vitest@4');
       console.log(`tarball: ${testRunners(fromTarball, runtime.node)}`);
