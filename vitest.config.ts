@@ -1,4 +1,5 @@
 import { defineConfig } from 'vitest/config';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 // Tests run from the sources: the packages of the workspace resolve through this export condition, so no build stands
 // between an edit and its test. Vitest resolves test files through the ssr environment, so the condition has to be
@@ -25,9 +26,9 @@ const shared = [
 // It lowers the replicated limits for its process.
 const generatedApply = 'packages/mvcc/test/generated-apply/*.test.ts';
 const exhaustive = [
-  'packages/wal/test/log/{crash,damage}.test.ts',
+  'packages/wal/test/log/{crash,damage,out-of-space}.test.ts',
   'packages/raft/test/core/{random-cluster,trace}.test.ts',
-  'packages/store/test/{cached-scans,recent-changes,record-cache}.test.ts',
+  'packages/store/test/{before-images,cached-scans,recent-changes,record-cache}.test.ts',
   'packages/mvcc/test/{session/exactly-once,integrity/checked-reads,lease/frozen-leases,lease/lease-property}.test.ts',
   'packages/mvcc/test/{lease/lease-pages,read/abandoned-iterations}.test.ts',
   'packages/kv/test/api/kv-suite.test.ts',
@@ -40,8 +41,13 @@ const exhaustive = [
   'packages/backups/test/{faults,schedule}.test.ts',
   'packages/state-machine/test/{generated,member,open}.test.ts',
   'packages/simulator/test/slow-members.test.ts',
-  'scripts/test/tidy.test.ts',
+  'packages/recipes/test/cron/cron.test.ts',
+  'packages/raft/test/node/{lease-reads,log-time}.test.ts',
+  'packages/mvcc/test/maintenance/auto-compaction.test.ts',
+  'packages/session/test/slow-leader.test.ts',
+  'scripts/test/ci.test.ts',
 ];
+const tidy = ['scripts/test/tidy.test.ts', 'scripts/test/readme-examples.long.test.ts'];
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];
 const long = '**/*.long.test.ts';
 const released = [
@@ -50,9 +56,25 @@ const released = [
   'scripts/test/exports.long.test.ts',
 ];
 const drill = 'packages/backups/test/drill.long.test.ts';
-const slow = [long, ...exhaustive];
+const slow = [long, ...exhaustive, ...tidy];
 const installed = ['**/node_modules/**', '**/dist/**'];
 const afterOthers = { maxWorkers: 2, sequence: { groupOrder: 1 } };
+
+const slowest = [
+  /\/(sweep\/(all-cells|sample)|state-machine\/test\/generated|backups\/test\/faults|slow-members|kv-suite)\.test/,
+  /\/(compare\/releases|released\/(data|programs|wire|upgrade)|cluster-suite|corners|kv-property|sim|pm2)\.long/,
+];
+
+/** A fresh clone has no timings, so Vitest starts small files last. A slow one would then run on alone for minutes. */
+class SlowestFirst extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const sorted = await super.sort(files);
+    const projects = [...new Set(sorted.map(({ project }) => project))];
+    const rank = ({ project, moduleId }: TestSpecification): number =>
+      2 * projects.indexOf(project) + (slowest.some((pattern) => pattern.test(moduleId)) ? 0 : 1);
+    return sorted.sort((a, b) => rank(a) - rank(b));
+  }
+}
 
 export default defineConfig({
   resolve: { conditions },
@@ -70,10 +92,12 @@ export default defineConfig({
       { extends: true, test: { name: 'alone', include: all, exclude: [...slow, ...installed, ...shared] } },
       // Searches that are alike on every platform. `npm test` has no time for them, but CI runs all of them.
       { extends: true, test: { name: 'exhaustive', include: exhaustive, isolate: false } },
+      // Part of `npm run check`, where they compete with the linter.
+      { extends: true, test: { name: 'tidy', include: tidy, testTimeout: 300_000 } },
       // Minutes, and not for every change.
       {
         extends: true,
-        test: { name: 'long', include: [long], exclude: [...released, drill, ...installed], ...afterOthers },
+        test: { name: 'long', include: [long], exclude: [...released, ...tidy, drill, ...installed], ...afterOthers },
       },
       // The long tests that CI always runs: released data and programs work, and the last release can be upgraded.
       { extends: true, test: { name: 'released', include: released, ...afterOthers } },
@@ -87,6 +111,9 @@ export default defineConfig({
       reporter: ['html', 'json', 'json-summary'],
       reportOnFailure: true,
     },
+    // Without it, each project of each run transforms the same sources again.
+    experimental: { fsModuleCache: true },
+    sequence: { sequencer: SlowestFirst },
     pool: 'forks',
     // For two cores. The third worker uses the time in which the others wait for timers and disks.
     maxWorkers: 3,

@@ -1,5 +1,6 @@
-# Runs the README's two commands in a fresh clone. This workflow has been checked with actionlint, but has not run yet.
-name: README commands
+# Runs the README's two commands and `npm run check` in a fresh clone.
+# This workflow has been checked with actionlint, but has not run yet.
+name: README commands and checks
 
 on:
   push:
@@ -30,3 +31,15 @@ jobs:
       - run: npm run demo
       - run: npm test
         if: ${{ !cancelled() }}
+
+  check:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - run: npm run check

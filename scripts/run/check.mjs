@@ -7,11 +7,7 @@ const steps = [
   { name: 'types of the console page', bin: 'typescript-native/bin/tsc', args: ['-p', 'packages/console/ui'] },
   { name: 'lint', bin: 'eslint/bin/eslint.js', args: ['.', '--max-warnings=0'] },
   { name: 'format', bin: 'prettier/bin/prettier.cjs', args: ['--check', '--log-level=warn', '.'] },
-  {
-    name: 'tidy and examples',
-    bin: 'vitest/vitest.mjs',
-    args: ['run', 'scripts/test/tidy.test.ts', 'scripts/test/readme-examples.long.test.ts', '--reporter=dot'],
-  },
+  { name: 'tidy and examples', bin: 'vitest/vitest.mjs', args: ['run', '--project=tidy', '--reporter=dot'] },
 ];
 
 /** The machine this is measured on has two cores; every step is one process that keeps one busy. */

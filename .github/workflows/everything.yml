@@ -1,0 +1,35 @@
+# Runs every test in full, once a week. This workflow has been checked with actionlint, but has not run yet.
+name: Everything
+
+on:
+  schedule:
+    - cron: '17 2 * * 0'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  everything:
+    runs-on: ubuntu-latest
+    # .ci/run installs Debian's packages. Network namespaces, strace and the exFAT image need the privileges.
+    container:
+      image: node:20-bookworm
+      options: --privileged --init
+    timeout-minutes: 360
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2
+      - name: Install the other platforms
+        run: |
+          chown -R root: .
+          apt-get update
+          apt-get install -y --no-install-recommends iproute2 exfat-fuse exfatprogs wine64 wine
+          micromamba create -y -p /opt/windows --platform win-64 -c conda-forge nodejs=20
+          npm install --global bun deno
+      - run: .ci/run --all
+        env:
+          COTERIE_WINDOWS_NODE: /opt/windows/node.exe
