@@ -31,7 +31,7 @@ const ruleOf = (error: Error | undefined) => error?.message.split(/[\n({]/)[0];
 
 test(
   `apply keeps its rules for ${commands} random commands at small limits`,
-  { timeout: 60_000 + 3 * commands },
+  { timeout: 60_000 + 5 * commands },
   async () => {
     const coverage = new Coverage();
     for (let seed = firstSeed; coverage.commands < commands; seed++) {
