@@ -25,8 +25,8 @@ interface State {
   readonly asked: 'leader' | 'follower' | 'follower without a report' | 'follower at level 4';
   /** Under load, even a follower that is up always lacks the newest entries. */
   readonly load: boolean;
-  /** In a joint configuration, the last voter replaces the member `old`, which is up. */
-  readonly joint: boolean;
+  /** After this many probes, a joint configuration also lists the outgoing voter `old`, until the next commit. */
+  readonly joint: number | undefined;
 }
 
 /** The followers are interchangeable, so their order does not matter. */
@@ -42,7 +42,7 @@ function hasMajority(voters: readonly Condition[], without?: string): boolean {
 function clientOf({ voters, asked, load, joint }: State): ClusterClient {
   const startIndex = 5000;
   let commitIndex = startIndex;
-  let probed = false;
+  let probes = 0;
   const memberOf = (name: string, condition: Condition, voter: boolean): MemberInfo => {
     const matchIndex = { up: commitIndex - (load ? 15 : 0), stuck: startIndex, lagging: 100, down: 4990 }[condition];
     const lag = Math.max(0, (asked.startsWith('follower ') ? startIndex : commitIndex) - matchIndex);
@@ -52,7 +52,7 @@ function clientOf({ voters, asked, load, joint }: State): ClusterClient {
   };
   const members = (): MemberInfo[] => [
     ...voters.map((condition, at) => memberOf(`v${at}`, condition, true)),
-    ...['learner', 'standby', 'old'].map((name) => memberOf(name, 'up', name === 'old' && joint && !probed)),
+    ...['learner', 'standby', 'old'].map((name) => memberOf(name, 'up', name === 'old' && joint === probes)),
   ];
   let listed = members();
   const list = async (): Promise<MemberInfo[]> => {
@@ -67,7 +67,7 @@ function clientOf({ voters, asked, load, joint }: State): ClusterClient {
   const attachLease = async (): Promise<never> => {
     if (!hasMajority(voters)) throw new CoterieError('ERR_NO_LEADER', { message: 'no leader' });
     commitIndex++;
-    probed = true;
+    probes++;
     throw new CoterieError('ERR_LEASE_NOT_FOUND', { message: 'no such lease' });
   };
   return { members: { list }, status, attachLease } as unknown as ClusterClient;
@@ -84,7 +84,7 @@ function* statesOf(size: number): Iterable<State> {
   for (const followers of combinations(size - 1))
     for (const asked of ['leader', 'follower', 'follower without a report', 'follower at level 4'] as const)
       for (const load of [false, true])
-        for (const joint of [false, true]) yield { voters: ['up', ...followers], asked, load, joint };
+        for (const joint of [undefined, 0, 1]) yield { voters: ['up', ...followers], asked, load, joint };
 }
 
 test.each([1, 2, 3, 4, 5])('every state of %i voters gets the answer of the oracle', async (size) => {
@@ -100,7 +100,7 @@ test.each([1, 2, 3, 4, 5])('every state of %i voters gets the answer of the orac
   expect(wrong.slice(0, 3)).toEqual([]);
 });
 
-const calm = { asked: 'leader', load: false, joint: false } as const;
+const calm = { asked: 'leader', load: false, joint: undefined } as const;
 
 test('a refusal names each voter that does not count', async () => {
   expect(await whyNotStop(clientOf({ ...calm, voters: ['up', 'up', 'up', 'lagging', 'down'] }), 'v1')).toBe(
