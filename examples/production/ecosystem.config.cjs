@@ -13,13 +13,13 @@ module.exports = {
       instances: Number(settings.WORKERS || 1),
       env: { NODE_ENV: 'production' },
       time: true,
-      // An old worker stops only when its replacement is ready. A large store takes a while to open.
-      wait_ready: true,
+      // An old worker stops when its replacement listens. A large store takes a while to open.
       listen_timeout: 60_000,
       // Longer than the timeout of closeOnSignals.
       kill_timeout: 15_000,
-      // Without a delay, PM2 gives up on a worker that fails repeatedly.
-      exp_backoff_restart_delay: 1000,
+      // PM2 must not give up on a voter. Add neither wait_ready nor a restart delay: with those, a reload during a
+      // worker's start can leave a duplicate that PM2 does not track, and that runs the old release for good.
+      max_restarts: 1_000_000,
     },
   ],
 };

@@ -24,6 +24,8 @@ restart() {
   if [[ $MANAGER == systemd ]]; then
     sudo -n systemctl restart shop
   else
+    # Workers that never began to serve have nothing to hand over, and may hold the member with wrong settings.
+    probe release >/dev/null || pm2 delete shop &>/dev/null || true
     pm2 startOrReload ~/current/ecosystem.config.cjs
     pm2 save # for the next boot
   fi
@@ -34,7 +36,7 @@ await_ready() {
   until [[ $(probe release) == "${release##*/}" ]] && is_ready; do
     if ((SECONDS >= deadline)); then
       echo "$NAME is not ready after $WAIT s: see 'pm2 logs' or 'journalctl -u shop' there" >&2
-      echo "application: $(probe release || echo down); member: $(probe readyz || echo down)" >&2
+      coterie status --data-dir "$DATA_DIR" >&2
       exit 1
     fi
     sleep 1
@@ -61,7 +63,7 @@ case ${1:-} in
     prune
     ;;
   bootstrap | start)
-    if is_ready && [[ $(probe release) != starting ]]; then
+    if is_ready; then
       echo "$NAME is already running, and keeps its release: use update"
       exit
     fi

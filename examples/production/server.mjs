@@ -59,17 +59,15 @@ async function startApplication(kv) {
 
 try {
   const kv = await openMember();
-  // Metrics come first, so that they are available without a quorum. A deploy waits for /release and /readyz.
-  let release = 'starting';
+  // Nothing listens before the application does, because PM2 then stops the old worker.
+  const servers = settings.PORT ? [await startApplication(kv)] : [];
   const probes = createHttpHandler(kv);
+  // A deploy waits for /release and /readyz.
   const metrics = await listen(settings.METRICS_PORT, (request, response) =>
-    request.url === '/release' ? response.end(`${release}\n`) : probes(request, response),
+    request.url === '/release' ? response.end(`${basename(import.meta.dirname)}\n`) : probes(request, response),
   );
-  const servers = settings.PORT ? [await startApplication(kv), metrics] : [metrics];
   // The servers close first, so that their last requests can use the member.
-  closeOnSignals([...servers, kv]);
-  release = basename(import.meta.dirname);
-  process.send?.('ready');
+  closeOnSignals([...servers, metrics, kv]);
 } catch (error) {
   // PM2 would keep a worker online whose top-level await has rejected.
   console.error(error);

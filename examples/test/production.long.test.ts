@@ -102,12 +102,17 @@ test.skipIf(lacks('linux', 'bash', 'curl', 'symlinks', 'loopbackAddresses'))(
   async () => {
     const hosts = await Hosts.create();
     onTestFinished(() => hosts.close(), patience.timeout);
+    // Without a cluster to join, these workers are still starting when the next deploy replaces them.
+    expect(await hosts.deploy('start a', 1)).toEqual({ ok: false, output: expect.stringContaining('a is not ready') });
     await outputOf(hosts.deploy('bootstrap a b c'));
     const keys = [...(await deployUnderLoad(hosts, 1)), ...(await deployUnderLoad(hosts, 2))];
     await expectOnEveryHost(hosts, keys);
     for (const name of names) {
       await expect.poll(() => bodyOf(`${hosts.url(name, 'metrics')}/metrics`), patience).toContain(`peer="${name}"`);
       await expect.poll(() => bodyOf(`http://127.0.0.1:${hosts.port(name)}/`), patience).toContain('<html');
+      // This also counts workers that PM2 has lost track of.
+      const children = 'grep -sx "PPid:.$(cat .pm2/pm2.pid)" /proc/[0-9]*/status | wc -l';
+      await expect.poll(() => outputOf(hosts.ssh(name, children)), patience).toBe('2\n');
       expect(await outputOf(hosts.ssh(name, 'cat .pm2/dump.pm2'))).not.toContain(hosts.secret);
     }
 
