@@ -152,7 +152,10 @@ export class Life {
       await settled();
       if (this.dead) throw new Died('the process is gone');
       if (done) return promise;
-      if (!this.step()) throw new Error('nothing is due and the promise is pending');
+      if (this.step()) continue;
+      // A read from memory can take more microtasks than `settled` waits for.
+      await new Promise((resolve) => setImmediate(resolve));
+      if (!done && !this.dead && !this.step()) throw new Error('nothing is due and the promise is pending');
     }
   }
 
