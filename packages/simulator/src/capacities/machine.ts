@@ -100,7 +100,10 @@ export class Machine {
     };
     const fs = through(files, {
       write: (file, bytes, at) => {
-        work.push({ bytes: bytes.length });
+        // The real thread writes a group of batches with one call, so the group queues for the disk once.
+        const last = work.at(-1);
+        if (last?.bytes === undefined) work.push({ bytes: bytes.length });
+        else last.bytes += bytes.length;
         files.write(file, bytes, at);
       },
       datasync: (file) => {
