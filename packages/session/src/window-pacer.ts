@@ -75,7 +75,9 @@ export class WindowPacer {
       // An overdue round counts before it ends, or the window would keep growing meanwhile.
       if (factor < 1 && round.bytes > bytesMin) this.#setLimit(round.bytes * factor);
       if (lowest < round.next) return;
-      const ceiling = Math.max(this.#startBytes, this.#limitBytes, round.bytes * Math.min(2, factor));
+      // A round begins before its wider window is filled, so the bytes at its end show whether that is used.
+      const usedBytes = Math.max(round.bytes, bytes);
+      const ceiling = Math.max(this.#startBytes, this.#limitBytes, Math.min(2 * usedBytes, round.bytes * factor));
       // `factor` overestimates if the commands were nearly done when the round began. This is a lower bound.
       const provenBytes = (round.bytes * allowedMs) / Math.max(1, nowMs - this.#previousMs);
       // After a pause, the round has measured the whole time of its commands, which may exceed the window.

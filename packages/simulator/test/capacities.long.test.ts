@@ -25,6 +25,8 @@ it.each([
   ["several writers of large values wait for one follower's slow disk", 3021],
   ['a leader prepares its next log segment during a checkpoint', 4013],
   ["a leader's log write waits for the group before it, during a checkpoint", 710000],
+  ['a group of many small batches shares the disk with a checkpoint', 711067],
+  ["a distant client's window doubles in each round", 711118],
 ])('%s', { timeout: 300_000 }, async (_, seed) => {
   expect((await runSeed(seed, { capacities: {} })).problems).toEqual([]);
 });
