@@ -50,6 +50,8 @@ export class Joiner {
   readonly #url: string;
   readonly #heard = new Map<string, { readonly message: Answer; readonly atMs: number }>();
   #done = false;
+  /** Since when every check has found the quorum lost. */
+  #lostSinceMs: number | undefined;
   /** Whether a member has reported a change of the members. The leader may then be missing from the static list. */
   changed = false;
   /** A member of a restored or recovered cluster that has called. A bootstrap would start a second cluster. */
@@ -202,6 +204,8 @@ export class Joiner {
    * cluster is bootstrapped, because the remaining disks may hold acknowledged writes.
    */
   #checkQuorum(member: Answer): void {
+    const sinceMs = this.#lostSinceMs ?? this.#host.now();
+    this.#lostSinceMs = undefined;
     const voters = (member.members ?? []).filter((m) => m.voter);
     const answers = this.#host.directory.others.map((link) => this.#fresh(link.name));
     if (voters.length === 0 || answers.some((answer) => answer === undefined)) return;
@@ -216,6 +220,10 @@ export class Joiner {
       answers.some((a) => a?.name === name && a.incarnation === incarnation);
     const lost = voters.filter((v) => !intact(v.name, v.incarnation)).map((v) => v.name);
     if (voters.length - lost.length > voters.length / 2) return;
+    this.#lostSinceMs = sinceMs;
+    // A needless recovery can lose writes, so the evidence must outlast any single answer: one may be a late message
+    // from a former disk, or come from a member that has just restarted with an old list.
+    if (this.#host.now() - sinceMs <= freshMs) return;
     this.#problem(
       `the cluster '${this.#identity.clusterId}' has lost its quorum: the disks of ${lost.join(', ')} are gone, ` +
         `${voters.length - lost.length} of ${voters.length} voters remain. Nothing was bootstrapped. Bring back the data directories ` +

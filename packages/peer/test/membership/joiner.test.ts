@@ -140,9 +140,12 @@ describe('joining', () => {
       };
       peer.hear(link, Buffer.from(JSON.stringify(description)));
     };
-    say(2, 'b', 'b1', b);
-    say(3, 'c', 'c0', c);
-    peer.tick();
+    for (; world.nowMs < 9_000; world.nowMs += 300) {
+      say(2, 'b', 'b1', b);
+      const answer = typeof c === 'function' ? (c as (ms: number) => object | undefined)(world.nowMs) : c;
+      if (answer !== undefined) say(3, 'c', 'c0', answer);
+      peer.tick();
+    }
     return peer.problems;
   }
 
@@ -160,6 +163,14 @@ describe('joining', () => {
   test('counts the disk of a founder that has yet to hear of the bootstrap', () => {
     const members = [member(1, 'a', 'a0'), member(2, 'b', 'b1'), member(3, 'c', 'c0')];
     expect(problemsWith({ members, appliedIndex: 5 }, { state: 'promised' })).toEqual([]);
+  });
+
+  test.each(['member', 'promised'])('does not advise a recovery after a late answer of a former disk: %s', (state) => {
+    const current = { members: now, appliedIndex: 20 };
+    const late = { state, incarnation: 'former', members: before, appliedIndex: 5 };
+    expect(problemsWith(current, () => late).join()).toContain('lost its quorum');
+    expect(problemsWith(current, (ms: number) => (ms % 4_200 === 0 ? late : current))).toEqual([]);
+    expect(problemsWith(current, (ms: number) => (ms === 0 ? late : undefined))).toEqual([]);
   });
 
   test('does not take a quorum for lost that has a leader', () => {
