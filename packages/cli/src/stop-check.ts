@@ -8,6 +8,11 @@ import type { Status } from './quorum.js';
 /** The voters get this many pauses, 2 s in all, to acknowledge the probe. */
 const pollsMax = 20;
 const pollMs = 100;
+/**
+ * Followers commit the probe even if the leader's own disk hangs, and no member reports that. Such a leader steps down
+ * after an election timeout, so a yes waits for longer than the default one.
+ */
+const pollsMin = 15;
 /** A check starts again if the leader, the voters or the responding member change. */
 const attemptsMax = 3;
 /** A follower waits 500 ms for the leader's report, and then lists old lags. So only a faster list is evidence. */
@@ -44,10 +49,10 @@ export async function whyNotStop(client: ClusterClient, name: string): Promise<s
     for (let polls = 0; ; polls++) {
       const { commitIndex } = view.status;
       view = await viewOf(client);
-      // This also covers a joint configuration, which lists the voters of both halves, and ends with the next commit.
+      // This also covers a joint configuration, which lists the voters of both halves, and ends within `pollsMin`.
       if (leadershipOf(view) !== leadershipOf(before)) break;
       const reason = whyNoMajority(name, view, probeIndex, commitIndex);
-      if (reason === undefined || polls === pollsMax) return reason;
+      if ((reason === undefined && polls >= pollsMin) || polls === pollsMax) return reason;
       await pause(pollMs);
     }
   }

@@ -19,15 +19,18 @@ const conditions = ['up', 'stuck', 'lagging', 'down'] as const;
 type Condition = (typeof conditions)[number];
 
 interface State {
-  /** Of the voters v0, v1 and so on. v0 leads. A learner and a standby are always up. */
+  /** Of the voters v0, v1 and so on. v0 leads at first. A learner and a standby are always up. */
   readonly voters: readonly Condition[];
   /** The last two have only a report from before the command. */
   readonly asked: 'leader' | 'follower' | 'follower without a report' | 'follower at level 4';
   /** Under load, even a follower that is up always lacks the newest entries. */
   readonly load: boolean;
   /** After this many probes, a joint configuration also lists the outgoing voter `old`, until the next commit. */
-  readonly joint: number | undefined;
+  readonly joint: number | 'after a failed handover' | undefined;
 }
+
+/** An election timeout and a tick. By then a leader has noticed its hung disk, or has left a joint configuration. */
+const noticedMs = 1_100;
 
 /** The followers are interchangeable, so their order does not matter. */
 function combinations(length: number, from: readonly Condition[] = conditions): Condition[][] {
@@ -43,16 +46,20 @@ function clientOf({ voters, asked, load, joint }: State): ClusterClient {
   const startIndex = 5000;
   let commitIndex = startIndex;
   let probes = 0;
+  let firstProbeMs = Infinity;
+  const isNoticed = (): boolean => time.nowMs >= firstProbeMs + noticedMs;
+  const leader = (): string => `v${isNoticed() ? voters.indexOf('up') : 0}`;
+  const isJoint = (): boolean => (typeof joint === 'string' ? !isNoticed() : joint === probes);
   const memberOf = (name: string, condition: Condition, voter: boolean): MemberInfo => {
     const matchIndex = { up: commitIndex - (load ? 15 : 0), stuck: startIndex, lagging: 100, down: 4990 }[condition];
     const lag = Math.max(0, (asked.startsWith('follower ') ? startIndex : commitIndex) - matchIndex);
     const member = { name, url: '', voter, healthy: condition !== 'down' };
-    if (name === 'v0') return { ...member, role: 'leader', lag: 0 };
+    if (name === leader()) return { ...member, role: 'leader', lag: 0 };
     return { ...member, role: voter ? 'voter' : 'learner', lag, ...(asked === 'leader' && { matchIndex }) };
   };
   const members = (): MemberInfo[] => [
     ...voters.map((condition, at) => memberOf(`v${at}`, condition, true)),
-    ...['learner', 'standby', 'old'].map((name) => memberOf(name, 'up', name === 'old' && joint === probes)),
+    ...['learner', 'standby', 'old'].map((name) => memberOf(name, 'up', name === 'old' && isJoint())),
   ];
   let listed = members();
   const list = async (): Promise<MemberInfo[]> => {
@@ -62,12 +69,12 @@ function clientOf({ voters, asked, load, joint }: State): ClusterClient {
   const status = async (): Promise<object> => {
     if (load) commitIndex += 10;
     const featureLevel = asked === 'follower at level 4' ? 4 : 8;
-    return { name: asked, leader: 'v0', term: 1, commitIndex, featureLevel, members: listed };
+    return { name: asked, leader: leader(), term: 1, commitIndex, featureLevel, members: listed };
   };
   const attachLease = async (): Promise<never> => {
     if (!hasMajority(voters)) throw new CoterieError('ERR_NO_LEADER', { message: 'no leader' });
     commitIndex++;
-    probes++;
+    if (probes++ === 0) firstProbeMs = time.nowMs;
     throw new CoterieError('ERR_LEASE_NOT_FOUND', { message: 'no such lease' });
   };
   return { members: { list }, status, attachLease } as unknown as ClusterClient;
@@ -83,22 +90,29 @@ function oracle({ voters, asked }: State, name: string): string {
 function* statesOf(size: number): Iterable<State> {
   for (const followers of combinations(size - 1))
     for (const asked of ['leader', 'follower', 'follower without a report', 'follower at level 4'] as const)
-      for (const load of [false, true])
-        for (const joint of [undefined, 0, 1]) yield { voters: ['up', ...followers], asked, load, joint };
+      for (const load of [false, true]) {
+        for (const joint of [undefined, 0, 1, 'after a failed handover'] as const)
+          yield { voters: ['up', ...followers], asked, load, joint };
+        yield { voters: ['stuck', ...followers], asked, load, joint: undefined };
+      }
 }
 
-test.each([1, 2, 3, 4, 5])('every state of %i voters gets the answer of the oracle', async (size) => {
-  const wrong: object[] = [];
-  for (const state of statesOf(size))
-    for (const name of [...state.voters.map((_, at) => `v${at}`), 'learner', 'unknown']) {
-      const answer = await whyNotStop(clientOf(state), name).then(
-        (reason) => (reason === undefined ? 'yes' : 'no'),
-        (error: unknown) => (error as CoterieError).code,
-      );
-      if (answer !== oracle(state, name)) wrong.push({ ...state, name, answer });
-    }
-  expect(wrong.slice(0, 3)).toEqual([]);
-});
+test.each([1, 2, 3, 4, 5])(
+  'every state of %i voters gets the answer of the oracle',
+  { timeout: 240_000 },
+  async (size) => {
+    const wrong: object[] = [];
+    for (const state of statesOf(size))
+      for (const name of [...state.voters.map((_, at) => `v${at}`), 'learner', 'unknown']) {
+        const answer = await whyNotStop(clientOf(state), name).then(
+          (reason) => (reason === undefined ? 'yes' : 'no'),
+          (error: unknown) => (error as CoterieError).code,
+        );
+        if (answer !== oracle(state, name)) wrong.push({ ...state, name, answer });
+      }
+    expect(wrong.slice(0, 3)).toEqual([]);
+  },
+);
 
 const calm = { asked: 'leader', load: false, joint: undefined } as const;
 
