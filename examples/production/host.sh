@@ -3,21 +3,21 @@
 set -euo pipefail
 release=$(cd "$(dirname "$0")" && pwd -P)
 # This also validates the settings, before anything is stopped.
-address=$(node -p 'require(process.argv[1]).address.hostname' "$release/settings.cjs")
-source ~/shop.env
+settings=$(node "$release/settings.cjs")
+eval "$settings"
 : "${WAIT:=120}"
 
 # A subshell, so that PM2 does not inherit the secret.
 coterie() (
   set -a
-  source ~/shop.env
+  eval "$settings"
   COTERIE_URLS=$(sed 's/[^,=]*=//g' <<<"$PEERS")
   COTERIE_CLUSTER=shop COTERIE_TLS=secret COTERIE_SECRET=${SECRET##*,}
   exec "$release/node_modules/.bin/coterie" "$@"
 )
 
-probe() { curl --silent --noproxy '*' --max-time 5 "http://$address:$METRICS_PORT/$1" "${@:2}"; }
-is_ready() { probe readyz --fail >/dev/null; }
+probe() { curl --silent --fail --noproxy '*' --max-time 5 "http://$address:$METRICS_PORT/$1"; }
+is_ready() { probe readyz >/dev/null; }
 
 restart() {
   ln -sfn "$release" ~/current

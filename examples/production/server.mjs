@@ -59,13 +59,21 @@ async function startApplication(kv) {
 
 try {
   const kv = await openMember();
-  // Nothing listens before the application does, because PM2 then stops the old worker.
-  const servers = settings.PORT ? [await startApplication(kv)] : [];
+  let started = false;
+  const starting = Promise.all(settings.PORT ? [startApplication(kv)] : []);
+  // PM2 stops the old worker as soon as this one listens, so the application comes first. Only a member without a
+  // quorum serves its metrics earlier, because the alerts need them.
+  const untilNoQuorum = new Promise((resolve) => kv.ready({ timeoutMs: 10_000 }).catch(resolve));
+  await Promise.race([starting, untilNoQuorum]);
   const probes = createHttpHandler(kv);
-  // A deploy waits for /release and /readyz.
-  const metrics = await listen(settings.METRICS_PORT, (request, response) =>
-    request.url === '/release' ? response.end(`${basename(import.meta.dirname)}\n`) : probes(request, response),
-  );
+  const metrics = await listen(settings.METRICS_PORT, (request, response) => {
+    // A deploy waits for these two.
+    if (!started && ['/release', '/readyz'].includes(request.url)) response.writeHead(503).end();
+    else if (request.url === '/release') response.end(`${basename(import.meta.dirname)}\n`);
+    else probes(request, response);
+  });
+  const servers = await starting;
+  started = true;
   // The servers close first, so that their last requests can use the member.
   closeOnSignals([...servers, metrics, kv]);
 } catch (error) {

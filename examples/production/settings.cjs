@@ -5,7 +5,10 @@ const { isAbsolute, join } = require('node:path');
 const { parseEnv } = require('node:util');
 
 const file = join(homedir(), 'shop.env');
-const settings = parseEnv(readFileSync(file, 'utf8'));
+// parseEnv takes a byte order mark, and in Node.js 20 a stray line, for a part of the next name.
+const settings = parseEnv(readFileSync(file, 'utf8').replace(/^[\uFEFF \t]+/gm, ''));
+if (Object.keys(settings).some((name) => !/^[a-z_]\w*$/i.test(name)))
+  throw new Error(`each line of ${file} must be NAME=value or a comment`);
 for (const name of ['NAME', 'PEERS', 'SECRET', 'DATA_DIR', 'MEMORY_MIB', 'METRICS_PORT', 'CONSOLE_PORT'])
   if (!settings[name]) throw new Error(`set ${name} in ${file}`);
 if (!isAbsolute(settings.DATA_DIR)) throw new Error(`DATA_DIR in ${file} must be an absolute path`);
@@ -15,3 +18,8 @@ if (!peers[settings.NAME]) throw new Error(`NAME in ${file} must be one of the n
 const address = new URL(peers[settings.NAME]);
 
 module.exports = { settings, peers, address };
+
+// host.sh evaluates this output, because bash would read the file itself differently.
+if (require.main === module)
+  for (const [name, value] of Object.entries({ ...settings, address: address.hostname }))
+    console.log(`${name}='${value.replaceAll("'", "'\\''")}'`);

@@ -96,7 +96,23 @@ async function loseAllDisksAndRestore(hosts: Hosts): Promise<void> {
   expect(await bodyOf(`${hosts.url('c', 'app')}/orders/1`, 'PUT')).toBeUndefined();
 }
 
-test.skipIf(lacks('linux', 'bash', 'curl', 'symlinks', 'loopbackAddresses'))(
+const onHosts = test.skipIf(lacks('linux', 'bash', 'curl', 'symlinks', 'loopbackAddresses'));
+
+onHosts('each host reads its settings, and one without a quorum reports that', { timeout: 300_000 }, async () => {
+  const hosts = await Hosts.create();
+  onTestFinished(() => hosts.close(), patience.timeout);
+  hosts.prepare('a', { WORKERS: '1' });
+  for (const name of names)
+    expect
+      .soft(await hosts.deploy(`install ${name}`))
+      .toEqual({ ok: true, output: `${name}: install\ninstall succeeded\n` });
+  expect(await hosts.deploy('start a', 1)).toEqual({ ok: false, output: expect.stringContaining('a is not ready') });
+  const url = hosts.url('a', 'metrics');
+  await expect.poll(() => bodyOf(`${url}/metrics`), patience).toMatch(/^coterie_has_leader\S* 0$/m);
+  expect([await bodyOf(`${url}/release`), await bodyOf(`${url}/readyz`)]).toEqual([undefined, undefined]);
+});
+
+onHosts(
   'three hosts keep their data through two deploys under load, a host that is down, and a restore',
   { timeout: 1_200_000 },
   async () => {

@@ -25,6 +25,13 @@ ln -s ../coterie/dist/cli/main.js node_modules/.bin/coterie`,
   pm2: `exec node '${installed}/pm2/bin/pm2' "$@"`,
 };
 
+/** Each host's settings are saved in another way. */
+const editors: Record<Name, (text: string) => string> = {
+  a: (text) => `${text}PASSWORD=it's$unset (really)\n`,
+  b: (text) => text.replaceAll('\n', '\r\n'),
+  c: (text) => `\uFEFF${text}`,
+};
+
 /** How a command ended, with both its output streams. */
 export interface Ended {
   readonly ok: boolean;
@@ -74,7 +81,7 @@ export class Hosts {
       .replace(/^(\w+)=.*/gm, (line, key: string) => (key in settings ? `${key}='${settings[key]!}'` : line));
     fs.rmSync(home, { recursive: true, force: true, maxRetries: 5 });
     fs.mkdirSync(home);
-    fs.writeFileSync(path.join(home, 'shop.env'), text);
+    fs.writeFileSync(path.join(home, 'shop.env'), editors[name](text));
   }
 
   /** A host's name selects the port of its console. */
