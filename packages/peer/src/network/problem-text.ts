@@ -52,7 +52,9 @@ const remedies: Readonly<Record<Exclude<LinkFaultReason, 'other-list'>, Remedy>>
     if (status === 503) return 'it has too many pending connections; retrying';
     return `the address of '${name}' in cluster.peers must end in its listen.path, on the server that it was given`;
   },
-  foreign: ({ name }) => `correct the address of '${name}' in cluster.peers; use wss:// if its server uses HTTPS`,
+  foreign: ({ name }, _, { silentMs }) =>
+    (silentMs === undefined ? '' : 'either side may be starting or overloaded. If this lasts, ') +
+    `correct the address of '${name}' in cluster.peers; use wss:// if its server uses HTTPS`,
   tls: ({ name }) =>
     "set listen.tls to 'secret' on all peers, or on none. Without it, " +
     'each peer needs a certificate for its name or the host of its address, issued by a CA in the ' +

@@ -213,4 +213,5 @@ test('a silent server is a wrong address only if the peer has never responded th
   problems.link(2, undefined);
   for (const id of [2, 3]) problems.link(id, { reason: 'foreign', detail: 'silent', silentMs: 2000 });
   expect(problems.list().map(({ message }) => message.includes('correct the address'))).toEqual([false, true]);
+  expect(problems.list()[1]!.message).toContain('may be starting or overloaded');
 });
