@@ -6,6 +6,7 @@ export async function createApp(kv, settings) {
   const report = (run) => console.log(`report of ${run.scheduledAt.toISOString()}`);
   // One worker of one host executes each run. With 'before', a run never repeats, even after a crash.
   await createCron(kv).schedule('report', settings.REPORT_SCHEDULE, report, { claim: 'before' });
+  // If you start a queue worker here, also call `closeOnSignals([worker, kv])`, so that a deploy waits for its jobs.
 
   return async (request, response) => {
     const key = /^\/(orders\/[\w-]{1,64})$/.exec(request.url)?.[1];

@@ -29,7 +29,7 @@ step() {
 }
 
 install() {
-  tar -czf - --exclude=node_modules --exclude=.git --exclude='*.env' . |
+  tar -czf - --exclude=node_modules --exclude=.git --exclude='*.env' --exclude='.env.*' --exclude=key.txt . |
     ssh "$1" "mkdir -p $release && tar -xzf - -C $release"
   step "$1" install
 }

@@ -6,14 +6,19 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { basename, join } from 'node:path';
+import { inspect } from 'node:util';
 import { address, peers, settings } from './settings.cjs';
 
 // The AWS SDK reads its region and credentials from the environment.
 Object.assign(process.env, settings);
 
+// Only `deploy.sh bootstrap` creates this file. Otherwise an empty member joins, and never starts an empty cluster.
+const bootstrap = existsSync(join(import.meta.dirname, 'BOOTSTRAP'));
+
+/** One line per record, so that each has a timestamp in PM2's log. */
+const logWith = (print) => (fields, message) => print(`${message} ${inspect(fields, { breakLength: Infinity })}`);
+
 function openMember() {
-  // Only `deploy.sh bootstrap` creates this file. Otherwise an empty member joins, and never starts an empty cluster.
-  const bootstrap = existsSync(join(import.meta.dirname, 'BOOTSTRAP'));
   return openSharedPeer({
     name: settings.NAME,
     dataDir: settings.DATA_DIR,
@@ -28,7 +33,7 @@ function openMember() {
     // A host that only votes passes the leadership on.
     leaderPriority: settings.PORT ? 1 : 0,
     featureLevelMax: settings.FEATURE_LEVEL_MAX ? Number(settings.FEATURE_LEVEL_MAX) : undefined,
-    logger: { ...console, debug() {} },
+    logger: { debug() {}, info: logWith(console.log), warn: logWith(console.warn), error: logWith(console.error) },
     onHost: serveConsole,
   });
 }
@@ -48,11 +53,13 @@ async function listen(port, handler) {
 
 /** Waits for a quorum. */
 async function startApplication(kv) {
-  await scheduleBackups(kv, {
+  const backups = await scheduleBackups(kv, {
     to: settings.BACKUP_TO,
     schedule: settings.BACKUP_SCHEDULE,
     encryptTo: settings.BACKUP_ENCRYPT_TO ? [settings.BACKUP_ENCRYPT_TO] : undefined,
   });
+  // The first deploy fails if backups cannot be stored.
+  if (bootstrap) await backups.run();
   const { createApp } = await import('./app.mjs');
   return listen(settings.PORT, await createApp(kv, settings));
 }

@@ -112,6 +112,15 @@ onHosts('each host reads its settings, and one without a quorum reports that', {
   expect([await bodyOf(`${url}/release`), await bodyOf(`${url}/readyz`)]).toEqual([undefined, undefined]);
 });
 
+onHosts('the first deploy stores a backup before any is due', { timeout: 300_000 }, async () => {
+  const hosts = await Hosts.create();
+  onTestFinished(() => hosts.close(), patience.timeout);
+  const PEERS = `a=wss://127.0.0.2:${hosts.port('peer')}`;
+  hosts.prepare('a', { WORKERS: '1', PEERS, BACKUP_SCHEDULE: '0 0 29 2 *' });
+  await outputOf(hosts.deploy('bootstrap a'));
+  expect(fs.readdirSync(hosts.backups).filter((file) => file.endsWith('.backup'))).toHaveLength(1);
+});
+
 onHosts(
   'three hosts keep their data through two deploys under load, a host that is down, and a restore',
   { timeout: 1_200_000 },
