@@ -49,7 +49,7 @@ export const remove: Command = async ({ operands, out, connect }) => {
 
 export const canStop: Command = async ({ operands: [name = ''], options, out, connect }) => {
   const untilMs = monotonicNow() + duration('--wait', options.wait ?? '0s');
-  for (; ; await pause(recheckMs)) {
+  for (;;) {
     try {
       const reason = await whyNotStop((await connect()).client, name);
       if (reason === undefined) break;
@@ -57,6 +57,7 @@ export const canStop: Command = async ({ operands: [name = ''], options, out, co
     } catch (error) {
       if (!(error instanceof CoterieError && error.retryable) || monotonicNow() >= untilMs) throw error;
     }
+    await pause(recheckMs);
   }
   await out.line([name, 'can stop'], { name, result: 'can stop' });
   return exitCodes.success;

@@ -102,13 +102,17 @@ class Machine {
     const [worker, n] = [this.workers[random.nextInt(3)]!, random.nextInt(10)];
     const count = (what: Count) => [worker.meter, this.model].map(what);
     const counted = { counts: { waiting: n }, countsRevision: ++this.revision };
-    const steps = [
+    const steps: (() => unknown)[] = [
       ...Array.from({ length: 6 }, () => () => count(anyCount(random))),
       () => count((meter) => Object.assign(meter.queues.of('n0'), counted)),
       () => (worker.meter.locks.mutex.waiting = n),
       () => worker.meter.configClients.add(() => ({ namespace: 'pay', version: n, stale: n % 2 === 0 })),
       () => worker.meter.configClients.clear(),
-      () => Promise.all([worker.report(this.totals), count(anyCount(random)), worker.report(this.totals)]),
+      () => {
+        const first = worker.report(this.totals);
+        count(anyCount(random));
+        return Promise.all([first, worker.report(this.totals)]);
+      },
       () => worker.lose(this.totals, 'request'),
       () => worker.lose(this.totals, 'answer'),
       () => this.replace(worker, n < 5 ? anyCount(random) : undefined),
@@ -135,8 +139,8 @@ test('the names of all processes share one limit', async () => {
   for (const prefix of 'ab') {
     const worker = new Worker();
     for (let n = 0; n <= metricNamesMax; n++) {
-      Object.assign(worker.meter.queues.of(prefix + n), { failed: 1, counts: { waiting: 1 }, countsRevision: 1 });
-      worker.meter.configClients.add(() => ({ namespace: prefix + n, version: 1, stale: false }));
+      Object.assign(worker.meter.queues.of(`${prefix}${n}`), { failed: 1, counts: { waiting: 1 }, countsRevision: 1 });
+      worker.meter.configClients.add(() => ({ namespace: `${prefix}${n}`, version: 1, stale: false }));
     }
     await worker.report(totals);
   }
