@@ -16,7 +16,7 @@ const additions: string[] = [
   ...['scheduleBackups', 'ScheduleBackupsOptions', 'Backups', 'BackupDestination', 'StoredBackup'].map(
     (name) => `coterie/backups: ${name}`,
   ),
-  ...['callOptions', 'checkObject', 'optionsOf', 'waitLimits', 'within'].map(
+  ...['callOptions', 'checkObject', 'optionsOf', 'retry', 'waitLimits', 'within'].map(
     (name) => `@coterie/recipes/runtime: ${name}`,
   ),
 ];
