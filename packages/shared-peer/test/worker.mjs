@@ -24,7 +24,7 @@ function serve() {
 async function work() {
   const fail = (/** @type {unknown} */ what) => send({ failure: `${process.pid}: ${what}` });
   const own = `own/${process.pid}`;
-  const locks = createLocks(shared);
+  const locks = createLocks(shared, JSON.parse(process.env.LOCK_OPTIONS ?? '{}'));
   const lock = await locks.mutex(own).acquire();
   let adding = true;
   let closing = false;

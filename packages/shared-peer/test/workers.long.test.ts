@@ -44,8 +44,8 @@ class Workers {
     return this.all.filter(({ worker }) => !worker.isDead());
   }
 
-  async start(options: SharedPeerOptions): Promise<Running> {
-    const worker = cluster.fork({ SHARED_OPTIONS: JSON.stringify(options) });
+  async start(options: SharedPeerOptions, locks: object = {}): Promise<Running> {
+    const worker = cluster.fork({ SHARED_OPTIONS: JSON.stringify(options), LOCK_OPTIONS: JSON.stringify(locks) });
     const running: Running = { worker, reports: {}, exited: once(worker, 'exit'), longestMs: 0 };
     this.all.push(running);
     worker.on('message', (report: Reports) => {
@@ -139,7 +139,8 @@ describe('a host process that is blocked', () => {
   /** Blocks the host of the first member, and returns how many writes another of its workers completed meanwhile. */
   async function writesWhileBlocked(hosts: SharedPeerOptions[], ms: number): Promise<[number, Running]> {
     const workers = new Workers();
-    const [host] = await Promise.all(hosts.map((options) => workers.start(options)));
+    // The blocked process renews nothing, and a default lock may have only 5.7 s left. The others keep the default.
+    const [host] = await Promise.all(hosts.map((options, at) => workers.start(options, at ? {} : { ttlMs: 30_000 })));
     const attached = await workers.start(hosts[0]!);
     const before = attached.reports.count!;
     host!.worker.send({ order: 'block', ms });
