@@ -57,7 +57,7 @@ const released = [
 ];
 const drill = 'packages/backups/test/drill.long.test.ts';
 const slow = [long, ...exhaustive, ...tidy];
-const installed = ['**/node_modules/**', '**/dist/**'];
+const installed = ['**/node_modules/**', '**/dist/**', 'build/**'];
 const afterOthers = { maxWorkers: 2, sequence: { groupOrder: 1 } };
 
 const slowest = [
