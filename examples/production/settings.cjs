@@ -5,13 +5,17 @@ const { isAbsolute, join } = require('node:path');
 const { parseEnv } = require('node:util');
 
 const file = join(homedir(), 'shop.env');
-// parseEnv takes a byte order mark, and in Node.js 20 a stray line, for a part of the next name.
-const settings = parseEnv(readFileSync(file, 'utf8').replace(/^[\uFEFF \t]+/gm, ''));
+const bytes = readFileSync(file);
+// An editor on Windows may save UTF-16. The decoder removes the byte order mark.
+const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)] ?? 'utf-8';
+// In Node.js 20, parseEnv takes a stray line for a part of the next name.
+const settings = parseEnv(new TextDecoder(encoding).decode(bytes).replace(/^[ \t]+/gm, ''));
 if (Object.keys(settings).some((name) => !/^[a-z_]\w*$/i.test(name)))
   throw new Error(`each line of ${file} must be NAME=value or a comment`);
 for (const name of ['NAME', 'PEERS', 'SECRET', 'DATA_DIR', 'MEMORY_MIB', 'METRICS_PORT', 'CONSOLE_PORT'])
   if (!settings[name]) throw new Error(`set ${name} in ${file}`);
 if (!isAbsolute(settings.DATA_DIR)) throw new Error(`DATA_DIR in ${file} must be an absolute path`);
+if (!['pm2', 'systemd'].includes(settings.MANAGER)) throw new Error(`MANAGER in ${file} must be pm2 or systemd`);
 
 const peers = Object.fromEntries(settings.PEERS.split(',').map((peer) => peer.split('=')));
 if (!peers[settings.NAME]) throw new Error(`NAME in ${file} must be one of the names in PEERS`);
