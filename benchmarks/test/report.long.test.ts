@@ -13,6 +13,7 @@ import type { Row } from '../src/row.js';
 const cells = [...clusterCells, ...networkCells];
 const rates = {
   coterie: 30_000,
+  'coterie-budget': 35_000,
   'coterie-remote': 15_000,
   'etcd-go': 10_000,
   'coterie-host': 20_000,

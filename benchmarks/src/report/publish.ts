@@ -23,6 +23,7 @@ import {
 
 const storedOf = (suite: string): string => `benchmarks/results/${suite}.json`;
 const compared = ['coterie', 'coterie-remote', 'etcd-go'];
+const alsoRequired = ['coterie-budget', 'coterie-host', 'coterie-worker', 'redis'];
 /** By section: the path below `docs`, and the alternative text. */
 const charts: Readonly<Record<string, { readonly file: string; readonly alt: string }>> = {
   puts: { file: 'charts/put-throughput.svg', alt: 'Puts per second of Coterie and etcd, by number of clients' },
@@ -36,7 +37,7 @@ const charts: Readonly<Record<string, { readonly file: string; readonly alt: str
  * @throws Error before anything is written, if a run is incomplete or a page lacks a block
  */
 export async function publish(root: string): Promise<string[]> {
-  const run = readRun(root, 'cluster', [...compared, 'coterie-host', 'coterie-worker', 'redis'], cells);
+  const run = readRun(root, 'cluster', [...compared, ...alsoRequired], cells);
   const network = readRun(root, 'network', ['coterie', 'coterie-worker', 'etcd-go'], networkCells);
   const rows = run.rows as readonly Row[];
   const files = new Map([['benchmarks/results/cluster.html', htmlReport(run)]]);
