@@ -1,5 +1,8 @@
 // `npm run soak`: ages stores whose live data is constant, and fails if anything else keeps growing, or if memory
 // exceeds the manual's formula.
+//
+// The workloads churn data, the names of recipes, and processes: clients, leaders and hosts. Each has the smallest
+// `memoryBytes` and a small heap. The large loads then pass through the life of a cluster, while a lock stays held.
 import { fork } from 'node:child_process';
 import { setMaxListeners } from 'node:events';
 import fs from 'node:fs';

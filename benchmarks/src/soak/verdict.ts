@@ -36,7 +36,15 @@ export const tolerances = {
   'CPU per operation': { unit: 'µs', floor: 0, share: 0.5, noisy: true },
 } as const satisfies Partial<Record<keyof Sample, Tolerance>>;
 
-/** What the manual states. */
+/**
+ * What the manual states.
+ *
+ * This is the first term of its "5 × the live data + 2 GiB":
+ *
+ * - LevelDB, including deleted and replaced values: 3 × live + 128 MiB.
+ * - History, the log, and the free space that a checkpoint requires: about 1 GiB.
+ * - A snapshot and the retained log, while a member catches up: 2 × live + about 900 MiB.
+ */
 const levelMiBMax = (live: number): number => 3 * live + 128;
 const lockCostMax = 1.5;
 const samplesMin = 4;

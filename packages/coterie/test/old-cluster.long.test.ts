@@ -1,3 +1,5 @@
+// No soak test lasts until a counter overflows. So this starts a cluster's log index, term, revision and log time just
+// below 2^31, and again below 2^32.
 import { Readable } from 'node:stream';
 import { freePorts } from '@coterie/examples/free-ports';
 import { afterEach, expect, test } from 'vitest';

@@ -1,3 +1,5 @@
+// Sends bursts of writes through a proxy that limits each host's bandwidth. No election may happen, no lock may be
+// lost, no call may fail, and resends may add at most a quarter to the bytes.
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { streamBackup } from '@coterie/client';

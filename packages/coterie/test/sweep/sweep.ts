@@ -1,3 +1,4 @@
+// The sweep's store is the model engine. The simulator covers recipes on real peers.
 import { ModelEngine } from '@coterie/kv/testing';
 import { createKv } from '@coterie/kv';
 import { createCache, createCron, createRegistry } from '../../src/index.js';

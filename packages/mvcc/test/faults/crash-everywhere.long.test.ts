@@ -1,3 +1,13 @@
+// Replays one member's recorded workload on a simulated disk and a model of LevelDB, with a fault at each disk call:
+//
+// - The process dies before, during or after the call, and perhaps again during the next startup. If the page cache is
+//   lost, each unsynced sector keeps one of its versions, and any subset of unsynced names and batches survives.
+// - The call fails with EIO or ENOSPC. A failed sync persists some sectors and drops the others.
+// - The call completes after all other pending work.
+// - A read returns a flipped bit or ends early. The caller must get the right answer or an error.
+//
+// A member that stops must report a documented error. After a restart, it must have every entry that it acknowledged.
+// It must then finish the workload and match a member without faults, even after another power loss.
 import { SeededRandom } from '@coterie/raft/testing';
 import { beforeAll, expect, test } from 'vitest';
 import { CoterieError } from '@coterie/errors';

@@ -1,3 +1,6 @@
+// Flips, moves, duplicates, truncates and overwrites parts of valid inputs. Half of them get correct checksums again,
+// so that the damage reaches the parser. A decoder with checksums must promptly return the original or throw
+// ERR_CORRUPT. One without may accept only what its encoder could produce.
 import { fuzzSuite } from '@coterie/raft/testing';
 import { test } from 'vitest';
 import { codecTargets } from './codec-targets.js';

@@ -1,3 +1,10 @@
+// Runs random logs against apply, with limits so low that one transaction can cross them in both directions.
+//
+// - After each command, outcomes, keys, leases and job marks equal those of a naive model, and counts and quotas equal
+//   a recount. A refused command changes nothing.
+// - After each entry, a warm replica agrees with released builds, and with a replica that starts from the encoded state
+//   and has only what it prefetched. Some logs are also replayed on the real store, with checkpoints and restarts.
+// - The run fails if a limit was never reached, which means that relaxing it changed no entry's result.
 import './small-limits.js';
 import { setImmediate } from 'node:timers/promises';
 import { newestFeatureLevel } from '@coterie/kv/commands';

@@ -1,3 +1,5 @@
+// Uses strace to inject EIO, ENOSPC and delays into running peers. After an error, the peer must stop without ending
+// its process, and the others must continue. No acknowledged write may be missing after a restart.
 import { lacks } from '@coterie/test-support/requirements';
 import type { PeerOptions } from '../../src/index.js';
 import fs from 'node:fs';

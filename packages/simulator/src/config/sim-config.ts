@@ -21,7 +21,13 @@ const isExpected = (error: unknown): boolean =>
   error.code !== 'ERR_INVALID_ARGUMENT' &&
   !error.message.includes('the configuration record');
 
-/** The live configuration workload: concurrent editors, and clients in every process. */
+/**
+ * The live configuration workload: concurrent editors, and clients in every process.
+ *
+ * Its reports start with `config`, and compare what clients and views show with the store: the `order` of changes,
+ * items of `mixed` releases, `gray` assignment, the `audit` chain, each edit's `conflict` or `outcome`, an unexpected
+ * `error`, and `convergence`. `runSeed` runs it only with `config: true`.
+ */
 export class SimConfig {
   readonly #world: SimWorld;
   readonly #random: SeededRandom;

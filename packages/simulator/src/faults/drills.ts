@@ -1,3 +1,5 @@
+// Random faults do not find some bugs: those of leases, unanswered old pre-votes, a lost disk that returns with its old
+// id, a transfer that outlives its term, and a removed leader that keeps leading. They need these fixed sequences.
 import { putOf } from '../clients/requests.js';
 import { states } from '../member-states.js';
 import type { SimMember } from '../sim-member.js';

@@ -34,7 +34,24 @@ const convergeMs = 60_000;
 const pollEveryMs = 100;
 const sharedFamilies = { network: NetworkFaults, clocks: ClockFaults, disks: DiskStallFaults };
 
-/** One seed of the membership world: changes under faults, then recovery, then the clients' history. */
+/**
+ * One seed of the membership world: changes under faults, then recovery, then the clients' history.
+ *
+ * The default world's Raft and history checks apply. The reports of the other checks start with:
+ *
+ * - `two clusters`: all members have one uid. The second cluster of a wiped sole founder never mixes with the first.
+ * - `quorum`: when voters change, a majority of the old and of the new ones has responded recently.
+ * - `promotion`: a promoted member responds. Only a call promotes one that was demoted or has `learner: true`.
+ * - `eviction`: a joiner never replaces a live member.
+ * - `unasked`: without autopilot or a successor, only an open call demotes or removes a member.
+ * - `autopilot`: it removes only members that were silent for `deadAfterMs`, and keeps `minVoters` and listed peers.
+ * - `revived`, `identity`: a removed id never returns, and no id passes to another disk.
+ * - `bad URL`: the transport can dial every recorded address.
+ * - `call result`: an acknowledged call took effect between its start and its end.
+ * - `stopped`: no peer fails, and none stops as `removed` unless its name was removed or taken.
+ * - `convergence`: every host ends as a member or learns of its removal, unfinished joins are dropped, and the right
+ *   members vote.
+ */
 export async function runMembership(seed: number, options: SimOptions): Promise<SimReport> {
   const parameters = drawMembership(seed, options);
   const chance = (stream: number): SeededRandom => new SeededRandom((seed ^ 0x3e3b) * 31 + stream);

@@ -22,7 +22,22 @@ const convergeMs = 60_000;
 /** This client can reach only one member. */
 const confined = 'r0';
 
-/** One seed of the operations world: one runbook after another under faults, each followed by the checks. */
+/**
+ * One seed of the operations world: one runbook after another under faults, each followed by the checks.
+ *
+ * A report starts with the name of the check that failed:
+ *
+ * - `quorum`: no runbook empties the disks of most voters.
+ * - `token`: fencing tokens rise, also across restores and recoveries. A cluster's lock has one holder.
+ * - `early expiry`: no key expires before its TTL, and no lock while `held` is true.
+ * - `stuck`, `client`: without faults, a runbook ends with every member ready. Each client then writes, and its watch
+ *   shows that.
+ * - `lost write`: every member has the acknowledged writes, including those of the backup or survivor.
+ * - `watch`: a watch skips no acknowledged write, and never continues in another history.
+ * - `two clusters`: only a restore or a recovery starts another cluster.
+ * - `offline tool`, `stopped`: an interrupted tool succeeds when it is run again, and no member fails.
+ * - `election safety`, `states differ`: each cluster has one leader per term, and equal states.
+ */
 export async function runOperations(seed: number, options: SimOptions): Promise<SimReport> {
   const world = new OperationsWorld(seed, drawOperations(seed, options));
   const inherited = Object.keys(world.counts.all);

@@ -70,7 +70,31 @@ interface Operation {
   readonly sinceMs: number;
 }
 
-/** Recipe clients in every process of the cluster. Each process has its own store handle. */
+/**
+ * Recipe clients in every process of the cluster. Each process has its own store handle.
+ *
+ * A report starts with the name of the check that failed:
+ *
+ * - `grant`: grants follow queue order, at a revision that the process has seen. No token is issued twice.
+ * - `fence`: a fenced write applies only while its token is valid, and never after a higher one.
+ * - `held`: with equal clock rates, `held` is false once another client has the lock, even after a pause.
+ * - `permits`: those in use never exceed the highest limit since the oldest was granted.
+ * - `inside`: re-entering a mutex keeps the token, and two inner tasks take turns.
+ * - `queue`: one write removes the entries of only one session.
+ * - `work`, `hand-over`: a leader's entry stays while its work runs. Leadership goes to the named candidate.
+ * - `observed`: observers see only actual holders, in token order.
+ * - `barrier`, `latch`, `round`: a waiter proceeds only when its condition is met.
+ * - `job`, `service`: a cron run with `claim: 'before'`, or a singleton call, happens at most once.
+ * - `job queue`: order, delays, pauses and attempts are respected. Only a run that started after the last claim
+ *   completes a job, with its effects in that revision. After the faults, one worker drains the queue.
+ * - `discovery`, `drained`: views show real states, in order. A picked instance was healthy in a state that its process
+ *   has seen, and has not left if that process is connected.
+ * - `cache`: no value is older than an applied invalidation, though level 2 deletes nothing.
+ * - `rate limit`: no window exceeds the limit, scaled by the fastest clock, plus the leased blocks.
+ * - `topic`: messages arrive in order, without gaps. A group processes or dead-letters each, within `maxInFlight`.
+ * - `endless`, `ghosts`: on a healthy cluster, every call ends, and then only waiters and holders have entries.
+ * - `leak`: after all stores close, no timer remains, and no key except semaphore limits.
+ */
 export class SimRecipes {
   readonly #world: SimWorld;
   readonly #context: RecipeContext;

@@ -46,7 +46,13 @@ export async function runSequence(seed: number, chosen: Sequence | number): Prom
   };
 }
 
-/** Follows a sequence, and compares the cluster with the operator's intent. */
+/**
+ * Follows a sequence, and compares the cluster with the operator's intent.
+ *
+ * A step that would leave no majority is skipped, and a write must succeed after each other one. At the end, the
+ * records must equal the model (`intent`), and no member may report a `problem` or dial a former member (`stray link`).
+ * A cluster of three or more voters must then survive the loss of each.
+ */
 class SequenceRun {
   writes = 0;
   reads = 0;
