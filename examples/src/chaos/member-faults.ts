@@ -1,3 +1,6 @@
+// A member joins, and may be killed and restarted meanwhile. A member leaves or is removed, and must stop with that
+// reason. A member is killed for good and removed, before or after its replacement joins. The leader is demoted and
+// promoted again. The cluster stays within one member of its initial size.
 import type { Rest } from './link-faults.js';
 import type { Processes } from './processes.js';
 import type { Random } from './random.js';

@@ -1,4 +1,11 @@
 // An HTTP gateway. It is a member of the cluster, so it knows of every instance without asking anybody.
+//
+// - It streams bodies and WebSockets, and answers other upgrades, such as `h2c`, over HTTP.
+// - It retries GET, HEAD and OPTIONS without a body if an instance fails or is silent for 10 s, and other requests only
+//   until an instance accepts the connection.
+// - It forwards or creates `traceparent`, sets `x-forwarded-for`, `-host` and `-proto`, and strips hop-by-hop headers.
+// - It returns 404 (no route), 503 (no instance), 502 (instance failed) or 504 (no response), also for WebSockets.
+// - On SIGTERM, active requests get `GRACE_MS` to finish.
 import { createRegistry, openPeer } from 'coterie';
 import { once } from 'node:events';
 import { createGateway } from './gateway.js';

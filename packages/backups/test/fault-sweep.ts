@@ -1,4 +1,7 @@
 // Puts a fault at each call that a run makes on the destination and the temporary file. A clean run lists the calls.
+//
+// After each case, every listed backup must have the model's state, the last recorded success must exist, and later
+// runs must succeed and clear all leftovers.
 import { Decrypter, generateIdentity, identityToRecipient } from 'age-encryption';
 import { CoterieError, openSharedPeer, type SharedPeer } from 'coterie';
 import { openStore, readBackup, restoreStore } from 'coterie/mvcc';

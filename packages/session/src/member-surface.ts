@@ -1,3 +1,29 @@
+// Clients and members of all releases run together, so each side must expect the other to lack these additions.
+//
+// 0.3.0:
+// - In `news`, whether each member votes, and the cluster uid, which reveals a replaced cluster.
+// - `members`, `changeMembers` and `transferLeadership`. With an older member, a client reads the list from `status`,
+//   and rejects the other two with ERR_FEATURE_LEVEL.
+// - The `backup` stream, which carries a backup file, about 1 MiB per request.
+//
+// 0.4.0:
+// - A uid of at least 2^48 after a restore or forced recovery. A bootstrap stays below that.
+// - In `news`: `capabilities`, `history.inMemory`, `refusal` and `outsiders`. Without a data directory, a peer's
+//   incarnation ends in `-memory`.
+// - The member's `revision` in a session event with a refusal. A client also reads it from a new `news` stream every
+//   second.
+// - `progress` batches by time and after a compaction, and `iterate` at an applied revision without a quorum.
+//
+// 0.5.0:
+// - In `news`: `noSpace`, and the status's `problems` while there is no leader.
+// - On a shared peer's local socket: `ready`, `quotas`, `writeQuota`, `diagnostics`, `statuses` and `backupChunks`. An
+//   older host answers them with ERR_PROTOCOL.
+//
+// 0.6.0:
+// - On a shared peer's local socket: `reportRecipes`.
+//
+// `getMany` and `ttl` need no capability. They are the fields `keys` and `ttl` of `range`. A member that ignores them
+// omits `byKeys` or `remainingMs`, and the client falls back to other calls.
 import type { PeerTrouble, PlainError } from '@coterie/errors';
 import type { RawEntry, WriteRequest, WriteResult } from '@coterie/kv/commands';
 import {

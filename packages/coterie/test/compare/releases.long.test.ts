@@ -9,6 +9,8 @@ import { describeDifference, differences } from './differences.js';
 import { baselines, explains, intended } from './intended.js';
 import { loadRecording, saveRecording } from './recordings.js';
 
+// The program uses every recipe and adapter with 1 and 100 callers: without a fault, in an outage, across a compacted
+// gap, and while one or all handles close, with and without a quorum. Tours without faults cover further methods.
 // See "The same scenario on two releases" in docs/testing.md.
 const { COTERIE_COMPARE_SUBJECT: subjectVersion, COTERIE_COMPARE_CELLS: pattern = '' } = process.env;
 const shouldRecord = process.env['COTERIE_COMPARE_RECORD'] === '1';

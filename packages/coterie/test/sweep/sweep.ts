@@ -1,4 +1,8 @@
 // The sweep's store is the model engine. The simulator covers recipes on real peers.
+//
+// A scenario's invariant must hold, and its work must resume unless its end was reported. A lasting error must be
+// reported, but not at each retry. Each `close()` must meet its deadline, and leave no promise, timer, watch, listener,
+// close hook or lease.
 import { ModelEngine } from '@coterie/kv/testing';
 import { createKv } from '@coterie/kv';
 import { createCache, createCron, createRegistry } from '../../src/index.js';

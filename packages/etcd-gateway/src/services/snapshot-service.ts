@@ -44,7 +44,6 @@ export class SnapshotService {
       trailer.add(bytes);
       // The total is unknown until the end, and clients may take 0 for the end.
       for (let at = 0; at < bytes.length; at += blobBytesMax)
-        // The size is unknown in advance, so 1 stands for any remainder.
         await stream.send({ remaining_bytes: 1, blob: bytes.subarray(at, at + blobBytesMax) });
     };
     const sink = new Writable({

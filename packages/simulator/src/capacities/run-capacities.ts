@@ -10,7 +10,16 @@ import { drawCapacities, type Capacities } from './draw-capacities.js';
 const leaseTtlMs = 10_000;
 const runMsMax = 3_600_000;
 
-/** Runs bulk work on slow links and disks, which must only make things slower. */
+/**
+ * Runs bulk work on slow links and disks, which must only make things slower.
+ *
+ * Members and clients write a burst, sometimes beside a join with a snapshot or a backup. Each process holds a lease
+ * and reads. A seed fails if:
+ *
+ * - a member loses its leader, a lease is lost, or a call fails;
+ * - a small put or the bulk work exceeds its bound in `bounds.ts`;
+ * - resends add more than a quarter to the bytes.
+ */
 export async function runCapacities(seed: number, choice: Partial<Capacities>): Promise<SimReport> {
   const capacities = { ...drawCapacities(seed), ...choice };
   const world = new CapacitiesWorld(seed, capacities);
