@@ -99,7 +99,7 @@ export async function collectMetrics(
   recipes?: Readings,
 ): Promise<PeerMetrics> {
   const gauges = { ...stateGauges(status), ...(replica && isRunning(status) ? replicaGauges(status, replica) : {}) };
-  const budget = memory && { coterie_memory_budget_bytes: [sample(memory.memoryBytes)] };
+  const budget = memory && isRunning(status) ? { coterie_memory_budget_bytes: [sample(memory.memoryBytes)] } : {};
   const [counted, backups] = await Promise.all([
     meter?.read(),
     replica && isRunning(status) ? meter?.backups?.read(replica) : {},
