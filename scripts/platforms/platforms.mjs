@@ -63,7 +63,7 @@ export const platforms = {
     cleanUps.push(() => spawnSync('wineserver', ['--kill'], options));
     execFileSync('wine', ['wineboot', '--init'], options);
     execFileSync('wine', ['winecfg', '-v', 'win10'], options);
-    const moreSteps = ['unusual paths', 'busy files', 'busy store', 'batch files', 'console signals'];
+    const moreSteps = ['unusual paths', 'busy files', 'busy store', 'busy log', 'batch files', 'console signals'];
     return { command: ['wine', path.resolve(node)], folder: installed.path, env, moreSteps };
   },
 

@@ -12,6 +12,13 @@ import { load, lockServer, run, solo, stepCommand } from './processes.mjs';
 /** libuv's flag for a file that no other handle may open, rename or remove (UV_FS_O_EXLOCK). */
 const exclusive = 0x10000000;
 
+const folder = path.join(solo.dataDir, 'store/store-1/kv');
+const inStore = (/** @type {RegExp} */ pattern) => fs.readdirSync(folder).filter((name) => pattern.test(name));
+const holdBriefly = (/** @type {string} */ file) => {
+  const held = fs.openSync(file, fs.constants.O_RDONLY | exclusive);
+  return sleep(1000).then(() => fs.closeSync(held));
+};
+
 /** @type {Record<string, (...args: string[]) => Promise<void>>} */
 export const windowsSteps = {
   async 'unusual paths'() {
@@ -48,12 +55,6 @@ export const windowsSteps = {
   },
 
   async 'busy store'() {
-    const folder = path.join(solo.dataDir, 'store/store-1/kv');
-    const inStore = (/** @type {RegExp} */ pattern) => fs.readdirSync(folder).filter((name) => pattern.test(name));
-    const holdBriefly = (/** @type {string} */ file) => {
-      const held = fs.openSync(file, fs.constants.O_RDONLY | exclusive);
-      return sleep(1000).then(() => fs.closeSync(held));
-    };
     const first = await openPeer(solo);
     await load(first, 3000);
     await first.compact((await first.put('expires', '', { ttlMs: 60_000 })).revision, { physical: true });
@@ -80,16 +81,43 @@ export const windowsSteps = {
     assert.ok(delay.max < 1.9e9, 'saving the time does not wait for its file');
     fs.closeSync(held);
     await peer.close();
+    await (await openPeer(solo)).close();
+  },
 
-    // A scanner that arrives just as LevelDB opens must not get its log.
+  /** A scanner that arrives just as LevelDB opens must not get a log with data, and does no harm with an empty one. */
+  async 'busy log'() {
+    const first = await openPeer(solo);
+    await load(first, 3000);
+    await first.close();
     const { prototype } = /** @type {any} */ (ClassicLevel);
     const { _open } = prototype;
-    prototype._open = function (/** @type {unknown[]} */ ...args) {
-      for (const name of this.location.endsWith('kv') ? inStore(/\.log$/) : [])
-        assert.throws(() => holdBriefly(path.join(folder, name)), { code: 'EBUSY' });
-      return _open.apply(this, args);
-    };
-    await (await openPeer(solo)).close();
+    for (const hasData of [true, false]) {
+      // Opening starts an empty log.
+      const level = new ClassicLevel(folder);
+      await level.open();
+      if (hasData) await level.del('no such key');
+      await level.close();
+      const log = path.join(
+        folder,
+        inStore(/\.log$/)
+          .sort()
+          .at(-1) ?? '',
+      );
+      /** @type {Promise<void> | undefined} */
+      let held;
+      prototype._open = function (/** @type {unknown[]} */ ...args) {
+        if (this.location.endsWith('kv')) {
+          prototype._open = _open;
+          if (hasData) assert.throws(() => holdBriefly(log), { code: 'EBUSY' });
+          else held = holdBriefly(log);
+        }
+        return _open.apply(this, args);
+      };
+      const peer = await openPeer(solo);
+      assert.equal(prototype._open, _open, 'the scanner came');
+      assert.equal((await peer.range({ prefix: 'k/' }, { countOnly: true })).count, 3000);
+      await Promise.all([held, peer.close()]);
+    }
   },
 
   async 'batch files'() {
