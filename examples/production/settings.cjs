@@ -2,7 +2,7 @@
 const { readFileSync } = require('node:fs');
 const { homedir } = require('node:os');
 const { isAbsolute, join } = require('node:path');
-const { parseEnv } = require('node:util');
+const { parseEnv, TextDecoder } = require('node:util');
 
 const file = join(homedir(), 'shop.env');
 const bytes = readFileSync(file);
