@@ -13,10 +13,19 @@ const stableTimeouts = 3;
 const closingTimeouts = 3;
 /** A joining member takes the vote of a voter that has been silent for this many election timeouts. */
 const absentTimeouts = 3;
-/** A join waits for at most this many election timeouts to learn whether a voter is absent. */
+/** A join waits for a voter for at most this many election timeouts. The voter then counts as absent. */
 const standbyTimeouts = 2 * absentTimeouts;
 
 const isReplaceable = (member: MemberState): boolean => member.voter && !isListed(member);
+
+/**
+ * Whether a joining member may be needed in place of a voter. One that was killed just before the join still looks
+ * healthy, but lacks the entry that admitted the member.
+ */
+function waitsFor(member: MemberState, voter: MemberState): boolean {
+  if (member.joining !== true || member.voter || !mayVote(member)) return false;
+  return isReplaceable(voter) && !voter.leader && (!voter.healthy || (voter.match ?? 0) < member.id);
+}
 
 /** Maintains the set of voters. It runs on the leader, and observes members only while this peer leads. */
 export class Autopilot implements MembershipPolicy {
@@ -106,22 +115,18 @@ export class Autopilot implements MembershipPolicy {
       listed: isListed(state),
       condition: this.#conditionOf(state, nowMs),
       closing: this.#noticeMs.has(id),
-      absent: this.#isAbsent(state),
-      standby: this.#isStandby(state, states, nowMs),
+      absent: this.#isAbsent(state, states, nowMs),
+      standby: states.some((voter) => waitsFor(state, voter)),
     };
   }
 
-  #isAbsent(state: MemberState): boolean {
-    return isReplaceable(state) && state.silentMs >= absentTimeouts * this.#electionTimeoutMs;
-  }
-
-  /** A voter that was killed just before the join still looks healthy, but lacks the entry that admitted the member. */
-  #isStandby(member: MemberState, states: readonly MemberState[], nowMs: number): boolean {
-    if (member.joining !== true || !mayVote(member)) return false;
-    const patient = nowMs - (this.#upSinceMs.get(member.id) ?? nowMs) < standbyTimeouts * this.#electionTimeoutMs;
-    const isDoubtful = ({ leader, healthy, match = 0 }: MemberState): boolean =>
-      !leader && (!healthy || match < member.id);
-    return states.some((each) => this.#isAbsent(each) || (patient && isReplaceable(each) && isDoubtful(each)));
+  /** Silence is not enough to go by: a crash loop or late messages interrupt it, although the voter stores nothing. */
+  #isAbsent(voter: MemberState, states: readonly MemberState[], nowMs: number): boolean {
+    if (!isReplaceable(voter)) return false;
+    if (voter.silentMs >= absentTimeouts * this.#electionTimeoutMs) return true;
+    const hasWaited = ({ id }: MemberState): boolean =>
+      nowMs - (this.#upSinceMs.get(id) ?? nowMs) >= standbyTimeouts * this.#electionTimeoutMs;
+    return states.some((member) => waitsFor(member, voter) && hasWaited(member));
   }
 
   #conditionOf({ id, silentMs }: MemberState, nowMs: number): Condition {

@@ -27,7 +27,8 @@ export interface Observed {
   /** It is joining, and may have been started in place of a voter that does not respond. */
   readonly standby?: boolean | undefined;
   readonly condition: Condition;
-  /** It is a voter that has been silent for so long that a joining member takes its vote. */
+  readonly silentMs?: number | undefined;
+  /** It is a voter that has been silent or behind for so long that a joining member takes its vote. */
   readonly absent?: boolean | undefined;
   /** It has announced that it is shutting down, and has not restarted since. */
   readonly closing: boolean;

@@ -51,7 +51,7 @@ function* steps(members: readonly Observed[], settings: AutopilotSettings): Gene
   }
   // An operator who replaces machines takes the next one down once the new member is ready, long before `deadAfterMs`.
   const standby = candidates.some((member) => member.standby);
-  const absent = voters.find((member) => member.absent);
+  const absent = voters.filter((member) => member.absent).toSorted((a, b) => (b.silentMs ?? 0) - (a.silentMs ?? 0))[0];
   const successor = bestCandidate(
     candidates,
     voters.filter((member) => member !== absent),

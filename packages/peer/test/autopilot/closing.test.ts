@@ -23,22 +23,22 @@ test('a new leader does not promote a member that announced its shutdown before 
 });
 
 test.each([
-  ['lacks its admission', { match: 4 }, [true, true, false]],
-  ['has its admission', { match: 5 }, [false, false, false]],
-  ['receives a snapshot', { match: 5, healthy: false }, [true, true, false]],
-  ['is listed and dead', { listed: true, healthy: false, silentMs: 99_000 }, [false, false, false]],
-])('a join waits for a limited time at most, if a voter %s', (_, voter, expected) => {
+  ['lacks its admission', { match: 4 }, true],
+  ['has its admission', { match: 5 }, false],
+  ['receives a snapshot', { match: 5, healthy: false }, true],
+  ['is listed and dead', { listed: true, healthy: false, silentMs: 99_000 }, false],
+])('a join waits for a limited time at most, if a voter %s', (_, voter, waits) => {
   const autopilot = new Autopilot(settings, 1000, logger);
   const states = members().map((each) => ({
     ...{ ...each, match: 5 },
     ...(each.id === 2 ? voter : {}),
     ...(each.id === 5 ? { joining: true as const } : {}),
   }));
-  const deferred = [0, 1, 2, 3, 4, 5, 6].map((second) => {
+  for (const second of [0, 1, 2, 3, 4, 5]) {
     expect(autopilot.next(states, 1000 * second)).toBeUndefined();
-    return autopilot.defers(5);
-  });
-  expect([deferred[0], deferred[5], deferred[6]]).toEqual(expected);
+    expect(autopilot.defers(5)).toBe(waits);
+  }
+  expect(autopilot.next(states, 6000)).toEqual(waits ? { reason: 'silent', promote: [4], demote: [2] } : undefined);
 });
 
 test('a new leader ignores old notices, because their members may have restarted', () => {
