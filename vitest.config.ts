@@ -19,7 +19,7 @@ const shared = [
   'packages/integrations/test/adapters.test.ts',
   'packages/coterie/test/monitoring/!(exporters).test.ts',
   'benchmarks/test/*.test.ts',
-  'examples/test/{,chaos/}!(certificates).test.ts',
+  'examples/test/{,chaos/}!(certificates|free-ports).test.ts',
   'packages/{cli,client,session,state-machine}/test/**/*.test.ts',
   'packages/simulator/test/**/!(sim-cli|sim-jobs).test.ts',
 ];

@@ -1,6 +1,6 @@
 import { openStore, restoreStore } from '@coterie/mvcc';
+import { freePort } from '@coterie/examples/free-ports';
 import fs from 'node:fs';
-import net from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { Readable } from 'node:stream';
@@ -16,14 +16,6 @@ const fresh = (): string => path.join(root, String(count++));
 afterAll(() => {
   fs.rmSync(root, { recursive: true, force: true, maxRetries: 5 });
 });
-
-async function freePort(): Promise<number> {
-  const server = net.createServer();
-  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
-  const { port } = server.address() as net.AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}
 
 async function threePeers(): Promise<Record<string, string>> {
   const peers: Record<string, string> = {};
