@@ -33,11 +33,14 @@ function draw(seed: number) {
   const faults = Array.from({ length: (voters - 1) / 2 }, () => ({
     kind: random.pick(Object.keys(behaviors) as (keyof typeof behaviors)[]),
     ms: 200 + random.nextInt(random.pick([3000, 12_000])),
+    listed: random.nextInt(5) === 0,
   }));
   return { seed, voters, faults, spares: random.nextInt(3), catchUpMs: random.nextInt(random.pick([500, 12_000])) };
 }
 
-const isFailing = ({ voter, healthy, match }: TrackedMember): boolean => voter && (!healthy || match! < joinerId);
+/** A listed voter keeps its vote, so a join must not wait for it. */
+const isFailing = ({ voter, listed, healthy, match }: TrackedMember): boolean =>
+  voter && listed !== true && (!healthy || match! < joinerId);
 
 function record(id: number, fields: Partial<TrackedMember>): TrackedMember {
   const names = { name: `m${id}`, url: `ws://m${id}`, incarnation: 'x' };
@@ -54,14 +57,18 @@ function join(drawn: ReturnType<typeof draw>): 'voter' | 'learner' {
     members = members.map((member) => {
       if (member.id === joinerId) return { ...member, ...(nowMs < catchUpMs ? behind : sound) };
       const fault = faults[member.id - 2];
-      return { ...member, ...(fault && behaviors[fault.kind](nowMs, fault.ms)) };
+      return {
+        ...member,
+        ...(fault?.listed && { listed: true }),
+        ...(fault && behaviors[fault.kind](nowMs, fault.ms)),
+      };
     });
     const { write = [] } = nextEdit(members, { policy, electionTimeoutMs, joinTimeoutMs: 60_000 }, nowMs) ?? {};
     if (write.length === 0) continue;
     const failing = members.filter(isFailing);
     const demoted = members.find(({ id, voter }) => voter && write.some((each) => each.id === id && !each.voter));
     if (demoted !== undefined) {
-      expect(failing, `a sound voter lost its vote: ${what}`).toContain(demoted);
+      expect(failing, `a sound or listed voter lost its vote: ${what}`).toContain(demoted);
       expect(demoted.silentMs >= 3000 || nowMs >= 6000, `a voter lost its vote early: ${what}`).toBe(true);
       const longestMs = Math.max(...failing.map(({ silentMs }) => silentMs));
       expect(demoted.silentMs, `a voter that is silent for longer kept its vote: ${what}`).toBe(longestMs);
@@ -77,7 +84,7 @@ function join(drawn: ReturnType<typeof draw>): 'voter' | 'learner' {
   return expect.unreachable(`the join did not end: ${what}`);
 }
 
-test('a join ends in time, and as a spare only if every voter works', () => {
+test('a join ends in time, and as a spare only if every replaceable voter works', () => {
   const roles = Array.from({ length: 500 }, (_, seed) => join(draw(seed)));
   expect(new Set(roles)).toEqual(new Set(['voter', 'learner']));
 });
