@@ -20,11 +20,11 @@ const isReplaceable = (member: MemberState): boolean => member.voter && !isListe
 
 /**
  * Whether a joining member may be needed in place of a voter. One that was killed just before the join still looks
- * healthy, but lacks the entry that admitted the member.
+ * caught up, but lacks the entry that admitted the member.
  */
 function waitsFor(member: MemberState, voter: MemberState): boolean {
   if (member.joining !== true || member.voter || !mayVote(member)) return false;
-  return isReplaceable(voter) && !voter.leader && (!voter.healthy || (voter.match ?? 0) < member.id);
+  return isReplaceable(voter) && !voter.leader && (!voter.caughtUp || (voter.match ?? 0) < member.id);
 }
 
 /** Maintains the set of voters. It runs on the leader, and observes members only while this peer leads. */
@@ -35,6 +35,8 @@ export class Autopilot implements MembershipPolicy {
   readonly #upSinceMs = new Map<NodeId, number>();
   /** When each closing member last announced it. */
   readonly #noticeMs = new Map<NodeId, number>();
+  /** How long the current joins have waited for each voter, in total. */
+  readonly #waitedMs = new Map<NodeId, number>();
   #members: readonly Observed[] = [];
   #observedMs = -Infinity;
   #observingSinceMs = -Infinity;
@@ -49,11 +51,12 @@ export class Autopilot implements MembershipPolicy {
   next(states: readonly MemberState[], nowMs: number): Step | undefined {
     if (this.#isOutdated(nowMs)) {
       this.#upSinceMs.clear();
+      this.#waitedMs.clear();
       this.#forgetOldNotices(nowMs);
       this.#observingSinceMs = nowMs;
-    }
+    } else this.#countWaits(states, nowMs - this.#observedMs);
     this.#observedMs = nowMs;
-    for (const times of [this.#upSinceMs, this.#noticeMs])
+    for (const times of [this.#upSinceMs, this.#noticeMs, this.#waitedMs])
       for (const id of times.keys()) if (!states.some((state) => state.id === id)) times.delete(id);
     // A member that was added but has not started yet has a deadline of its own.
     this.#members = states
@@ -104,6 +107,15 @@ export class Autopilot implements MembershipPolicy {
       if (nowMs - noticeMs > closingTimeouts * this.#electionTimeoutMs) this.#noticeMs.delete(id);
   }
 
+  /** A total, so that voters which fail in turns cannot hold up a join without end. */
+  #countWaits(states: readonly MemberState[], elapsedMs: number): void {
+    const joining = states.filter((member) => member.joining === true && member.incarnation !== '');
+    if (joining.length === 0) this.#waitedMs.clear();
+    for (const voter of states)
+      if (joining.some((member) => waitsFor(member, voter)))
+        this.#waitedMs.set(voter.id, (this.#waitedMs.get(voter.id) ?? 0) + elapsedMs);
+  }
+
   #observe(state: MemberState, states: readonly MemberState[], nowMs: number): Observed {
     const { id, healthy } = state;
     if (!healthy) this.#upSinceMs.delete(id);
@@ -115,18 +127,16 @@ export class Autopilot implements MembershipPolicy {
       listed: isListed(state),
       condition: this.#conditionOf(state, nowMs),
       closing: this.#noticeMs.has(id),
-      absent: this.#isAbsent(state, states, nowMs),
+      absent: this.#isAbsent(state, states),
       standby: states.some((voter) => waitsFor(state, voter)),
     };
   }
 
   /** Silence is not enough to go by: a crash loop or late messages interrupt it, although the voter stores nothing. */
-  #isAbsent(voter: MemberState, states: readonly MemberState[], nowMs: number): boolean {
-    if (!isReplaceable(voter)) return false;
+  #isAbsent(voter: MemberState, states: readonly MemberState[]): boolean {
+    if (!states.some((member) => waitsFor(member, voter))) return false;
     if (voter.silentMs >= absentTimeouts * this.#electionTimeoutMs) return true;
-    const hasWaited = ({ id }: MemberState): boolean =>
-      nowMs - (this.#upSinceMs.get(id) ?? nowMs) >= standbyTimeouts * this.#electionTimeoutMs;
-    return states.some((member) => waitsFor(member, voter) && hasWaited(member));
+    return (this.#waitedMs.get(voter.id) ?? 0) >= standbyTimeouts * this.#electionTimeoutMs;
   }
 
   #conditionOf({ id, silentMs }: MemberState, nowMs: number): Condition {

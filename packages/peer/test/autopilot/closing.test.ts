@@ -25,8 +25,8 @@ test('a new leader does not promote a member that announced its shutdown before 
 test.each([
   ['lacks its admission', { match: 4 }, true],
   ['has its admission', { match: 5 }, false],
-  ['receives a snapshot', { match: 5, healthy: false }, true],
-  ['is listed and dead', { listed: true, healthy: false, silentMs: 99_000 }, false],
+  ['receives a snapshot', { match: 5, healthy: false, caughtUp: false }, true],
+  ['is listed and dead', { listed: true, healthy: false, caughtUp: false, silentMs: 99_000 }, false],
 ])('a join waits for a limited time at most, if a voter %s', (_, voter, waits) => {
   const autopilot = new Autopilot(settings, 1000, logger);
   const states = members().map((each) => ({

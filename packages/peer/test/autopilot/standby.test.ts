@@ -6,6 +6,7 @@ import type { TrackedMember } from '../../src/membership/member-states.js';
 import { nextEdit } from '../../src/membership/next-edit.js';
 
 const electionTimeoutMs = 1000;
+const tickMs = 200;
 const joinerId = 50;
 const quiet = (): void => undefined;
 const logger = { debug: quiet, info: quiet, warn: quiet, error: quiet };
@@ -14,33 +15,47 @@ const sound = { healthy: true, caughtUp: true, match: joinerId, silentMs: 0 };
 const behind = { ...sound, caughtUp: false, match: joinerId - 1 };
 const silent = (silentMs: number) => ({ ...behind, healthy: silentMs <= electionTimeoutMs / 2, silentMs });
 
-/** What the leader sees of a voter, by the time since the admission and a drawn duration. */
+/** What the leader sees of a member, by the time since the admission and a drawn duration. */
 const behaviors = {
   sound: () => sound,
-  killed: (nowMs) => silent(nowMs),
+  flickering: (nowMs, ms) => (nowMs % (1000 + (ms % 1500)) < tickMs ? { ...silent(600), match: joinerId } : sound),
+  // At first it still counts as caught up.
+  killed: (nowMs) => ({ ...silent(nowMs), caughtUp: nowMs < 500 }),
   'killed later': (nowMs, ms) => (nowMs < ms ? sound : { ...silent(nowMs - ms), match: joinerId }),
   restarting: (nowMs, ms) => (nowMs < ms ? silent(nowMs) : sound),
   // Late messages of a killed voter look the same.
   'crash loop': (nowMs, ms) => silent(nowMs % ms),
   'hung disk': () => behind,
+  'disk hangs later': (nowMs, ms) => (nowMs < ms ? sound : { ...behind, match: joinerId }),
   'catching up': (nowMs, ms) => (nowMs < ms ? behind : sound),
   'receiving a snapshot': () => ({ ...behind, healthy: false, match: joinerId }),
 } satisfies Record<string, (nowMs: number, ms: number) => typeof sound>;
 
+type Behavior = keyof typeof behaviors;
+
+/** The leader comes first, and the joiner last. A minority of the voters fails, and other members may flicker. */
 function draw(seed: number) {
   const random = new SeededRandom(seed);
   const voters = random.pick([3, 5]);
-  const faults = Array.from({ length: (voters - 1) / 2 }, () => ({
-    kind: random.pick(Object.keys(behaviors) as (keyof typeof behaviors)[]),
-    ms: 200 + random.nextInt(random.pick([3000, 12_000])),
-    listed: random.nextInt(5) === 0,
-  }));
-  return { seed, voters, faults, spares: random.nextInt(3), catchUpMs: random.nextInt(random.pick([500, 12_000])) };
+  const count = voters + random.nextInt(3) + 1;
+  const zones = random.pick([['a'], ['a', 'b', 'c']]);
+  const scripts = Array.from({ length: count }, (_, i) => {
+    const fails = i > 0 && i < voters / 2;
+    const kinds = fails ? Object.keys(behaviors) : i === 0 ? ['sound'] : ['sound', 'sound', 'flickering'];
+    return {
+      id: i === count - 1 ? joinerId : i + 1,
+      kind: random.pick(kinds) as Behavior,
+      ms: 200 + random.nextInt(random.pick([3000, 12_000])),
+      listed: fails && random.chance(0.2),
+      zone: random.pick(zones),
+    };
+  });
+  return { seed, voters, scripts, catchUpMs: random.nextInt(random.pick([500, 12_000])) };
 }
 
 /** A listed voter keeps its vote, so a join must not wait for it. */
-const isFailing = ({ voter, listed, healthy, match }: TrackedMember): boolean =>
-  voter && listed !== true && (!healthy || match! < joinerId);
+const isFailing = ({ voter, listed, caughtUp, match }: TrackedMember): boolean =>
+  voter && listed !== true && (!caughtUp || match! < joinerId);
 
 function record(id: number, fields: Partial<TrackedMember>): TrackedMember {
   const names = { name: `m${id}`, url: `ws://m${id}`, incarnation: 'x' };
@@ -48,31 +63,34 @@ function record(id: number, fields: Partial<TrackedMember>): TrackedMember {
 }
 
 function join(drawn: ReturnType<typeof draw>): 'voter' | 'learner' {
-  const { voters, faults, spares, catchUpMs } = drawn;
+  const { voters, scripts, catchUpMs } = drawn;
   const policy = new Autopilot({ voters, minVoters: 3, deadAfterMs: 60_000 }, electionTimeoutMs, logger);
   const what = JSON.stringify(drawn);
-  let members = Array.from({ length: voters + spares }, (_, i) => record(i + 1, { voter: i < voters }));
-  members.push(record(joinerId, { joining: true }));
-  for (let nowMs = 0; nowMs <= Math.max(catchUpMs, 6 * electionTimeoutMs) + 600; nowMs += 200) {
-    members = members.map((member) => {
-      if (member.id === joinerId) return { ...member, ...(nowMs < catchUpMs ? behind : sound) };
-      const fault = faults[member.id - 2];
-      return {
-        ...member,
-        ...(fault?.listed && { listed: true }),
-        ...(fault && behaviors[fault.kind](nowMs, fault.ms)),
-      };
-    });
+  const failedMs = new Map<number, number>();
+  const isOverdue = ({ id, silentMs }: TrackedMember): boolean => silentMs >= 3000 || failedMs.get(id)! >= 6000;
+  let members = scripts.map(({ id, listed, zone }, i) =>
+    record(id, { listed, zone, voter: i < voters, ...(id === joinerId && { joining: true }) }),
+  );
+  // Each failing voter may take six election timeouts, and flickering members add to that.
+  for (let nowMs = 0; nowMs <= catchUpMs + 9000 * Math.floor(voters / 2); nowMs += tickMs) {
+    members = scripts.map(({ id, kind, ms }, i) => ({
+      ...members[i]!,
+      ...(id === joinerId && nowMs < catchUpMs ? behind : behaviors[kind](nowMs, ms)),
+    }));
+    const failing = members.filter(isFailing);
+    for (const { id } of failing) failedMs.set(id, (failedMs.get(id) ?? 0) + tickMs);
     const { write = [] } = nextEdit(members, { policy, electionTimeoutMs, joinTimeoutMs: 60_000 }, nowMs) ?? {};
     if (write.length === 0) continue;
-    const failing = members.filter(isFailing);
-    const demoted = members.find(({ id, voter }) => voter && write.some((each) => each.id === id && !each.voter));
-    if (demoted !== undefined) {
-      expect(failing, `a sound or listed voter lost its vote: ${what}`).toContain(demoted);
-      expect(demoted.silentMs >= 3000 || nowMs >= 6000, `a voter lost its vote early: ${what}`).toBe(true);
-      const longestMs = Math.max(...failing.map(({ silentMs }) => silentMs));
-      expect(demoted.silentMs, `a voter that is silent for longer kept its vote: ${what}`).toBe(longestMs);
-    }
+    const changed = members.filter(({ id, voter }) => write.some((each) => each.id === id && each.voter !== voter));
+    const demoted = changed.find(({ voter }) => voter);
+    const promoted = scripts.find(({ id }) => changed.some((each) => each.id === id && !each.voter));
+    if (demoted !== undefined && failing.length > 0) {
+      expect(failing.filter(isOverdue), `the wrong voter lost its vote: ${what}`).toContain(demoted);
+      const longestMs = Math.max(...failing.map(({ silentMs }) => (silentMs >= 3000 ? silentMs : 0)));
+      expect(demoted.silentMs >= longestMs, `a voter that is silent for longer kept its vote: ${what}`).toBe(true);
+      expect(promoted!.id === joinerId || promoted!.kind !== 'flickering', `a bad spare votes: ${what}`).toBe(true);
+    } else if (demoted !== undefined) expect(promoted!.zone, `a swap without a reason: ${what}`).not.toBe(demoted.zone);
+    expect(demoted?.listed, what).not.toBe(true);
     members = members.map((member) => ({ ...member, ...write.find(({ id }) => id === member.id) }));
     expect(members.filter(({ voter }) => voter).length, what).toBe(voters);
     const joiner = members.at(-1)!;
