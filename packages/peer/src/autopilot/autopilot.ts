@@ -128,6 +128,7 @@ export class Autopilot implements MembershipPolicy {
       condition: this.#conditionOf(state, nowMs),
       closing: this.#noticeMs.has(id),
       absent: this.#isAbsent(state, states),
+      awaited: this.#waitedMs.has(id),
       standby: states.some((voter) => waitsFor(state, voter)),
     };
   }

@@ -30,6 +30,8 @@ export interface Observed {
   readonly silentMs?: number | undefined;
   /** It is a voter that has been silent or behind for so long that a joining member takes its vote. */
   readonly absent?: boolean | undefined;
+  /** A current join has waited for it as a voter. Giving it a vote back could hold up that join without end. */
+  readonly awaited?: boolean | undefined;
   /** It has announced that it is shutting down, and has not restarted since. */
   readonly closing: boolean;
   readonly caughtUp: boolean;

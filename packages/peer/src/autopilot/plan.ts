@@ -53,7 +53,7 @@ function* steps(members: readonly Observed[], settings: AutopilotSettings): Gene
   const standby = candidates.some((member) => member.standby);
   const absent = voters.filter((member) => member.absent).toSorted((a, b) => (b.silentMs ?? 0) - (a.silentMs ?? 0))[0];
   const successor = bestCandidate(
-    candidates.filter((member) => member.standby === true || member.condition === 'stable'),
+    candidates.filter((member) => member.standby === true || (member.condition === 'stable' && !member.awaited)),
     voters.filter((member) => member !== absent),
   );
   if (standby && absent !== undefined && successor !== undefined)
@@ -66,11 +66,11 @@ function* steps(members: readonly Observed[], settings: AutopilotSettings): Gene
   const dead = members.filter(isDeadLearner);
   if (dead.length > 0) yield { reason: 'dead', remove: dead.map(({ id }) => id) };
 
-  // The remaining steps retire a healthy voter, so they wait until every voter is stable and has caught up.
-  if (!voters.every(({ condition, closing, caughtUp }) => condition === 'stable' && caughtUp && !closing)) return;
+  // The remaining steps retire a healthy voter, so they wait until every voter is stable and the others keep up.
+  if (!voters.every(({ condition, closing }) => condition === 'stable' && !closing)) return;
   const spare = voters.filter((member) => !alwaysVotes(member) && !member.leader);
   const crowded = spare.toSorted((a, b) => inZone(voters, b) - inZone(voters, a) || b.id - a.id)[0];
-  if (crowded === undefined) return;
+  if (crowded === undefined || voters.some((member) => member !== crowded && !member.caughtUp)) return;
   if (voters.length > most) yield { reason: 'too many voters', demote: [crowded.id] };
   else if (next?.condition === 'stable' && inZone(voters, next) + 1 < inZone(voters, crowded))
     yield { reason: 'zones', promote: [next.id], demote: [crowded.id] };

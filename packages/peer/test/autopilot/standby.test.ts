@@ -84,12 +84,14 @@ function join(drawn: ReturnType<typeof draw>): 'voter' | 'learner' {
     const changed = members.filter(({ id, voter }) => write.some((each) => each.id === id && each.voter !== voter));
     const demoted = changed.find(({ voter }) => voter);
     const promoted = scripts.find(({ id }) => changed.some((each) => each.id === id && !each.voter));
-    if (demoted !== undefined && failing.length > 0) {
+    const inZone = (zone?: string): number => members.filter((each) => each.voter && each.zone === zone).length;
+    const spreads = inZone(promoted?.zone) + 1 < inZone(demoted?.zone) && failing.every((each) => each === demoted);
+    if (demoted !== undefined && !spreads) {
       expect(failing.filter(isOverdue), `the wrong voter lost its vote: ${what}`).toContain(demoted);
       const longestMs = Math.max(...failing.map(({ silentMs }) => (silentMs >= 3000 ? silentMs : 0)));
       expect(demoted.silentMs >= longestMs, `a voter that is silent for longer kept its vote: ${what}`).toBe(true);
       expect(promoted!.id === joinerId || promoted!.kind !== 'flickering', `a bad spare votes: ${what}`).toBe(true);
-    } else if (demoted !== undefined) expect(promoted!.zone, `a swap without a reason: ${what}`).not.toBe(demoted.zone);
+    }
     expect(demoted?.listed, what).not.toBe(true);
     members = members.map((member) => ({ ...member, ...write.find(({ id }) => id === member.id) }));
     expect(members.filter(({ voter }) => voter).length, what).toBe(voters);
@@ -105,4 +107,32 @@ function join(drawn: ReturnType<typeof draw>): 'voter' | 'learner' {
 test('a join ends in time, and as a spare only if every replaceable voter works', () => {
   const roles = Array.from({ length: 500 }, (_, seed) => join(draw(seed)));
   expect(new Set(roles)).toEqual(new Set(['voter', 'learner']));
+});
+
+test.each([0, 1, 2])('if the voters lag in turns, a join beside %i spares ends, and no vote returns', (spares) => {
+  const policy = new Autopilot({ voters: 3, minVoters: 3, deadAfterMs: 60_000 }, electionTimeoutMs, logger);
+  let members = Array.from({ length: 3 + spares }, (_, i) => record(i + 1, { voter: i < 3 }));
+  members.push(record(joinerId, { joining: true }));
+  const demoted: number[] = [];
+  for (let nowMs = 0; nowMs <= 6000 * members.length && members.at(-1)!.joining === true; nowMs += tickMs) {
+    const slow = members.filter(({ voter, leader }) => voter && !leader)[Math.floor(nowMs / 1000) % 2];
+    members = members.map((member) => ({ ...member, caughtUp: member !== slow }));
+    const { write = [] } = nextEdit(members, { policy, electionTimeoutMs, joinTimeoutMs: 60_000 }, nowMs) ?? {};
+    for (const { id, voter } of write)
+      if (voter) expect(demoted).not.toContain(id);
+      else demoted.push(id);
+    members = members.map((member) => ({ ...member, ...write.find(({ id }) => id === member.id) }));
+  }
+  expect(members.at(-1)).toMatchObject({ voter: true, joining: undefined });
+});
+
+test.each([
+  [2, { reason: 'zones', promote: [4], demote: [2] }],
+  [3, undefined],
+])('a swap for zones needs only the remaining voters to have caught up: voter %i lags', (slow, step) => {
+  const policy = new Autopilot({ voters: 3, minVoters: 3, deadAfterMs: 60_000 }, electionTimeoutMs, logger);
+  const members = ['a', 'a', 'b', 'c'].map((zone, i) =>
+    record(i + 1, { zone, voter: i < 3, caughtUp: i + 1 !== slow }),
+  );
+  expect([0, 1000, 2000, 3000].map((nowMs) => policy.next(members, nowMs)).at(-1)).toEqual(step);
 });
