@@ -44,7 +44,9 @@ async function start(optionsByName: Record<string, object>, instances: number) {
     ...{ wait_ready: true, listen_timeout: 60_000, kill_timeout: 35_000, env: { OPTIONS: JSON.stringify(options) } },
   }));
   fs.writeFileSync(file, JSON.stringify({ apps }));
-  await pm2('start', file);
+  // PM2 starts two applications at a time. On a busy machine, they would wait for a third until they rightly warn.
+  await pm2('ping');
+  await Promise.all(apps.map(({ name }) => pm2('start', file, '--only', name)));
   const logs = async (name: string, stream: string) =>
     (await pm2('logs', name, stream, '--nostream', '--lines', '1000'))
       .split('\n')
