@@ -120,6 +120,12 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', () => {
     expect(summary).toMatch(/sim recipes +FAILED \(7\)[^]* passed, 7 failed\n$/);
   });
 
+  it('repeats the end of each failed step after the list of files that did not run', () => {
+    const { summary } = ci("*soak*) seq 500; echo 'heap grows'; exit 1 ;; *--recipes*) echo 'seed 7'; exit 1 ;;");
+    expect(summary).toMatch(/not run: [^]*\nsim recipes \| seed 7\n[^]*\nsoak \| 500\nsoak \| heap grows\n/);
+    expect(summary).not.toMatch(/^(soak \| 1$|demo \|)/m);
+  });
+
   it('takes no sample with --all', () => {
     const { status, commands } = ci('', '--all');
     expect(status).toBe(0);
