@@ -16,7 +16,7 @@ import { aboveCeiling, MemoryPeak, smallHeap } from './memory-ceiling.js';
 import { writeReport } from './report.js';
 import { runLoad } from './run-load.js';
 import type { Sample } from './sample.js';
-import { failuresOf, levelPeak } from './verdict.js';
+import { extensionFactor, failuresOf, levelPeak } from './verdict.js';
 import type { Order } from './workload-process.js';
 import { MiB } from './workload.js';
 import { cpuShare, workloads } from './workloads.js';
@@ -62,17 +62,17 @@ function parse() {
   return {
     names,
     sized,
-    quick,
     help,
     out,
-    each: { seconds, cores, liveBytes: Math.ceil(number('live-mib', 48)) * MiB },
+    each: { seconds, quick, cores, liveBytes: Math.ceil(number('live-mib', 48)) * MiB },
   };
 }
 
 /** @returns its failures */
-async function runWorkload(order: Order, samples: Sample[], quick: boolean, signal: AbortSignal): Promise<string[]> {
+async function runWorkload(order: Order, samples: Sample[], signal: AbortSignal): Promise<string[]> {
   const execArgv = ['--expose-gc', smallHeap];
-  const limits = { signal, timeout: Math.ceil(order.seconds * 1_000) + overrunMs, killSignal: 'SIGKILL' } as const;
+  const secondsMax = order.seconds * (order.quick ? extensionFactor : 1);
+  const limits = { signal, timeout: Math.ceil(secondsMax * 1_000) + overrunMs, killSignal: 'SIGKILL' } as const;
   const child = fork(new URL('./workload-process.js', import.meta.url), [JSON.stringify(order)], {
     execArgv,
     ...limits,
@@ -84,7 +84,7 @@ async function runWorkload(order: Order, samples: Sample[], quick: boolean, sign
     child.once('close', (code, killedBy) => resolve(killedBy ?? code)),
   );
   if (ended !== 0) return [`ended with ${ended}`];
-  return [...failuresOf(samples, quick), ...aboveCeiling(peak.take(), { members: samples[0]?.stores ?? 1 })];
+  return [...failuresOf(samples, order.quick), ...aboveCeiling(peak.take(), { members: samples[0]?.stores ?? 1 })];
 }
 
 function progress(runs: ReadonlyMap<string, readonly Sample[]>): string {
@@ -106,7 +106,7 @@ function progress(runs: ReadonlyMap<string, readonly Sample[]>): string {
   return `${table([['MiB, µs', ...columns, 'LevelDB peak'], ...rows])}\n`;
 }
 
-async function soak({ names, sized, quick, out, each }: ReturnType<typeof parse>): Promise<number> {
+async function soak({ names, sized, out, each }: ReturnType<typeof parse>): Promise<number> {
   fs.mkdirSync(out, { recursive: true });
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-soak-'));
   process.once('exit', () => fs.rmSync(folder, { recursive: true, force: true, maxRetries: 5, retryDelay: 100 }));
@@ -118,7 +118,7 @@ async function soak({ names, sized, quick, out, each }: ReturnType<typeof parse>
   const results = await Promise.all(
     [...runs].map(async ([name, samples]) => {
       const order = { ...each, name, cores: each.cores * cpuShare(name), folder: path.join(folder, name) };
-      return (await runWorkload(order, samples, quick, signal)).map((failure) => `${name}: ${failure}`);
+      return (await runWorkload(order, samples, signal)).map((failure) => `${name}: ${failure}`);
     }),
   );
   clearInterval(timer);

@@ -83,6 +83,26 @@ export function failuresOf(samples: readonly Sample[], quick: boolean): string[]
   return failures;
 }
 
+/** How many times its planned length a quick run may take. */
+export const extensionFactor = 4;
+
+/**
+ * Runs a workload for as long as its verdict needs.
+ *
+ * On a slow machine, a quick run has about six samples and two checkpoints, so one rise of a sawtooth looks like
+ * growth. A workload with a finding therefore continues, once, and is judged on all its samples. Steady growth is then
+ * larger against the same tolerance, and a peak above a bound still counts.
+ *
+ * @param sampleUntil continues the workload up to so many seconds from its start, and returns all samples
+ */
+export async function sampleForVerdict(
+  { seconds, quick }: { readonly seconds: number; readonly quick: boolean },
+  sampleUntil: (seconds: number) => Promise<readonly Sample[]>,
+): Promise<void> {
+  const samples = await sampleUntil(seconds);
+  if (quick && failuresOf(samples, quick).length > 0) await sampleUntil(extensionFactor * seconds);
+}
+
 /** In MiB. */
 export function levelPeak(samples: readonly Sample[]): number {
   return Math.max(...samples.map((each) => each['LevelDB tables'] + each['LevelDB logs'] + each['MANIFEST and LOG']));
