@@ -95,7 +95,8 @@ function withNewNames(uses: Readonly<Record<string, Use>>, cleanUp?: (kv: coteri
       await cleanUp?.(kv);
       return count;
     };
-    return { kv, round };
+    // A topic is trimmed five seconds after a message.
+    return { kv, round, lingerMs: 'topic' in uses ? 5_000 : 1_000 };
   };
 }
 

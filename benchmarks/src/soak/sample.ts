@@ -60,8 +60,7 @@ export async function measure(
   folder: string,
 ): Promise<Omit<Sample, 'seconds' | 'operations' | 'CPU per operation'>> {
   const { count: keys } = await running.kv.range({ gte: '\0' }, { countOnly: true });
-  // Some timers outlive their work by up to a second.
-  await sleep(1_100);
+  await sleep((running.lingerMs ?? 1_000) + 100);
   const timers = countTimers();
   gc!();
   // Finalizers run between the two collections.

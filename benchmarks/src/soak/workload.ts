@@ -35,6 +35,8 @@ export interface Running {
   round(n: number): Promise<number>;
   /** Set if each round closes `kv`, so that no lock can be held through it. */
   readonly reopens?: boolean;
+  /** How long timers outlive the work of a round. A sample waits for them. Default 1,000. */
+  readonly lingerMs?: number;
   /** Set by the workloads that fill a store. */
   readonly liveBytes?: number;
   /**
