@@ -21,8 +21,8 @@ export class Views {
   readonly #defer: Defer;
   readonly #pacer: ScanPacer;
   readonly #open = new OpenList<LiveView>();
-  /** Memtables that are on disk and that a view may still read. */
-  #retired: Memtable[] = [];
+  /** Memtables that are on disk. The set is weak, so that each is freed with the last view that reads it. */
+  readonly #retired = new WeakSet<Memtable>();
 
   constructor(layers: Layers, reads: PointReads, limits: StoreLimits, defer: Defer) {
     this.#layers = layers;
@@ -57,12 +57,11 @@ export class Views {
 
   /** Called when a memtable is checkpointed. Ends the oldest views if they retain more than `viewBytes`. */
   retired(memtable: Memtable): void {
-    this.#retired.push(memtable);
+    this.#retired.add(memtable);
     for (const view of this.#open.items) {
       if (this.#heldBytes() <= this.#limits.viewBytes) return;
       view.end(heldTooLong);
     }
-    this.#heldBytes();
   }
 
   endAll(error: Error): void {
@@ -75,7 +74,6 @@ export class Views {
       held.add(memtables.active);
       if (memtables.frozen !== undefined) held.add(memtables.frozen);
     }
-    this.#retired = this.#retired.filter((memtable) => held.has(memtable));
-    return this.#retired.reduce((sum, { bytes }) => sum + bytes, 0);
+    return [...held].filter((memtable) => this.#retired.has(memtable)).reduce((sum, { bytes }) => sum + bytes, 0);
   }
 }
