@@ -48,7 +48,7 @@ export class LevelStore implements Store {
   #lastNumber: number;
   #host: StoreHost | undefined;
   #receiving: { readonly number: number; readonly sink: SnapshotImport } | undefined;
-  #receives: Promise<unknown> = Promise.resolve();
+  #receives: Promise<void> = Promise.resolve();
   #fault: Error | undefined;
   #closing: Promise<void> | undefined;
 
@@ -277,7 +277,11 @@ export class LevelStore implements Store {
   receiveSnapshot(meta: SnapshotMeta): Promise<SnapshotSink> {
     // Serialized, because each call may abort the import that the previous one began.
     const receiving = this.#receives.then(() => this.#receive(meta));
-    this.#receives = receiving.catch(() => undefined);
+    // Without the sink, which holds the snapshot's leases and sessions.
+    this.#receives = receiving.then(
+      () => undefined,
+      () => undefined,
+    );
     return receiving;
   }
 

@@ -45,7 +45,7 @@ export class ChangeIndexes {
   readonly #building = new Map<HistorySegment, Promise<ChangeIndex>>();
   readonly #runs = new WeakMap<ChangeRun, RunIndex>();
   /** Files are indexed one at a time, which bounds the memory and the work per event-loop iteration. */
-  #queue: Promise<unknown> = Promise.resolve();
+  #queue: Promise<void> = Promise.resolve();
 
   constructor(sources: IndexSources, bytesMax: number, defer: Defer) {
     this.#sources = sources;
@@ -117,7 +117,11 @@ export class ChangeIndexes {
       this.#keep(segment, index);
       return index;
     });
-    this.#queue = built.catch(() => undefined);
+    // Without the result, which would outlive its eviction.
+    this.#queue = built.then(
+      () => undefined,
+      () => undefined,
+    );
     return built;
   }
 
