@@ -28,12 +28,12 @@ test('a constant figure fails above its bound, and a quick run ignores CPU time'
 /** A quick run on a machine that takes `perRun` samples in the planned time. */
 async function quickRun(perRun: number, history: (at: number) => number) {
   let samples: Sample[] = [];
-  await sampleForVerdict({ seconds: 120, quick: true }, (seconds) => {
+  const findings = await sampleForVerdict({ seconds: 120, quick: true }, (seconds) => {
     const length = (perRun * seconds) / 120;
     samples = Array.from({ length }, (_, at) => ({ ...flat, history: history(at) }) as Sample);
     return Promise.resolve(samples);
   });
-  return { samples, failures: failuresOf(samples, true) };
+  return { samples, findings, failures: failuresOf(samples, true) };
 }
 
 describe.each([3, 4, 5, 6, 7, 8, 12, 20])('a quick run with %i samples', (perRun) => {
@@ -60,4 +60,10 @@ describe.each([3, 4, 5, 6, 7, 8, 12, 20])('a quick run with %i samples', (perRun
 
 test('a quick run without a finding ends on time', async () => {
   expect((await quickRun(6, () => 4)).samples).toHaveLength(6);
+});
+
+test('a step that levels off passes, and is named', async () => {
+  const { findings, failures } = await quickRun(6, (at) => (at < 4 ? 4 : 40));
+  expect(findings).toEqual(['history does not level off: from 4 to 40 MiB']);
+  expect(failures).toEqual([]);
 });

@@ -94,13 +94,16 @@ export const extensionFactor = 4;
  * larger against the same tolerance, and a peak above a bound still counts.
  *
  * @param sampleUntil continues the workload up to so many seconds from its start, and returns all samples
+ * @returns the findings that extended the run. One that levels off passes, but may still show wasted memory.
  */
 export async function sampleForVerdict(
   { seconds, quick }: { readonly seconds: number; readonly quick: boolean },
   sampleUntil: (seconds: number) => Promise<readonly Sample[]>,
-): Promise<void> {
+): Promise<readonly string[]> {
   const samples = await sampleUntil(seconds);
-  if (quick && failuresOf(samples, quick).length > 0) await sampleUntil(extensionFactor * seconds);
+  const findings = quick ? failuresOf(samples, quick) : [];
+  if (findings.length > 0) await sampleUntil(extensionFactor * seconds);
+  return findings;
 }
 
 /** In MiB. */

@@ -43,6 +43,7 @@ async function sampleUntil(end: number): Promise<readonly Sample[]> {
   return samples;
 }
 
-await sampleForVerdict(order, sampleUntil);
+const findings = await sampleForVerdict(order, sampleUntil);
+for (const finding of findings) console.log(`${order.name} ran longer after this finding: ${finding}`);
 await lock?.kv.put('fenced', '');
 process.disconnect();
