@@ -65,6 +65,7 @@ function writeData(folder, level) {
     ...(level >= 6 ? ['grown'] : []),
     ...(level >= 7 ? ['queues'] : []),
     ...(level >= 8 ? ['machine'] : []),
+    ...(level >= 9 ? ['paged'] : []),
   ];
   for (const kind of ['store', 'solo', 'killed', 'cluster', 'recipes', ...newer]) {
     const { status, signal } = spawnSync(process.execPath, ['write-data.mjs', kind, data], {

@@ -10,16 +10,7 @@ import { checkout, installRelease, releases } from '../../packages/coterie/test/
  * The public names that the next release adds, as `import path: name`. Each is a promise, so add only what users need.
  * Empty the list when that release is stored.
  */
-const additions: string[] = [
-  'coterie/mvcc: withSource',
-  '@coterie/mvcc: withSource',
-  ...['scheduleBackups', 'ScheduleBackupsOptions', 'Backups', 'BackupDestination', 'StoredBackup'].map(
-    (name) => `coterie/backups: ${name}`,
-  ),
-  ...['callOptions', 'checkObject', 'optionsOf', 'retry', 'waitLimits', 'within'].map(
-    (name) => `@coterie/recipes/runtime: ${name}`,
-  ),
-];
+const additions: string[] = [];
 
 /** The names in the packages that users install. */
 function publicNames(all: ExportedNames): string[] {

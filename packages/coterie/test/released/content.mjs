@@ -132,3 +132,16 @@ export async function describe(kv) {
     history,
   };
 }
+
+/** Writes every `stride`th of enough TTL keys for several pages. @param {OpenKv} kv @param {number} stride */
+export async function putTtlKeys(kv, stride) {
+  const names = Array.from({ length: 2_100 / stride }, (_, n) => `session/${n * stride}/`.padEnd(100, 'x'));
+  await Promise.all(names.map((key, n) => kv.put(key, `${stride}`, { ttlMs: 3_600_000 + n })));
+}
+
+/** Those keys, each with the TTL of its lease. @param {OpenKv} kv */
+export async function describeTtlKeys(kv) {
+  const ttls = new Map((await kv.leases()).map(({ id, ttlMs }) => [id, ttlMs]));
+  const { entries } = await kv.range({ prefix: 'session/' });
+  return entries.map(({ key, value, modRevision, lease = 0 }) => [key, value, modRevision, lease, ttls.get(lease)]);
+}

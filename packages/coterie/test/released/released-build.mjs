@@ -28,6 +28,9 @@ export const releasesWithQueues = releases.slice(3);
 /** The releases that have `openStateMachine` and feature level 8: 0.5.0 and later. */
 export const releasesWithMachines = releases.slice(4);
 
+/** The releases that have lease pages and scheduled backups: 0.6.0 and later. */
+export const releasesWithPages = releases.slice(5);
+
 /** @param {string} release */
 function madeAt(release) {
   return Date.parse(JSON.parse(fs.readFileSync(fixture(release, 'manifest.json'), 'utf8')).committed);

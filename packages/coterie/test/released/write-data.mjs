@@ -1,12 +1,13 @@
 // Runs on the released build, which its folder holds: writes one kind of data directory and, beside it, what was read
-// of it last. `node write-data.mjs store|solo|killed|cluster|recipes|grown|queues|machine FOLDER`
+// of it last. `node write-data.mjs KIND FOLDER`
 import { openStore } from '@coterie/mvcc';
 import * as coterie from 'coterie';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import net from 'node:net';
 import path from 'node:path';
-import { describe, fill, goOn } from './content.mjs';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, describeTtlKeys, fill, goOn, putTtlKeys } from './content.mjs';
 import { writeFeatures } from './feature-state.mjs';
 import { machineNames, openList } from './machine-state.mjs';
 import { leaveJobs } from './queue-state.mjs';
@@ -156,6 +157,23 @@ const kinds = {
       await a?.machine.propose(`command ${n}`);
     }
     keep('machine', a?.state.commands);
+    die();
+  },
+  /** A peer that was killed with TTL keys in whole pages, in patches and only in the log, after a scheduled backup. */
+  async paged() {
+    const { scheduleBackups } = await import('coterie/backups');
+    const peer = await solo('paged');
+    await peer.ready();
+    for (const stride of [1, 50]) {
+      await putTtlKeys(peer, stride);
+      await peer.compact(peer.status().revision, { physical: true });
+    }
+    const backedUp = await describeTtlKeys(peer);
+    const backups = await scheduleBackups(peer, { to: at('scheduled'), schedule: '*/2 * * * * *' });
+    while (!(await peer.get('~recipes/backups/status'))?.value.includes('lastMs')) await sleep(20);
+    await backups.close();
+    await putTtlKeys(peer, 70);
+    keep('paged', { backedUp, last: await describeTtlKeys(peer) });
     die();
   },
 };
