@@ -13,6 +13,7 @@
  */
 export { retryableCodes, type ErrorCode, type ErrorFields, type PeerTrouble } from './codes.js';
 export { CoterieError, hasCode, type ErrorInit, type Outcome } from './coterie-error.js';
+export { describeThrown } from './describe-thrown.js';
 export { invalid, invalidWrite } from './invalid.js';
 export {
   fromPlainError,

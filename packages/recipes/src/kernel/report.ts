@@ -25,3 +25,13 @@ export function reportVisibly(logger: Logger | undefined, what: string, error: u
 export function warn(logger: Logger | undefined, fields: Record<string, unknown>, message: string): void {
   guardedLogger(logger).warn(fields, message);
 }
+
+/** The stack of a thrown value, if it has one that can be read. */
+export function stackOf(thrown: unknown): string | undefined {
+  try {
+    const { stack } = Object(thrown) as Partial<Error>;
+    return typeof stack === 'string' ? stack : undefined;
+  } catch {
+    return undefined;
+  }
+}

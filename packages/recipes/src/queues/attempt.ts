@@ -1,8 +1,8 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, describeThrown } from '@coterie/errors';
 import { callChannel, traceCall, type AnyOp, type TxnResult, type TxnSpec } from '@coterie/kv';
 import { backoffDelay } from '@coterie/system';
 import { startIdleTimer } from '../kernel/background.js';
-import { ofHandler, warn } from '../kernel/report.js';
+import { ofHandler, stackOf, warn } from '../kernel/report.js';
 import { isClosing } from '../kernel/task-scope.js';
 import type { Claim, Failure } from './claim.js';
 import type { QueuePlace } from './job-record.js';
@@ -32,10 +32,6 @@ export type Handler = (job: QueueJob<unknown>) => unknown;
 
 const errorLengthMax = 2_000;
 const stackLengthMax = 4_000;
-/** Limits both the depth of causes and the errors of an `AggregateError`. */
-const causesMax = 3;
-/** What is kept of a thrown object that has no message. */
-const plainFields = ['name', 'code', 'status', 'statusCode', 'error', 'reason', 'message'];
 
 /** Runs the handler, and starts to store the outcome. It never rejects. */
 export async function attempt(place: QueuePlace, claim: Claim, handler: Handler, timeoutMs: number): Promise<void> {
@@ -92,22 +88,5 @@ async function callHandler(claim: Claim, number: number, handler: Handler): Prom
 }
 
 function describe(thrown: unknown): Failure {
-  try {
-    const { stack } = Object(thrown) as Partial<Error>;
-    const text = typeof stack === 'string' ? stack.slice(0, stackLengthMax) : undefined;
-    return { error: summary(thrown, 0).slice(0, errorLengthMax), stack: text };
-  } catch {
-    return { error: 'the handler threw a value that cannot be read' };
-  }
-}
-
-/** Leaves out an error's other properties. Those of HTTP clients, for example, contain credentials. */
-function summary(thrown: unknown, depth: number): string {
-  if (typeof thrown !== 'object' || thrown === null) return String(thrown);
-  const { name = 'Error', message, code, cause, errors } = thrown as Partial<AggregateError & { code: unknown }>;
-  if (typeof message !== 'string') return JSON.stringify(thrown, plainFields);
-  const causes =
-    depth < causesMax ? [cause, ...(Array.isArray(errors) ? (errors.slice(0, causesMax) as unknown[]) : [])] : [];
-  const own = `${name}: ${message}${typeof code === 'string' ? ` (${code})` : ''}`;
-  return [own, ...causes.flatMap((each) => (each === undefined ? [] : summary(each, depth + 1)))].join('; caused by ');
+  return { error: describeThrown(thrown).slice(0, errorLengthMax), stack: stackOf(thrown)?.slice(0, stackLengthMax) };
 }
