@@ -110,7 +110,7 @@ describe('delays and retries', () => {
       new Error('x', { cause: { status: 401, id: 1n, headers: { authorization: 's' } } }),
       'Error: x; caused by {"status":401}',
     ],
-    [{ cause: unreadable, message: '' }, 'the handler threw a value that cannot be read'],
+    [{ cause: unreadable, message: 'x' }, 'Error: x; caused by the handler threw a value that cannot be read'],
     [{ message: 'x'.repeat(1e6) }, `Error: ${'x'.repeat(1_993)}`],
     [new Error('a,"data":"\ud800'), 'Error: a,"data":"\ud800'],
     [
