@@ -1,3 +1,4 @@
+import { describeThrown } from '@coterie/errors';
 import {
   callControl,
   connectEngine,
@@ -174,7 +175,8 @@ export async function openClient(parts: ClientParts): Promise<ClusterClient> {
     closeTimeoutMs,
     trackLeases: (leases) => engine.trackLeases(leases),
     logger,
-    onHandlerError: (error) => logger.error({ warning: 'HANDLER', error: String(error) }, 'an onClose handler failed'),
+    onHandlerError: (error) =>
+      logger.error({ warning: 'HANDLER', error: describeThrown(error) }, 'an onClose handler failed'),
     keepAlive: (on) => {
       for (const each of [holder, clock, dialler]) {
         if (on) each.ref?.();

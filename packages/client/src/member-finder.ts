@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, describeThrown } from '@coterie/errors';
 import { onceAborted } from '@coterie/kv';
 import type { MemberReport } from '@coterie/session';
 import { backoffDelay } from '@coterie/system';
@@ -240,7 +240,7 @@ export class MemberFinder {
       link?.close();
       if (signal.aborted) return undefined;
       this.failed(url);
-      this.#faults.set(url, error instanceof Error ? error.message : String(error));
+      this.#faults.set(url, error instanceof Error ? error.message : describeThrown(error));
       const refusal = this.#ports.lasting(error, url);
       if (refusal === undefined) this.#refusals.delete(url);
       else this.#refusals.set(url, refusal);

@@ -1,3 +1,4 @@
+import { describeThrown } from '@coterie/errors';
 import type { OrSilent } from '@coterie/kv';
 import type { DataDirPorts } from '@coterie/mvcc';
 import { inRootContext } from '@coterie/system';
@@ -52,7 +53,8 @@ export async function openPeerHandle(
     closeTimeoutMs,
     initial: open.status,
     kv: { logger },
-    onHandlerError: (error) => logger.error({ warning: 'HANDLER', error: String(error) }, 'an onClose handler failed'),
+    onHandlerError: (error) =>
+      logger.error({ warning: 'HANDLER', error: describeThrown(error) }, 'an onClose handler failed'),
     keepAlive: (on) => open.keepAlive(on),
   });
   return withGatewayHost(peer, {

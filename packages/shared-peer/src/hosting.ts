@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, describeThrown } from '@coterie/errors';
 import { loggerFor } from '@coterie/kv';
 import { tryHostPeer, type Peer } from '@coterie/peer';
 import {
@@ -191,7 +191,7 @@ export class Hosting {
   }
 
   #report(warning: string, what: string, error: unknown): void {
-    loggerFor(this.#options.logger).error({ warning, error: String(error) }, what);
+    loggerFor(this.#options.logger).error({ warning, error: describeThrown(error) }, what);
   }
 }
 

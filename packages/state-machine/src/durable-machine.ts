@@ -1,4 +1,4 @@
-import { invalid, invalidWrite } from '@coterie/errors';
+import { describeThrown, invalid, invalidWrite } from '@coterie/errors';
 import type { DataDirPorts } from '@coterie/mvcc';
 import { MemoryStateMachine, type NodeParts } from '@coterie/raft';
 import { types } from 'node:util';
@@ -37,7 +37,7 @@ function named<T>(name: string, call: () => T): T {
   try {
     return call();
   } catch (cause) {
-    throw invalid(name, `threw ${String(cause)}`, cause);
+    throw invalid(name, `threw ${describeThrown(cause)}`, cause);
   }
 }
 

@@ -1,4 +1,4 @@
-import { CoterieError, invalid } from '@coterie/errors';
+import { CoterieError, describeThrown, invalid } from '@coterie/errors';
 import type {
   Message,
   NodeId,
@@ -332,7 +332,7 @@ export class WsTransport implements Transport {
         try {
           return this.#options.admit(peer, incarnation);
         } catch (error) {
-          this.#options.logger.error({ peer: peer.name, error: String(error) }, 'admit threw');
+          this.#options.logger.error({ peer: peer.name, error: describeThrown(error) }, 'admit threw');
           return false;
         }
       },

@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { invalid } from '@coterie/errors';
+import { describeThrown, invalid } from '@coterie/errors';
 import { checkRoles, type GatewayHost } from '@coterie/peer/gateway';
 import { HttpError } from '../http/http-error.js';
 import type { ConsoleUser, Settings } from '../options.js';
@@ -62,7 +62,7 @@ export class Gate {
       answer = await this.#settings.authenticate?.(request);
     } catch (cause) {
       // The application's message is for its log, not for an unauthenticated visitor.
-      throw new Error(`authenticate threw ${String(cause)}`, { cause });
+      throw new Error(`authenticate threw ${describeThrown(cause)}`, { cause });
     }
     if (!answer) return undefined;
     const { name, roles, allow, manage } = answer as Partial<ConsoleUser>;

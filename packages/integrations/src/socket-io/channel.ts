@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, describeThrown } from '@coterie/errors';
 import type { Kv } from '@coterie/kv';
 import { TaskScope } from '@coterie/recipes/runtime';
 import { clearTimeout, setImmediate, setTimeout, systemRandom } from '@coterie/system';
@@ -191,7 +191,7 @@ export class Channel {
       const data = await this.receivers.get(message.namespace ?? '')?.(message, sender);
       if (request !== undefined) void this.send({ type: 'reply', request, data }, sender);
     } catch (error) {
-      if (request !== undefined) void this.send({ type: 'reply', request, error: String(error) }, sender);
+      if (request !== undefined) void this.send({ type: 'reply', request, error: describeThrown(error) }, sender);
       throw error;
     }
   }

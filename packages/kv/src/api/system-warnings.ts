@@ -1,3 +1,4 @@
+import { describeThrown } from '@coterie/errors';
 import { monotonicNow } from '@coterie/system';
 import { guardedLogger, silentLogger, verboseSymbol, type Logger } from './logger.js';
 import { checkMethods } from './options/arguments.js';
@@ -54,13 +55,7 @@ function warningLogger(): Logger {
   return { ...verbose, ...{ warn, [verboseSymbol]: verbose } };
 }
 
-function textOf(value: unknown): string {
-  try {
-    return String(value).slice(0, textMax);
-  } catch {
-    return 'a value that has no text';
-  }
-}
+const textOf = (value: unknown): string => describeThrown(value).slice(0, textMax);
 
 /**
  * The logger that the option `logger` of a handle stands for. It never throws.

@@ -1,4 +1,4 @@
-import { CoterieError, invalid } from '@coterie/errors';
+import { CoterieError, describeThrown, invalid } from '@coterie/errors';
 import { finished, type Readable, type Writable } from 'node:stream';
 import type { ReadableStream, WritableStream } from 'node:stream/web';
 import { isBytes, onceAborted, throwIfAborted } from '@coterie/kv';
@@ -190,7 +190,7 @@ async function sinkStep<T>(step: Promise<T>): Promise<T> {
     return await step;
   } catch (error) {
     if (error instanceof CoterieError) throw error;
-    const text = error instanceof Error ? error.message : String(error);
+    const text = error instanceof Error ? error.message : describeThrown(error);
     throw new CoterieError('ERR_STORAGE', { message: `the stream of the backup failed: ${text}`, cause: error });
   }
 }

@@ -1,4 +1,4 @@
-import { fromPlainError, type CoterieError } from '@coterie/errors';
+import { describeThrown, fromPlainError, type CoterieError } from '@coterie/errors';
 import { backUp, type BackupOptions, type BackupReport } from '../backup/back-up.js';
 import type { ByteSink } from '../backup/byte-streams.js';
 import { callControl, type CallOptions, type CoterieKv, KvHandle, type KvLimits, type Logger } from '@coterie/kv';
@@ -67,7 +67,7 @@ export class LocalStore extends KvHandle implements KvStore {
       closeTimeoutMs,
       logger,
       onHandlerError: (error) =>
-        logger.error({ warning: 'HANDLER', error: String(error) }, 'an onClose handler failed'),
+        logger.error({ warning: 'HANDLER', error: describeThrown(error) }, 'an onClose handler failed'),
       keepAlive: (on) => parts.keepAlive(on),
       closeEngine: () => engine.close(null, {}),
     });

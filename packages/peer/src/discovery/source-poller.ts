@@ -1,3 +1,4 @@
+import { describeThrown } from '@coterie/errors';
 import type { Clock } from '@coterie/raft';
 import type { DiscoverySource, Listing } from './source.js';
 import type { Settle, TimedCalls } from './timed-calls.js';
@@ -110,5 +111,5 @@ export class SourcePoller {
 /** The message of anything that was thrown. */
 export function messageOf(error: unknown): string {
   const { message } = (error ?? {}) as { readonly message?: unknown };
-  return typeof message === 'string' ? message : String(error);
+  return typeof message === 'string' ? message : describeThrown(error);
 }

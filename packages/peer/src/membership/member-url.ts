@@ -1,3 +1,4 @@
+import { describeThrown } from '@coterie/errors';
 import { parseUrl } from '@coterie/system';
 import { zoneLengthMax } from '../options/join-options.js';
 
@@ -19,7 +20,7 @@ export function whyBadUrl(url: unknown, check: (address: string) => void): strin
     check(url);
     return undefined;
   } catch (error) {
-    return `is refused by the transport (${error instanceof Error ? error.message : String(error)})`;
+    return `is refused by the transport (${error instanceof Error ? error.message : describeThrown(error)})`;
   }
 }
 

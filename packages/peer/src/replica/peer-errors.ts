@@ -1,4 +1,4 @@
-import { CoterieError, type Outcome } from '@coterie/errors';
+import { CoterieError, describeThrown, type Outcome } from '@coterie/errors';
 import type { PeerProblems } from '../network/peer-problems.js';
 
 /** The store is unreadable but the log is intact, so the state can be rebuilt from another member. */
@@ -15,7 +15,7 @@ export class DamagedStore extends Error {
 export function asCoterieError(error: unknown, what: string): CoterieError {
   if (error instanceof CoterieError) return error;
   if (error instanceof DamagedStore) return error.cause;
-  const text = error instanceof Error ? error.message : String(error);
+  const text = error instanceof Error ? error.message : describeThrown(error);
   return new CoterieError('ERR_STORAGE', { message: `${what}: ${text}`, cause: error });
 }
 

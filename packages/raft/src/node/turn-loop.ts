@@ -1,4 +1,4 @@
-import { CoterieError, InvariantError } from '@coterie/errors';
+import { CoterieError, describeThrown, InvariantError } from '@coterie/errors';
 import type { RaftCore } from '../core/core.js';
 import type { LogPoint } from '../core/log.js';
 import type { Entry, Message, NodeId, SnapshotMeta } from '../core/messages.js';
@@ -165,7 +165,7 @@ export class TurnLoop {
       work();
       if (!this.#pumping) this.#pump();
     } catch (error) {
-      this.#fail(error instanceof Error ? error : new Error(String(error)));
+      this.#fail(error instanceof Error ? error : new Error(describeThrown(error)));
     }
   }
 

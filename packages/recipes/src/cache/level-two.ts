@@ -1,3 +1,4 @@
+import { describeThrown } from '@coterie/errors';
 import { Call } from '../kernel/call.js';
 import { escaped } from '../kernel/names.js';
 import { warn } from '../kernel/report.js';
@@ -89,7 +90,7 @@ export class LevelTwo {
       return await call.wait(Promise.resolve(work(call)));
     } catch (error) {
       this.#restUntilMs.set(operation, clock.now() + restMs);
-      warn(logger, { cache: name, operation, error: String(error) }, 'an operation of cache level 2 failed');
+      warn(logger, { cache: name, operation, error: describeThrown(error) }, 'an operation of cache level 2 failed');
       return undefined;
     }
   }

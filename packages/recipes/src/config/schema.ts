@@ -1,4 +1,4 @@
-import { CoterieError, invalidWrite } from '@coterie/errors';
+import { CoterieError, describeThrown, invalidWrite } from '@coterie/errors';
 import { plainEntriesOf, secretKeysOf, type Content } from './content.js';
 
 interface SchemaIssue {
@@ -44,7 +44,9 @@ export async function validate(
     result = await schema['~standard'].validate(input);
   } catch (error) {
     // An exception can quote a part of a secret, as those of JSON.parse do, so it cannot be redacted.
-    return { issues: [{ path: [], message: `the schema threw ${clear.size > 0 ? 'an exception' : String(error)}` }] };
+    return {
+      issues: [{ path: [], message: `the schema threw ${clear.size > 0 ? 'an exception' : describeThrown(error)}` }],
+    };
   }
   if (result.issues === undefined) {
     if (typeof result.value === 'object' && result.value !== null) return { value: result.value, issues: [] };

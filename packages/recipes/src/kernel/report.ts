@@ -1,3 +1,4 @@
+import { describeThrown } from '@coterie/errors';
 import { guardedLogger, type Logger } from '@coterie/kv';
 
 /** The fields of a record about an exception in the application's own function. */
@@ -5,20 +6,22 @@ export const ofHandler = { warning: 'HANDLER' } as const;
 
 /** Logs a background error. An error of the application's logger is ignored. */
 export function report(logger: Logger | undefined, what: string, error: unknown, fields?: object): void {
-  try {
-    guardedLogger(logger).error(
-      { ...fields, error: error instanceof Error ? (error.stack ?? String(error)) : String(error) },
-      what,
-    );
-  } catch {
-    // There is nowhere else to log it.
-  }
+  guardedLogger(logger).error({ ...fields, error: withStack(error) }, what);
+}
+
+/** A stack begins with the name and the message, but lacks the causes. They go before its first frame. */
+function withStack(thrown: unknown): string {
+  const text = describeThrown(thrown);
+  const causes = /; caused by .*/s.exec(text)?.[0] ?? '';
+  const stack = stackOf(thrown);
+  if (!stack) return text;
+  return stack.includes(causes) ? stack : stack.replace(/\n {4}at |$/, (frame) => causes + frame);
 }
 
 /** Like `report`, but without a logger it emits a process warning. */
 export function reportVisibly(logger: Logger | undefined, what: string, error: unknown): void {
-  if (logger === undefined) process.emitWarning(`${what}: ${String(error)}`, 'CoterieWarning');
-  else report(logger, what, String(error));
+  if (logger === undefined) process.emitWarning(`${what}: ${describeThrown(error)}`, 'CoterieWarning');
+  else report(logger, what, describeThrown(error));
 }
 
 /** Logs a warning. As with `report`, an error of the logger is ignored. */

@@ -1,3 +1,4 @@
+import { describeThrown } from '@coterie/errors';
 import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { setTimeout } from '@coterie/system';
@@ -76,7 +77,7 @@ class StreamSocket extends Duplex {
   }
 
   readonly #fail = (cause: unknown): void => {
-    const { code, message = String(cause) } = Object(cause) as Partial<NodeJS.ErrnoException>;
+    const { code, message = describeThrown(cause) } = Object(cause) as Partial<NodeJS.ErrnoException>;
     // A reset of an open stream is how the other end rejects a handshake, and is diagnosed as on TCP.
     const Failure = !this.connecting && (code === 'ECONNRESET' || code === 'EPIPE') ? Error : StreamError;
     this.destroy(Object.assign(new Failure(`the stream failed: ${message}`, { cause }), { code }));

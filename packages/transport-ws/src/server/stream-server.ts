@@ -1,6 +1,6 @@
 import type { Server } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, describeThrown } from '@coterie/errors';
 import { socketOver, type Holder } from '../connection/stream-socket.js';
 import type { StreamListener, Streams } from '../options.js';
 
@@ -30,6 +30,6 @@ export async function serveStreams(streams: Streams, server: Server): Promise<St
     return { close, ref: () => listener.ref?.(), unref: () => listener.unref?.() };
   } catch (cause) {
     closed = true;
-    throw new CoterieError('ERR_LISTEN', { message: `streams.listen failed: ${String(cause)}`, cause });
+    throw new CoterieError('ERR_LISTEN', { message: `streams.listen failed: ${describeThrown(cause)}`, cause });
   }
 }

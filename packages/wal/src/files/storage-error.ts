@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, describeThrown } from '@coterie/errors';
 
 /** The `code` of a system error (`EIO`, `ENOSPC`, …), if it is one. */
 export function systemErrorCode(error: unknown): string | undefined {
@@ -26,7 +26,7 @@ export function noSpaceError(message: string, cause?: unknown): CoterieError {
 /** What a failed file operation becomes at the border of a part that stores things. A CoterieError passes as it is. */
 export function storageError(doing: string, cause: unknown): Error {
   if (cause instanceof CoterieError) return cause;
-  const text = cause instanceof Error ? cause.message : String(cause);
+  const text = cause instanceof Error ? cause.message : describeThrown(cause);
   return new CoterieError('ERR_STORAGE', { message: `${doing}: ${text}`, cause });
 }
 
