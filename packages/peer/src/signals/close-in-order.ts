@@ -4,6 +4,10 @@ import { serverOf, SocketTracker } from './socket-tracker.js';
 
 /** The polling interval for a closing server. */
 const pollMs = 20;
+/** How long after the signal servers may wait for their kept-alive connections. By default, PM2 kills after 1.6 s. */
+const drainMsMax = 500;
+/** Most of a short timeout is needed for closing. */
+const drainShareMax = 0.25;
 
 /** Closes resources in order, and tracks the sockets of their servers until then. */
 export class CloseInOrder {
@@ -54,7 +58,12 @@ export class CloseInOrder {
     const open = new Set<string>();
     const closing: Promise<void>[] = [];
     const alone: Promise<void>[] = [];
+    const drainUntilMs = performance.now() + Math.min(drainMsMax, this.timeoutMs * drainShareMax);
+    for (const { tracker } of this.#things) tracker?.drain.start();
     for (const { thing, name, tracker } of this.#things) {
+      // The server keeps listening meanwhile, because its `close` ends all idle connections.
+      while (tracker?.drain.isDone === false && performance.now() < drainUntilMs)
+        await new Promise((resolve) => setTimeout(resolve, pollMs));
       this.#reach.get(thing)?.();
       const barrier = tracker === undefined ? barriers.get(thing) : undefined;
       const done = this.#close(thing, name, barrier, () => open.add(name)).then(() => void open.delete(name));

@@ -9,6 +9,12 @@ interface Closable {
 export class OpenResponses {
   readonly #bySocket = new Map<Closable, Set<Closable>>();
   readonly #watched = new WeakSet<Closable>();
+  readonly #onClosed: ((socket: object) => void) | undefined;
+
+  /** @param onClosed receives each socket that closes. It saves a listener, of which Node warns beyond ten. */
+  constructor(onClosed?: (socket: object) => void) {
+    this.#onClosed = onClosed;
+  }
 
   get isEmpty(): boolean {
     return this.#bySocket.size === 0;
@@ -32,6 +38,9 @@ export class OpenResponses {
   /** A method of its own, so that the listener does not retain the socket's first response. */
   #watch(socket: Closable): void {
     this.#watched.add(socket);
-    socket.once('close', () => this.#bySocket.delete(socket));
+    socket.once('close', () => {
+      this.#bySocket.delete(socket);
+      this.#onClosed?.(socket);
+    });
   }
 }

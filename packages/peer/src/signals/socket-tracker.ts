@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Server, Socket } from 'node:net';
+import { KeepAliveDrain } from './keep-alive-drain.js';
 import { OpenResponses } from './open-responses.js';
 
 /** A server of node:http, https, http2, net or tls. Only the first two have `closeIdleConnections`. */
@@ -26,16 +27,19 @@ export function serverOf(thing: object): AnyServer | undefined {
  * which belong to a peer, to a `ws` server, or to no owner that would close them.
  */
 export class SocketTracker {
+  /** Changes no response until it is started. */
+  readonly drain: KeepAliveDrain = new KeepAliveDrain();
   readonly #server: AnyServer;
   readonly #sockets = new Set<Socket>();
   readonly #sessions = new Set<{ close(): void }>();
-  readonly #responses = new OpenResponses();
+  readonly #responses = new OpenResponses((socket) => this.drain.forget(socket as Socket));
 
   /** Only sockets and requests that arrive from now on are tracked. */
   constructor(server: AnyServer) {
     this.#server = server;
     server.on('connection', this.#onSocket);
-    if (server.closeIdleConnections !== undefined) server.on('request', this.#onRequest);
+    // Before the application's handler, which may send the headers at once.
+    if (server.closeIdleConnections !== undefined) server.prependListener('request', this.#onRequest);
     server.on('session', this.#onSession);
   }
 
@@ -82,6 +86,7 @@ export class SocketTracker {
 
   readonly #onRequest = (request: IncomingMessage, response: ServerResponse): void => {
     this.#responses.add(request.socket, response);
+    this.drain.add(request.socket, response);
   };
 
   readonly #onSession = (session: { close(): void; once(event: 'close', listener: () => void): unknown }): void => {

@@ -1,0 +1,52 @@
+import type { ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+
+/** A connection with a request within this time is likely to get another one. */
+const recentMs = 1000;
+
+interface LastRequest {
+  readonly atMs: number;
+  /** Until it is sent. An idle connection must not retain it. */
+  response: ServerResponse | undefined;
+}
+
+/**
+ * Ends a server's kept-alive connections with `Connection: close`. Closing one between two requests would reset the
+ * next request, which may be on its way already.
+ */
+export class KeepAliveDrain {
+  /** The open connections whose clients may send another request. */
+  readonly #reusable = new Map<Socket, LastRequest>();
+  #started = false;
+
+  get isDone(): boolean {
+    return this.#reusable.size === 0;
+  }
+
+  start(): void {
+    this.#started = true;
+    for (const [socket, { atMs, response }] of this.#reusable) {
+      if (response?.headersSent === false) this.#endWith(socket, response);
+      else if (performance.now() - atMs > recentMs) this.#reusable.delete(socket);
+    }
+  }
+
+  forget(socket: Socket): void {
+    this.#reusable.delete(socket);
+  }
+
+  add(socket: Socket, response: ServerResponse): void {
+    if (this.#started) this.#endWith(socket, response);
+    // This includes HTTP/2, which has GOAWAY instead.
+    if (!response.shouldKeepAlive || socket.destroyed) return;
+    const last: LastRequest = { atMs: performance.now(), response };
+    this.#reusable.set(socket, last);
+    response.once('finish', () => (last.response = undefined));
+  }
+
+  #endWith(socket: Socket, response: ServerResponse): void {
+    // Node then adds the header itself, and the application's headers stay as they are.
+    response.shouldKeepAlive = false;
+    this.#reusable.delete(socket);
+  }
+}

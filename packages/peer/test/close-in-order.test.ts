@@ -1,0 +1,95 @@
+import { loggerFor } from '@coterie/kv';
+import { once } from 'node:events';
+import http from 'node:http';
+import net from 'node:net';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { CloseInOrder } from '../src/signals/close-in-order.js';
+
+beforeEach(
+  () =>
+    void vi.useFakeTimers({ toFake: ['performance', 'setTimeout', 'clearTimeout', 'setInterval', 'clearInterval'] }),
+);
+afterEach(() => void vi.useRealTimers());
+
+/** A server with one connection. It leaves requests for `/held` unanswered. */
+async function visit() {
+  const server = http.createServer((request, response) => {
+    if (request.url !== '/held') response.end();
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const socket = net.connect((server.address() as net.AddressInfo).port, '127.0.0.1');
+  const [accepted] = (await once(server, 'connection')) as [net.Socket];
+  let received = '';
+  socket.on('data', (bytes) => (received += String(bytes))).on('error', () => undefined);
+  onTestFinished(() => server.close().closeAllConnections());
+  return {
+    server,
+    leave: () => {
+      socket.end();
+      return once(accepted, 'close');
+    },
+    /** The `Connection` header of each response, once the connection has ended. */
+    headers: new Promise((resolve) => socket.on('close', () => resolve(received.match(/(?<=Connection: )\S+/g)))),
+    async request(path = '/'): Promise<http.ServerResponse> {
+      socket.write(`GET ${path} HTTP/1.1\r\nHost: shop\r\n\r\n`);
+      const [, response] = (await once(server, 'request')) as [unknown, http.ServerResponse];
+      if (path === '/') await once(socket, 'data');
+      return response;
+    },
+  };
+}
+
+async function scene(count: number, timeoutMs = 10_000) {
+  const visits = await Promise.all(Array.from({ length: count }, visit));
+  const servers = visits.map(({ server }) => server);
+  const list = new CloseInOrder(servers, loggerFor(false), timeoutMs);
+  const listening = (): number => servers.filter((server) => server.listening).length;
+  return { visits, first: visits[0]!, listening, close: () => void list.run(new Map()) };
+}
+
+test.each([1, 3])('%i servers answer the next request of a connection, and then close', async (count) => {
+  const { visits, listening, close } = await scene(count);
+  for (const each of visits) await each.request();
+  close();
+  await vi.advanceTimersByTimeAsync(100);
+  expect(listening()).toBe(count);
+  for (const each of [...visits].reverse()) {
+    await each.request();
+    expect(await each.headers).toEqual(['keep-alive', 'close']);
+  }
+  await vi.advanceTimersByTimeAsync(100);
+  expect(listening()).toBe(0);
+});
+
+test.each([
+  [10_000, 500],
+  [Infinity, 500],
+  [400, 100],
+])('with a timeout of %d ms, silent clients delay all servers by %i ms in all', async (timeoutMs, waitMs) => {
+  const { visits, listening, close } = await scene(3, timeoutMs);
+  for (const each of visits) await each.request();
+  close();
+  await vi.advanceTimersByTimeAsync(waitMs - 1);
+  expect(listening()).toBe(3);
+  await vi.advanceTimersByTimeAsync(41);
+  expect(listening()).toBe(0);
+});
+
+test.each(['sent nothing', 'paused', 'left'])('a server whose client has %s closes at once', async (client) => {
+  const { first, listening, close } = await scene(1);
+  if (client !== 'sent nothing') await first.request();
+  if (client === 'paused') vi.advanceTimersByTime(1001);
+  if (client === 'left') await first.leave();
+  close();
+  expect(listening()).toBe(0);
+});
+
+test('of the requests in progress, the last one ends the connection', async () => {
+  const { first, listening, close } = await scene(1);
+  const responses = [await first.request('/held'), await first.request('/held')];
+  close();
+  expect(listening()).toBe(0);
+  for (const response of responses) response.end();
+  await vi.advanceTimersByTimeAsync(100);
+  expect(await first.headers).toEqual(['keep-alive', 'close']);
+});
