@@ -6,6 +6,7 @@ import { exitCodes, fail } from './errors.js';
 import { duration } from './quantities.js';
 import type { Status } from './quorum.js';
 import { whyNotStop } from './stop-check.js';
+import { voterReports } from './voter-reports.js';
 
 /** The pause between two checks of `can-stop --wait`. */
 const recheckMs = 250;
@@ -51,7 +52,7 @@ export const canStop: Command = async ({ operands: [name = ''], options, out, co
   const untilMs = monotonicNow() + duration('--wait', options.wait ?? '0s');
   for (;;) {
     try {
-      const reason = await whyNotStop((await connect()).client, name);
+      const reason = await whyNotStop((await connect()).client, name, (voters) => voterReports(options, voters));
       if (reason === undefined) break;
       if (monotonicNow() >= untilMs) return fail(`'${name}' cannot stop: ${reason}`);
     } catch (error) {

@@ -28,6 +28,15 @@ interface View {
   readonly fresh: boolean;
 }
 
+interface Count {
+  /** The other voters that have stored the probe. */
+  readonly remaining: readonly MemberInfo[];
+  /** Set if they are too few. */
+  readonly reason?: string;
+}
+
+const quorumOf = ({ voters }: View): number => Math.floor(voters.length / 2) + 1;
+
 /**
  * Checks that the cluster keeps its quorum without a member.
  *
@@ -35,10 +44,17 @@ interface View {
  * without effect. A voter that stores it is running, reaches the leader, can write to its disk and has all earlier
  * entries. That needs nothing of the members that earlier releases lack.
  *
+ * The probe shows only the leader's links. If the leader is to stop, the others also need links among themselves.
+ *
+ * @param reportsOf returns the statuses of those voters that it can ask
  * @returns the reason against stopping it, if there is one
  * @throws CoterieError ERR_INVALID_ARGUMENT for an unknown name; as a write if the cluster is unavailable
  */
-export async function whyNotStop(client: ClusterClient, name: string): Promise<string | undefined> {
+export async function whyNotStop(
+  client: ClusterClient,
+  name: string,
+  reportsOf: (voters: readonly MemberInfo[]) => Promise<readonly Status[]>,
+): Promise<string | undefined> {
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const before = await viewOf(client);
     await commitProbe(client);
@@ -51,8 +67,10 @@ export async function whyNotStop(client: ClusterClient, name: string): Promise<s
       view = await viewOf(client);
       // This also covers a joint configuration, which lists the voters of both halves, and ends within `pollsMin`.
       if (leadershipOf(view) !== leadershipOf(before)) break;
-      const reason = whyNoMajority(name, view, probeIndex, commitIndex);
-      if ((reason === undefined && polls >= pollsMin) || polls === pollsMax) return reason;
+      const { remaining, reason } = countVoters(name, view, probeIndex, commitIndex);
+      if (reason === undefined && polls >= pollsMin)
+        return name === view.status.leader ? whyNoElection(view, remaining, await reportsOf(remaining)) : undefined;
+      if (polls === pollsMax) return reason;
       await pause(pollMs);
     }
   }
@@ -84,7 +102,7 @@ async function commitProbe(client: ClusterClient): Promise<void> {
 }
 
 /** @param commitIndex from before the view, so at most the index from which the leader counted the lags */
-function whyNoMajority(name: string, view: View, probeIndex: number, commitIndex: number): string | undefined {
+function countVoters(name: string, view: View, probeIndex: number, commitIndex: number): Count {
   const faultOf = ({ role, healthy, matchIndex, lag }: MemberInfo): string | undefined => {
     if (!healthy) return 'does not respond';
     if (role === 'leader') return undefined;
@@ -94,8 +112,26 @@ function whyNoMajority(name: string, view: View, probeIndex: number, commitIndex
   };
   const others = view.voters.filter((voter) => voter.name !== name);
   const faults = others.filter(faultOf).map((voter) => `'${voter.name}' ${faultOf(voter)!}`);
-  const remaining = others.length - faults.length;
-  const quorum = Math.floor(view.voters.length / 2) + 1;
-  if (remaining >= quorum) return undefined;
-  return [`${remaining} of ${view.voters.length} voters would remain, and a quorum is ${quorum}`, ...faults].join('; ');
+  const remaining = others.filter((voter) => faultOf(voter) === undefined);
+  if (remaining.length >= quorumOf(view)) return { remaining };
+  const count = `${remaining.length} of ${view.voters.length} voters would remain, and a quorum is ${quorumOf(view)}`;
+  return { remaining, reason: [count, ...faults].join('; ') };
+}
+
+/**
+ * Looks for a group in which each voter reaches a quorum. The one with the newest log in it can win an election. One
+ * well-connected voter is not enough, because its log may be the oldest. A link counts unless one end reports a fault.
+ */
+function whyNoElection(view: View, remaining: readonly MemberInfo[], reports: readonly Status[]): string | undefined {
+  const misses = (from: string, to: string): boolean =>
+    reports.some(({ name, members }) => name === from && members.some((each) => each.name === to && !each.healthy));
+  const names = remaining.map(({ name }) => name);
+  let group = names;
+  const reachesQuorum = (from: string): boolean =>
+    group.filter((to) => !misses(from, to) && !misses(to, from)).length >= quorumOf(view);
+  while (!group.every(reachesQuorum)) group = group.filter(reachesQuorum);
+  if (group.length > 0) return undefined;
+  const faultsOf = (from: string): string[] =>
+    names.filter((to) => misses(from, to)).map((to) => `'${from}' cannot reach '${to}'`);
+  return ['the other voters may fail to elect a leader', ...names.flatMap(faultsOf)].join('; ');
 }

@@ -1,7 +1,8 @@
 import { freePorts } from '@coterie/examples/free-ports';
 import { lacks } from '@coterie/test-support/requirements';
-import { openSharedPeer } from 'coterie';
+import { openPeer, openSharedPeer } from 'coterie';
 import fs from 'node:fs';
+import net from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -60,4 +61,44 @@ test.skipIf(lacks('signals'))('a voter that froze a moment ago does not count', 
   for (const { child } of [a, c]) child.kill('SIGSTOP');
   const withoutQuorum = await canStop('b --timeout 2s', '--data-dir', dataDir);
   expect(withoutQuorum).toMatchObject({ code: 4, err: expect.stringMatching(/^ERR_NO_LEADER.*majority/) });
+});
+
+test('the leader cannot stop while the others cannot reach each other', { timeout }, async () => {
+  const ports = await freePorts(5);
+  const [a = '', b = '', c = '', viaB = '', viaC = ''] = ports.map((port) => `ws://127.0.0.1:${port}`);
+  const sockets: net.Socket[] = [];
+  let broken = false;
+  const proxies = [1, 2].map((at) =>
+    net
+      .createServer((socket) => {
+        if (broken) return void socket.destroy();
+        const onward = net.connect(ports[at]!, '127.0.0.1');
+        for (const each of [socket, onward]) sockets.push(each.on('error', () => socket.destroy()));
+        socket.pipe(onward).pipe(socket);
+      })
+      .listen(ports[at + 2], '127.0.0.1'),
+  );
+  const members = await Promise.all(
+    [{}, { c: viaC }, { b: viaB }].map((detour, at) => {
+      const cluster = { id: 'shop', peers: { a, b, c, ...detour } };
+      const leaderPriority = at === 0 ? 1 : 0;
+      return openPeer({ name: 'abc'[at]!, listen: { port: ports[at]! }, cluster, leaderPriority, logger: false });
+    }),
+  );
+  onTestFinished(async () => {
+    await Promise.all(members.map((member) => member.close()));
+    for (const proxy of proxies) proxy.close();
+  }, timeout);
+  const canStop = (args: string): Promise<Ended> =>
+    run({ COTERIE_CLUSTER: 'shop', COTERIE_URLS: a }, `members can-stop ${args}`.split(' '));
+  await expect.poll(() => members[0]!.status().role, { timeout }).toBe('leader');
+  expect(await canStop('a --wait 1m')).toMatchObject({ code: 0 });
+
+  broken = true;
+  for (const socket of sockets) socket.destroy();
+  const err = expect.stringContaining("'b' cannot reach 'c'; 'c' cannot reach 'b'");
+  for (const args of ['a', `a --urls ${a},${b},${c}`]) expect(await canStop(args)).toMatchObject({ code: 1, err });
+  expect(await canStop('b --wait 1m')).toMatchObject({ code: 0 });
+  broken = false;
+  expect(await canStop('a --wait 1m')).toMatchObject({ code: 0 });
 });

@@ -2,6 +2,7 @@ import type { ClusterClient } from '@coterie/client';
 import { CoterieError } from '@coterie/errors';
 import type { MemberInfo } from '@coterie/peer';
 import { expect, test, vi } from 'vitest';
+import type { Status } from '../src/quorum.js';
 import { whyNotStop } from '../src/stop-check.js';
 
 const time = vi.hoisted(() => ({ nowMs: 0 }));
@@ -80,6 +81,8 @@ function clientOf({ voters, asked, load, joint }: State): ClusterClient {
   return { members: { list }, status, attachLease } as unknown as ClusterClient;
 }
 
+const noReports = async (): Promise<Status[]> => [];
+
 function oracle({ voters, asked }: State, name: string): string {
   if (!hasMajority(voters)) return 'ERR_NO_LEADER';
   if (name === 'unknown') return 'ERR_INVALID_ARGUMENT';
@@ -104,7 +107,7 @@ test.each([1, 2, 3, 4, 5])(
     const wrong: object[] = [];
     for (const state of statesOf(size))
       for (const name of [...state.voters.map((_, at) => `v${at}`), 'learner', 'unknown']) {
-        const answer = await whyNotStop(clientOf(state), name).then(
+        const answer = await whyNotStop(clientOf(state), name, noReports).then(
           (reason) => (reason === undefined ? 'yes' : 'no'),
           (error: unknown) => (error as CoterieError).code,
         );
@@ -116,8 +119,55 @@ test.each([1, 2, 3, 4, 5])(
 
 const calm = { asked: 'leader', load: false, joint: undefined } as const;
 
+function subsets<T>(all: readonly T[]): T[][] {
+  return all.reduce<T[][]>((found, each) => found.flatMap((subset) => [subset, [...subset, each]]), [[]]);
+}
+
+function orders(all: readonly string[]): string[][] {
+  if (all.length === 0) return [[]];
+  return all.flatMap((first) => orders(all.filter((each) => each !== first)).map((rest) => [first, ...rest]));
+}
+
+/** Which ends of a broken link report it. The command may not reach a voter, and a fault may have one direction. */
+const reporters = {
+  both: () => true,
+  lower: (from: string, to: string) => from < to,
+  higher: (from: string, to: string) => from > to,
+};
+
+test.each([3, 4, 5])(
+  'every set of broken links among %i voters gets the answer of an election',
+  async (size) => {
+    const names = Array.from({ length: size }, (_, at) => `v${at}`);
+    const followers = names.slice(1);
+    const links = followers.flatMap((from, at) => followers.slice(at + 1).map((to) => from + to));
+    for (const broken of subsets(links))
+      for (const last of ['up', 'stuck'] as const)
+        for (const [ends, reports] of Object.entries(reporters)) {
+          const voters = names.map((_, at) => (at === size - 1 ? last : 'up'));
+          const linked = (from: string, to: string): boolean => !broken.includes([from, to].sort().join(''));
+          const statuses = followers.map((from) => ({
+            name: from,
+            members: names.map((name) => ({ name, healthy: linked(from, name) || !reports(from, name) })),
+          }));
+          // In any order of the logs' lengths, a candidate needs a majority of linked voters with shorter logs.
+          const elects = orders(followers.filter((_, at) => voters[at + 1] === 'up')).every((order) =>
+            order.some(
+              (candidate, at) => 2 * order.slice(at).filter((voter) => linked(candidate, voter)).length > size,
+            ),
+          );
+          for (const name of ['v0', 'v1', 'learner']) {
+            const reason = await whyNotStop(clientOf({ ...calm, voters }), name, async () => statuses as never);
+            const expected = name === 'v0' ? elects : hasMajority(voters, name);
+            expect(reason === undefined, JSON.stringify({ broken, last, ends, name, reason })).toBe(expected);
+          }
+        }
+  },
+  240_000,
+);
+
 test('a refusal names each voter that does not count', async () => {
-  expect(await whyNotStop(clientOf({ ...calm, voters: ['up', 'up', 'up', 'lagging', 'down'] }), 'v1')).toBe(
+  expect(await whyNotStop(clientOf({ ...calm, voters: ['up', 'up', 'up', 'lagging', 'down'] }), 'v1', noReports)).toBe(
     "2 of 5 voters would remain, and a quorum is 3; 'v3' has not caught up; 'v4' does not respond",
   );
 });
@@ -127,5 +177,5 @@ test.each(['name', 'term', 'leader'])('views with different values of %s are nev
   const status = client.status.bind(client);
   let changes = 0;
   client.status = async () => ({ ...(await status()), [field]: changes++ });
-  await expect(whyNotStop(client, 'v1')).rejects.toThrow('keep changing');
+  await expect(whyNotStop(client, 'v1', noReports)).rejects.toThrow('keep changing');
 });
