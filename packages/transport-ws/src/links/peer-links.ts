@@ -29,7 +29,7 @@ export interface LinkStatus {
   readonly fault?: LinkFault;
 }
 
-/** Less than a TCP segment, and more than the pings of a minute. */
+/** Less than a TCP segment, and more than 25 queued pings, which have under 20 bytes each with their timestamp. */
 const arrivingBytes = 512;
 /** A faster frame delays no heartbeat. It must not count as one, because its sender may have stopped leading. */
 const arrivingMs = 20;
