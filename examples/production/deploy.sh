@@ -8,7 +8,7 @@ usage() {
 usage: bash deploy.sh COMMAND USER@HOST...
 
   bootstrap  start a new, empty cluster on all its hosts
-  update     restart one host at a time, if the cluster can spare it
+  update     restart one host at a time, if the cluster can spare it; roll back a host that fails
   start      start the hosts that are not ready, all at once: for a cluster without a quorum
   install    only upload the code: before a restore
 

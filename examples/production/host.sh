@@ -19,29 +19,61 @@ coterie() (
 probe() { curl --silent --fail --noproxy '*' --max-time 5 "http://$address:$METRICS_PORT/$1"; }
 is_ready() { probe readyz >/dev/null; }
 
+# Prints 0 if no member answers.
+feature_level() { coterie status --json 2>/dev/null | grep -o '"featureLevel":[0-9]*' | cut -d: -f2 || echo 0; }
+
 restart() {
-  ln -sfn "$release" ~/current
+  ln -sfn "$1" ~/current || return
   if [[ $MANAGER == systemd ]]; then
     sudo -n systemctl restart shop
   else
     # Workers that never began to serve have nothing to hand over, and may hold the member with wrong settings.
     probe release >/dev/null || pm2 delete shop &>/dev/null || true
     pm2 startOrReload ~/current/ecosystem.config.cjs
-    pm2 save # for the next boot
+  fi
+}
+
+save_for_boot() { [[ $MANAGER == systemd ]] || pm2 save; }
+
+print_error() {
+  if [[ -s $1/START_ERROR ]]; then
+    cat "$1/START_ERROR"
+  elif [[ $MANAGER == systemd ]]; then
+    journalctl -u shop --no-pager --lines 40
+  else
+    pm2 logs shop --err --nostream --lines 40
   fi
 }
 
 await_ready() {
   local deadline=$((SECONDS + WAIT))
-  until [[ $(probe release) == "${release##*/}" ]] && is_ready; do
+  until [[ $(probe release) == "${1##*/}" ]] && is_ready; do
     if ((SECONDS >= deadline)); then
       echo "$NAME is not ready after $WAIT s: see 'pm2 logs' or 'journalctl -u shop' there" >&2
+      print_error "$1" >&2 || true
       coterie status --data-dir "$DATA_DIR" >&2
-      exit 1
+      return 1
     fi
     sleep 1
   done
   echo "$NAME is ready"
+}
+
+# An unknown feature level does not prevent this: a build that is too old refuses to start, and damages nothing.
+roll_back() {
+  local previous=$1
+  local old_level=$2
+  # A new host has no other release.
+  [[ $previous != "$release" ]] || return 0
+  if ((old_level > 0 && $(feature_level) > old_level)); then
+    echo "$NAME keeps the failed release, because the feature level has risen from $old_level: deploy a fix"
+    return
+  fi
+  echo "$NAME rolls back to ${previous##*/}"
+  rm -f "$previous/START_ERROR"
+  restart "$previous"
+  await_ready "$previous"
+  save_for_boot
 }
 
 # Keeps this release and the three newest others.
@@ -57,9 +89,15 @@ case ${1:-} in
     [[ -e ~/current ]] || ln -sfn "$release" ~/current
     ;;
   update)
-    coterie members can-stop "$NAME" --wait "${WAIT}s"
-    restart
-    await_ready
+    # A single host has no quorum to protect.
+    [[ $PEERS != *,* ]] || coterie members can-stop "$NAME" --wait "${WAIT}s"
+    previous=$(readlink -f ~/current)
+    level=$(feature_level)
+    if ! { restart "$release" && await_ready "$release"; }; then
+      roll_back "$previous" "$level" >&2
+      exit 1
+    fi
+    save_for_boot
     prune
     ;;
   bootstrap | start)
@@ -71,8 +109,10 @@ case ${1:-} in
       touch "$release/BOOTSTRAP"
       trap 'rm "$release/BOOTSTRAP"' EXIT
     fi
-    restart
-    await_ready
+    restart "$release"
+    # The host may become ready after this script has given up, when the others return.
+    save_for_boot
+    await_ready "$release"
     ;;
   coterie) coterie "${@:2}" ;;
   *)

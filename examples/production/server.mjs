@@ -1,9 +1,10 @@
 // One worker. All workers of a host share one member of the cluster.
-import { closeOnSignals, createHttpHandler, openSharedPeer } from 'coterie';
+import { closeOnSignals, createHttpHandler, createLocks, openSharedPeer } from 'coterie';
 import { scheduleBackups } from 'coterie/backups';
 import { createConsole } from 'coterie/console';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { createServer } from 'node:http';
 import { basename, join } from 'node:path';
 import { inspect } from 'node:util';
@@ -51,6 +52,17 @@ async function listen(port, handler) {
   return server;
 }
 
+/** The first deploy fails if a host cannot store backups. One of its workers tries at a time, until one succeeds. */
+async function takeFirstBackup(kv, backups) {
+  const marker = join(import.meta.dirname, 'BACKED_UP');
+  const mutex = createLocks(kv).mutex(`first-backup-${settings.NAME}`);
+  await mutex.run(async () => {
+    if (existsSync(marker)) return;
+    await backups.run();
+    await writeFile(marker, '');
+  });
+}
+
 /** Waits for a quorum. */
 async function startApplication(kv) {
   const backups = await scheduleBackups(kv, {
@@ -58,14 +70,16 @@ async function startApplication(kv) {
     schedule: settings.BACKUP_SCHEDULE,
     encryptTo: settings.BACKUP_ENCRYPT_TO ? [settings.BACKUP_ENCRYPT_TO] : undefined,
   });
-  // The first deploy fails if backups cannot be stored.
-  if (bootstrap) await backups.run();
+  if (bootstrap) await takeFirstBackup(kv, backups);
+  // For paths such as express.static('public'). A relative BACKUP_TO is resolved by now, outside the releases.
+  process.chdir(import.meta.dirname);
   const { createApp } = await import('./app.mjs');
   return listen(settings.PORT, await createApp(kv, settings));
 }
 
+let kv;
 try {
-  const kv = await openMember();
+  kv = await openMember();
   let started = false;
   const starting = Promise.all(settings.PORT ? [startApplication(kv)] : []);
   // PM2 stops the old worker as soon as this one listens, so the application comes first. Only a member without a
@@ -84,7 +98,11 @@ try {
   // The servers close first, so that their last requests can use the member.
   closeOnSignals([...servers, metrics, kv]);
 } catch (error) {
-  // PM2 would keep a worker online whose top-level await has rejected.
   console.error(error);
+  // A deploy prints this file, because its user may not be allowed to read the journal.
+  await writeFile(join(import.meta.dirname, 'START_ERROR'), `${inspect(error)}\n`).catch(console.error);
+  // This releases claimed jobs. Otherwise each failed start would count as their crash, until they fail for good.
+  await kv?.close().catch(console.error);
+  // PM2 would keep a worker online whose top-level await has rejected.
   process.exit(1);
 }

@@ -1,7 +1,7 @@
 // Every process reads ~/shop.env when it starts. So a reload applies changes, and PM2 never stores the secret.
 const { readFileSync } = require('node:fs');
 const { homedir } = require('node:os');
-const { isAbsolute, join } = require('node:path');
+const { isAbsolute, join, resolve } = require('node:path');
 const { parseEnv, TextDecoder } = require('node:util');
 
 const file = join(homedir(), 'shop.env');
@@ -16,6 +16,9 @@ for (const name of ['NAME', 'PEERS', 'SECRET', 'DATA_DIR', 'MEMORY_MIB', 'METRIC
   if (!settings[name]) throw new Error(`set ${name} in ${file}`);
 if (!isAbsolute(settings.DATA_DIR)) throw new Error(`DATA_DIR in ${file} must be an absolute path`);
 if (!['pm2', 'systemd'].includes(settings.MANAGER)) throw new Error(`MANAGER in ${file} must be pm2 or systemd`);
+// The AWS SDK reads these files after the application has changed the working directory.
+for (const [name, value] of Object.entries(settings))
+  if (/^AWS_\w+_FILE$/.test(name) && /^[^~]/.test(value)) settings[name] = resolve(homedir(), value);
 
 const peers = Object.fromEntries(settings.PEERS.split(',').map((peer) => peer.split('=')));
 if (!peers[settings.NAME]) throw new Error(`NAME in ${file} must be one of the names in PEERS`);

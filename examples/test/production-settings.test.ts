@@ -30,3 +30,11 @@ test.each(['', 'MANAGER=Systemd'])('a deploy is refused before it stops anything
     /MANAGER in \S+shop.env must be pm2 or systemd/,
   );
 });
+
+test.each(['shop.service', 'pm2-shop.conf'])('%s waits for the network, the data and the backup share', (file) => {
+  const unit = fs.readFileSync(path.join(example, file), 'utf8');
+  const valuesOf = (name: string, text = unit): string[] => new RegExp(`^${name}=(.*)`, 'm').exec(text)![1]!.split(' ');
+  for (const name of ['Wants', 'After']) expect(valuesOf(name)).toContain('network-online.target');
+  for (const folder of ['DATA_DIR', 'BACKUP_TO'].flatMap((name) => valuesOf(name, clean)))
+    expect(valuesOf('RequiresMountsFor').filter((mount) => folder.startsWith(mount))).toHaveLength(1);
+});

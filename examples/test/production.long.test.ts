@@ -112,13 +112,72 @@ onHosts('each host reads its settings, and one without a quorum reports that', {
   expect([await bodyOf(`${url}/release`), await bodyOf(`${url}/readyz`)]).toEqual([undefined, undefined]);
 });
 
-onHosts('the first deploy stores a backup before any is due', { timeout: 300_000 }, async () => {
+async function oneHost(settings: Readonly<Record<string, string>> = {}): Promise<Hosts> {
   const hosts = await Hosts.create();
   onTestFinished(() => hosts.close(), patience.timeout);
   const PEERS = `a=wss://127.0.0.2:${hosts.port('peer')}`;
-  hosts.prepare('a', { WORKERS: '1', PEERS, BACKUP_SCHEDULE: '0 0 29 2 *' });
+  hosts.prepare('a', { WORKERS: '1', PEERS, BACKUP_SCHEDULE: '0 0 29 2 *', ...settings });
+  // PM2 waits this long for a worker that never listens.
+  hosts.edit('ecosystem.config.cjs', (text) => text.replace('60_000', '5000'));
+  return hosts;
+}
+
+function setApp(hosts: Hosts, body: string): void {
+  const imports = "import fs from 'node:fs';";
+  hosts.edit('app.mjs', () => `${imports} export async function createApp(kv) { ${body} }`);
+}
+
+onHosts('the first deploy stores one backup per host before any is due', { timeout: 300_000 }, async () => {
+  const hosts = await oneHost({ WORKERS: '2' });
+  setApp(hosts, "console.log('app started'); return () => {};");
   await outputOf(hosts.deploy('bootstrap a'));
+  await expect.poll(() => outputOf(hosts.ssh('a', "cat .pm2/logs/* | grep -c 'app started'")), patience).toBe('2\n');
   expect(fs.readdirSync(hosts.backups).filter((file) => file.endsWith('.backup'))).toHaveLength(1);
+});
+
+onHosts(
+  "one host: the application's paths start at its release, the settings' at home",
+  { timeout: 300_000 },
+  async () => {
+    const hosts = await oneHost({ BACKUP_TO: 'saved', BACKUP_SCHEDULE: '*/2 * * * * *' });
+    await outputOf(hosts.ssh('a', 'echo AWS_CONFIG_FILE=aws.ini >> shop.env; touch aws.ini'));
+    const found = "['app.mjs', process.env.AWS_CONFIG_FILE].map(fs.existsSync).join()";
+    setApp(hosts, `return (_, response) => response.end(${found});`);
+    for (const command of ['bootstrap a', 'update a']) {
+      await outputOf(hosts.deploy(command, 60));
+      expect(await bodyOf(hosts.url('a', 'app'))).toBe('true,true');
+    }
+    const backups = (): Promise<string> => outputOf(hosts.ssh('a', 'ls saved/*.backup'));
+    await expect.poll(backups, patience).not.toBe(await backups());
+  },
+);
+
+onHosts('one host: a release that cannot start closes, and is rolled back', { timeout: 400_000 }, async () => {
+  const hosts = await oneHost();
+  await outputOf(hosts.deploy('bootstrap a'));
+  const release = (await bodyOf(`${hosts.url('a', 'metrics')}/release`))!;
+  const expectRollback = async (error: string): Promise<void> => {
+    expect.soft(await hosts.deploy('update a', 10)).toEqual({ ok: false, output: expect.stringContaining(error) });
+    expect(await outputOf(hosts.ssh('a', 'readlink current'))).toContain(release);
+    await expect.poll(() => bodyOf(`${hosts.url('a', 'app')}/orders/1`, 'PUT'), patience).toBe('placed\n');
+  };
+  setApp(hosts, "kv.onClose(() => fs.writeFileSync(process.env.HOME + '/closed', '')); throw Error('no database');");
+  await expectRollback('no database');
+  await outputOf(hosts.ssh('a', 'ls closed'));
+  hosts.edit('server.mjs', (text) => `import './forgotten.mjs';\n${text}`);
+  await expectRollback('forgotten.mjs');
+  hosts.edit('ecosystem.config.cjs', () => "throw Error('a typo');");
+  await expectRollback('a typo');
+});
+
+onHosts('one host: a release that has raised the feature level stays', { timeout: 300_000 }, async () => {
+  const hosts = await oneHost({ FEATURE_LEVEL_MAX: '8' });
+  await outputOf(hosts.deploy('bootstrap a'));
+  const before = await outputOf(hosts.ssh('a', 'sed -i /^FEATURE_LEVEL_MAX/d shop.env; readlink current'));
+  setApp(hosts, 'await new Promise(() => {});');
+  const output = expect.stringContaining('feature level has risen from 8');
+  expect(await hosts.deploy('update a', 15)).toEqual({ ok: false, output });
+  expect(await outputOf(hosts.ssh('a', 'readlink current'))).not.toBe(before);
 });
 
 onHosts(

@@ -41,15 +41,17 @@ export interface Ended {
 const portNames = ['peer', 'app', 'metrics', ...names] as const;
 const addressOf = (name: Name): string => `127.0.0.${names.indexOf(name) + 2}`;
 
-/** Three hosts on loopback addresses, to which the example is deployed from its own folder. */
+/** Three hosts on loopback addresses, to which a copy of the example is deployed. */
 export class Hosts {
   readonly #root = fs.realpathSync(fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-hosts-')));
   readonly backups = path.join(this.#root, 'backups');
   readonly secret = randomBytes(32).toString('hex');
   readonly #ports: readonly number[];
+  readonly #project = path.join(this.#root, 'project');
 
   private constructor(ports: readonly number[]) {
     this.#ports = ports;
+    fs.cpSync(example, this.#project, { recursive: true });
     fs.mkdirSync(path.join(this.#root, 'bin'));
     for (const [name, script] of Object.entries(standIns))
       fs.writeFileSync(path.join(this.#root, 'bin', name), `#!/bin/sh\n${script}\n`, { mode: 0o755 });
@@ -93,8 +95,15 @@ export class Hosts {
     return `http://${addressOf(name)}:${this.port(server)}`;
   }
 
+  /** Changes a file for the following deploys. */
+  edit(file: string, change: (original: string) => string): void {
+    fs.writeFileSync(path.join(this.#project, file), change(fs.readFileSync(path.join(example, file), 'utf8')));
+  }
+
   deploy(args: string, waitSeconds = 180): Promise<Ended> {
-    return this.#run('bash', [path.join(example, 'deploy.sh'), ...args.split(' ')], { WAIT: String(waitSeconds) });
+    return this.#run('bash', [path.join(this.#project, 'deploy.sh'), ...args.split(' ')], {
+      WAIT: String(waitSeconds),
+    });
   }
 
   ssh(name: Name, command: string): Promise<Ended> {
