@@ -48,14 +48,15 @@ export function mayBeApplied(error: unknown): boolean {
 /**
  * The error of a call that has run the application's code, which may have written. It must not claim that nothing
  * happened, or that a retry is safe. It is copied, because the original is true of its own step, and may be shared.
+ * The copy keeps the stack, which leads to the application's code.
  *
  * @param isIdempotent the code may run again, so a failed read stays retryable
  */
 export function afterUserCode(error: unknown, isIdempotent = false): unknown {
   if (!(error instanceof CoterieError)) return error;
   if (error.outcome !== 'not-applied' && (isIdempotent || !error.retryable)) return error;
-  const { code, message, cause = error, ...fields } = error;
-  return new CoterieError(code, { ...fields, message, cause, outcome: 'unknown' });
+  const { code, message, stack, cause = error, ...fields } = error;
+  return new CoterieError(code, { ...fields, message, stack, cause, outcome: 'unknown' });
 }
 
 /** Whether a write was refused as a whole, although a part of it might fit. */
