@@ -143,11 +143,11 @@ test('a configuration listener that hangs delays only itself, for 10 s', async (
   await world.pass(9_000, 1_000);
   expect([hanging, other]).toEqual([[1], [1, 2, 3]]);
   await world.pass(1_000, 1_000);
-  expect(hanging).toEqual([1, 2, 3]);
+  expect(hanging).toEqual([1, 3]);
 });
 
 test.each([
-  ['long calls of a configuration listener delay a release by 10 s in all', 60_000, [0, 10, 10, 10, 20]],
+  ['long calls of a configuration listener delay a release by 10 s in all', 60_000, [0, undefined, undefined, 10, 20]],
   ['shorter calls of a configuration listener never overlap', 4_000, [0, 4, 8, 12, 16]],
 ])('%s', async (_, callMs, expected) => {
   const { world, b, editor, follower } = scene();
@@ -161,5 +161,5 @@ test.each([
   await world.pass(11_000, 1_000);
   await publish(editor, { a: 4 });
   await world.pass(10_000, 1_000);
-  expect([...starts]).toEqual([...expected.entries()]);
+  expect([...starts]).toEqual([...expected.entries()].filter(([, start]) => start !== undefined));
 });

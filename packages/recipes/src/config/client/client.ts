@@ -46,7 +46,11 @@ export interface ClientSettings {
   readonly file: LastGoodFile | undefined;
 }
 
-type KeyListeners = Listeners<[value: unknown, old: unknown, release: unknown]>;
+type KeyChange = [value: unknown, old: unknown, release: unknown];
+type KeyListeners = Listeners<KeyChange>;
+
+/** `old` stays the value that the listener last received, whose resources it may have to release. */
+const mergeChanges = ([, old]: KeyChange, [value, , release]: KeyChange): KeyChange => [value, old, release];
 
 const noValues: ReadonlyMap<string, unknown> = new Map();
 const problemLengthMax = 1_000;
@@ -117,7 +121,7 @@ export class FeedClient<C> implements ConfigClient<C> {
     checkFunction(fn);
     const { name } = this.#context;
     const listeners: KeyListeners =
-      this.#listeners.get(key) ?? new Listeners(this.#context, `a listener for '${key}' in '${name}'`);
+      this.#listeners.get(key) ?? new Listeners(this.#context, `a listener for '${key}' in '${name}'`, mergeChanges);
     this.#listeners.set(key, listeners);
     const remove = listeners.add(fn as (...args: unknown[]) => unknown);
     return subscriptionOf(() => {

@@ -2,7 +2,10 @@ import { checkFunction } from '../../kernel/arguments.js';
 import { startIdleTimer, type Background } from '../../kernel/background.js';
 import { ofHandler, report, warn } from '../../kernel/report.js';
 
-/** When a listener's call has run for this long, all calls that wait for it start. Their waits would add up. */
+/**
+ * When a listener's call has run for this long, the calls that wait for it start as one. In turns, their waits
+ * would add up. Side by side, an older one could end last.
+ */
 const turnMsMax = 10_000;
 /** The most calls that wait for one listener. Beyond that, the oldest are dropped. */
 const waitingMax = 1_000;
@@ -23,10 +26,13 @@ export class Listeners<A extends readonly unknown[]> {
   readonly #entries = new Set<Entry<A>>();
   readonly #background: Background;
   readonly #description: string;
+  readonly #merge: (oldest: A, newest: A) => A;
 
-  constructor(background: Background, description: string) {
+  /** @param merge gives the arguments of one call that replaces several */
+  constructor(background: Background, description: string, merge = (_oldest: A, newest: A): A => newest) {
     this.#background = background;
     this.#description = description;
+    this.#merge = merge;
   }
 
   get size(): number {
@@ -58,8 +64,7 @@ export class Listeners<A extends readonly unknown[]> {
     for (const entry of this.#entries) if (this.#entries.delete(entry)) entry.endTurn?.();
   }
 
-  /** @param isOverdue only the last waiting call gets a turn */
-  #callNext(entry: Entry<A>, isOverdue = false): void {
+  #callNext(entry: Entry<A>): void {
     const [{ fn, waiting }, { clock, logger }] = [entry, this.#background];
     const failed = (error: unknown): void => report(logger, `${this.#description} failed`, error, ofHandler);
     while (entry.endTurn === undefined && waiting.length > 0 && this.#entries.has(entry)) {
@@ -67,17 +72,17 @@ export class Listeners<A extends readonly unknown[]> {
         const result = fn(...waiting.shift()!) as PromiseLike<unknown> | undefined;
         if (typeof result?.then !== 'function') continue;
         const settled = Promise.resolve(result).catch(failed);
-        if (isOverdue && waiting.length > 0) continue;
-        const endTurn = (isLate = false): void => {
+        const endTurn = (): void => {
           if (entry.endTurn !== endTurn) return;
           clock.clearInterval(timer);
           entry.endTurn = undefined;
-          this.#callNext(entry, isLate);
+          this.#callNext(entry);
         };
         const overdue = (): void => {
           if (waiting.length > 0)
             warn(logger, { turnMsMax }, `${this.#description} is called again before it has ended`);
-          endTurn(true);
+          if (waiting.length > 1) waiting.splice(0, Infinity, this.#merge(waiting[0]!, waiting.at(-1)!));
+          endTurn();
         };
         const timer = startIdleTimer(clock, overdue, turnMsMax);
         entry.endTurn = endTurn;
