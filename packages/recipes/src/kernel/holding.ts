@@ -1,13 +1,14 @@
 import { CoterieError } from '@coterie/errors';
 import type { CallOptions, Compare, DeleteOp, Kv } from '@coterie/kv';
-import { lockLost, mayBeApplied, storeIsClosed } from './errors.js';
+import { isForbidden, lockLost, mayBeApplied, storeIsClosed } from './errors.js';
 import type { Hold } from './hold.js';
 import { LazySignal } from './lazy-signal.js';
 import { lockMeterOf } from './meters.js';
 import type { Ticket } from './queue.js';
+import { report } from './report.js';
 import type { Session, SessionDependent } from './session.js';
 import type { RecipeClock } from './system-clock.js';
-import { isClosing, unlessClosing } from './task-scope.js';
+import { briefly, isClosing, unlessClosing } from './task-scope.js';
 
 /** The entries that one acquisition created, in one revision. */
 export interface Entries {
@@ -136,6 +137,8 @@ export class Holding implements Hold, SessionDependent {
   async stop(): Promise<void> {
     this.stopWork(new CoterieError('ERR_CLOSED', { message: `${this.name}: the store is closing` }));
     await this.#work?.catch(() => undefined);
+    // The caller of `during` has resumed first, so a lock's `run` has begun its release.
+    if (this.#released !== undefined) await briefly(this.#kv, this.clock, this.#released);
   }
 
   /**
@@ -197,9 +200,16 @@ export class Holding implements Hold, SessionDependent {
 
   /**
    * Like `release`, but never rejects. Remaining entries are removed in the background. In a closing store, the caller
-   * may be work that hooks wait for. That store finally awaits the lease's revocation, which follows this write.
+   * may be work that hooks wait for, so the wait is brief. That store finally awaits the lease's revocation, which
+   * follows this write.
    */
   async close(): Promise<void> {
-    await unlessClosing(this.#kv, this.clock, Promise.allSettled([this.release()]));
+    const released = this.release().catch((error: unknown) => {
+      // The session's retry would report it, but may not get that far.
+      if (isClosing(this.#kv) && isForbidden(error))
+        report(this.session.logger, `${this.name}: releasing failed`, error);
+    });
+    await unlessClosing(this.#kv, this.clock, released);
+    if (isClosing(this.#kv)) await briefly(this.#kv, this.clock, released);
   }
 }

@@ -1,6 +1,6 @@
 import { onceAborted, type AnyKv, type ClosePhase } from '@coterie/kv';
 import type { RecipeClock } from './system-clock.js';
-import { placeIn } from './unfenced.js';
+import { clockOf, placeIn } from './unfenced.js';
 import { within } from './waiting.js';
 
 /** What a closing store gives work before it interrupts it, unless its deadline leaves less. */
@@ -25,9 +25,24 @@ export async function unlessClosing(kv: AnyKv, clock: RecipeClock, answer: Promi
   if (!isClosing(kv)) await within(answer, { signal: placeIn(kv).closing }, clock).catch(() => undefined);
 }
 
-/** Waits long enough for a healthy store's answer, and leaves the hooks their time if there is none. */
-export const briefly = (kv: AnyKv, clock: RecipeClock, answer: Promise<unknown>): Promise<unknown> =>
-  within(answer, { timeoutMs: graceMsOf(kv) / 4 }, clock).catch(() => undefined);
+/** The share of the grace for which a closing store's hooks wait for a write. They lose it in an outage. */
+const answerWaitShare = 0.35;
+
+/** For each closing store, aborts when an answer is overdue. */
+const overdueAnswers = new WeakMap<object, AbortController>();
+
+/**
+ * In a closing store, waits long enough for a healthy cluster's answer, because the next hook may end the process. The
+ * first wait that expires ends all others, also later ones. So an outage costs the hooks this time only once.
+ */
+export async function briefly(kv: AnyKv, clock: RecipeClock, answer: Promise<unknown>): Promise<void> {
+  const { store } = placeIn(kv);
+  const overdue = overdueAnswers.get(store) ?? new AbortController();
+  if (!isClosing(kv) || overdue.signal.aborted) return;
+  overdueAnswers.set(store, overdue);
+  const limits = { signal: overdue.signal, timeoutMs: graceMsOf(kv) * answerWaitShare };
+  await within(Promise.allSettled([answer]), limits, clock).catch(() => overdue.abort());
+}
 
 /** For each closing store, the end of the grace that its running jobs have. */
 const graces = new WeakMap<object, Promise<unknown>>();
@@ -75,16 +90,18 @@ export class TaskScope {
    *
    * @param stopTaking called as soon as the store begins to close, unless it already has
    * @param userCode is needed if `finish` waits for the store. It resolves when the application's code has ended. Older
-   *   hooks wait only for that, and the last phase for `finish`. Without a quorum, the hooks would have no time left.
+   *   hooks wait for that, but only briefly for `finish`, which may find no quorum. The last phase waits for the rest.
    * @throws CoterieError ERR_CLOSED
    */
   closeWith(kv: AnyKv, phase: ClosePhase, stopTaking?: () => unknown, userCode?: () => unknown): this {
     if (this.#unregister !== undefined || this.closed) return this;
     const { lifecycle, closing } = placeIn(kv);
-    const end = (): Promise<unknown> => {
+    const end = async (): Promise<void> => {
       if (userCode === undefined) return this.close();
       lifecycle?.enlist?.('resources', this.close);
-      return Promise.race([this.close(), userCode()]);
+      await Promise.race([this.close(), userCode()]);
+      const isHookNext = (lifecycle?.ending?.after ?? 0) > 0;
+      if (isHookNext) await briefly(kv, clockOf(kv), this.close());
     };
     // An application's own `Kv` has only the public hooks.
     const task = lifecycle?.enlist?.(phase, end) ?? kv.onClose(this.close);

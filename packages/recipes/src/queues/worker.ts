@@ -27,6 +27,8 @@ export interface QueueWorker extends Closable {
 
 /** The longest wait without progress while jobs are released. They return when the lease expires anyway. */
 const releaseTimeoutMs = 1_000;
+/** The share of a closing store's grace that an aborted handler gets in addition. */
+const returnShare = 1 / 4;
 
 /** The open workers of a store. */
 const workersOf = (store: object) =>
@@ -53,7 +55,7 @@ export class Worker implements QueueWorker {
   #failure: Error | undefined;
 
   constructor(context: ClaimContext, handler: Handler, settings: WorkerSettings, random: () => number) {
-    const { kv, namespace, prefix, logger, name, clock } = context.place;
+    const { kv, namespace, prefix, logger, name } = context.place;
     const [place, queue] = [placeOf(kv), namespace + prefix];
     this.#context = context;
     this.#handler = handler;
@@ -63,9 +65,7 @@ export class Worker implements QueueWorker {
       if (this.#running.size > 0) holdGrace(kv, this.#grace());
       return this.close({ timeoutMs: graceMsOf(kv) });
     });
-    // An aborted handler gets a moment to return.
-    const returned = (): unknown => briefly(kv, clock, Promise.race([this.closed, Promise.all(this.#attempts)]));
-    scope.closeWith(kv, 'work', scope.close, () => this.#grace().then(returned));
+    scope.closeWith(kv, 'work', scope.close, () => this.#returned());
     const workers = workersOf(this.#store);
     run ??= Promise.resolve().then(() => (run = undefined));
     for (const [older, its] of settings.replace && isReloadable(place) ? workers : []) {
@@ -108,6 +108,15 @@ export class Worker implements QueueWorker {
     // A handler that closes the store at once is not listed yet.
     await Promise.resolve();
     if (!signal.aborted) await within(Promise.all(this.#attempts), { signal }, clock).catch(() => undefined);
+  }
+
+  /** Like the grace, but an aborted handler gets a moment to return. The wait for the store runs meanwhile. */
+  async #returned(): Promise<void> {
+    const { kv, clock } = this.#context.place;
+    await this.#grace();
+    const returned = Promise.race([this.closed, Promise.all(this.#attempts)]);
+    const timeoutMs = graceMsOf(kv) * returnShare;
+    await Promise.allSettled([within(returned, { timeoutMs }, clock), briefly(kv, clock, this.closed)]);
   }
 
   async #live(): Promise<void> {

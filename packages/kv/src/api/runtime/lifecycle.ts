@@ -14,8 +14,8 @@ export interface CloseListener {
  *   before the earlier ones, which may close what it uses.
  * - `services` are called together with the work. That may use them, so they can wait for `ending.work`.
  * - `sessions` then refuse new locks, and wait for the last holders.
- * - `resources`, such as caches, serve until then. Only this phase waits for the store, which may have no quorum. So it
- *   also awaits the writes with which the work has released what it held.
+ * - `resources`, such as caches, serve until then. Only this phase waits long for the store, which may have no quorum.
+ *   So it also awaits the overdue writes with which the work has released what it held.
  */
 export type ClosePhase = 'work' | 'services' | 'sessions' | 'resources';
 
