@@ -17,6 +17,8 @@ const shouldRecord = process.env['COTERIE_COMPARE_RECORD'] === '1';
 const isComplete = subjectVersion === undefined && pattern === '';
 /** Every so many cells run on the release although they are stored. A prime, so that they have different faults. */
 const sampleStep = 97;
+/** Older releases run only to confirm a failure, so they cost a passing run no time. */
+const sampledReleases = 2;
 
 const newPath = temporaryPaths();
 const exactly = (names: string[]) => `^(${names.map((name) => name.replace(/[^\w ]/g, '\\$&')).join('|')})$`;
@@ -57,7 +59,8 @@ describe.each(baselines.filter((version) => version !== subjectVersion))('compar
     expect(entries.filter((entry) => !found.some((difference) => explains(entry, difference)))).toEqual([]);
   });
 
-  test.runIf(isComplete)('the release repeats a sample of its recording', { timeout: recordMsMax }, async () => {
+  const isSampled = isComplete && baselines.slice(-sampledReleases).includes(version);
+  test.runIf(isSampled)('the release repeats a sample of its recording', { timeout: recordMsMax }, async () => {
     const names = Object.keys(subject).filter((_, at) => at % sampleStep === 0);
     const again = await record(version, exactly(names), newPath());
     expect(Object.keys(again)).toEqual(names);

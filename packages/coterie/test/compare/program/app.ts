@@ -23,7 +23,7 @@ export interface Usage {
 export type Scenarios = Readonly<Record<string, (app: App) => Usage | Promise<Usage>>>;
 
 /** Sequences of calls without a fault, for the methods, options and refusals that a scenario leaves out. */
-export type Tours = Readonly<Record<string, (a: App, b: App) => Promise<void>>>;
+export type Tours = Readonly<Record<string, (a: App, b: App, leader: Peer) => Promise<void>>>;
 
 export const aborted = (signal: AbortSignal) =>
   new Promise((resolve) => (signal.aborted ? resolve(undefined) : signal.addEventListener('abort', resolve)));

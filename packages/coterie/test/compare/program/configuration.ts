@@ -73,6 +73,24 @@ export const configTours: Tours = {
     await sleep(20_000);
   },
 
+  async 'createConfig: an overdue listener'(a, b) {
+    await publish(b, 0);
+    const client = await namespace(a).client();
+    let used: unknown = 0;
+    let isChained = true;
+    client.on('n', async (n, old) => {
+      // Older values take longer, so calls that overlap end in the wrong order.
+      await sleep(400 / Number(n));
+      isChained &&= old === used;
+      used = n;
+      if (n === 1) await sleep(11_000);
+    });
+    for (const n of [1, 2, 3, 4]) await publish(b, n);
+    await sleep(13_000);
+    a.receive('last value', used);
+    a.receive('each old value was in use', isChained);
+  },
+
   async 'createConfig: releases'(a, b) {
     const cipher = { keyId: 'k', keys: { k: new Uint8Array(32), next: new Uint8Array(32).fill(1) } };
     const own = namespace(a, { cipher });

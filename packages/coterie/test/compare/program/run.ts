@@ -55,13 +55,30 @@ export const faults: Readonly<Record<string, (run: Run) => Promise<void>>> = {
   },
 };
 
-/** Records the layout of the keys that are left, without their numbers and random ids. */
-export async function noteKeys(kv: Peer, recording: Recording): Promise<void> {
+/**
+ * Records the layout of the keys that a member has now, without their numbers and random ids.
+ *
+ * @param except a prefix to leave out
+ */
+export async function noteKeys(kv: Peer, recording: Recording, fact = 'keys left', except?: string): Promise<void> {
   const { entries } = await kv.range({ all: true }, { keysOnly: true, consistency: 'serializable' });
-  const shapes = entries.map(
-    ({ key, lease }) => key.replace(/[\w-]{16,}|[\w-]*\d[\w-]*/g, '#') + (lease ? ' (expires)' : ''),
-  );
-  recording.facts['keys left'] = shapes.sort();
+  const shapes = entries
+    .filter(({ key }) => except === undefined || !key.startsWith(except))
+    .map(({ key, lease }) => key.replace(/[\w-]{16,}|[\w-]*\d[\w-]*/g, '#') + (lease ? ' (expires)' : ''));
+  recording.facts[fact] = shapes.sort();
+}
+
+/** Closes a process that has no callers, and records what would be stored if its oldest hook ended the process. */
+export async function readInHook(run: Run, scenario: Scenarios[string]): Promise<void> {
+  const { a, b, recording } = run;
+  // Without the hooks of `start`, which would give the writes time.
+  a.kv.onClose(() => noteKeys(run.cluster.peers[2], recording, 'keys at the hook'));
+  const usage = await scenario(a);
+  await sleep(100);
+  await scenario(b);
+  await recording.calls('first call of a', () => usage.call('first', 0));
+  await sleep(usage.settleMs ?? 300);
+  await recording.calls('close', () => a.kv.close());
 }
 
 /** One scenario in the processes `a` and `b`. The third member leads the cluster and runs no application. */
