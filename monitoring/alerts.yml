@@ -179,6 +179,19 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: A run of the cron job {{ $labels.cron_job }} in {{ $labels.cluster_id }} has failed.
+      - alert: CoterieCronJobSuspended
+        # A backup from the future silences CoterieBackupOverdue, even if no process schedules backups any more.
+        expr: >-
+          count by (cluster_id, cron_job) (
+            coterie_cron_suspended == 1
+            or label_replace(
+              coterie_backup_last_success_timestamp_seconds - time() > 60, "cron_job", "coterie-backups", "", ""
+            )
+          )
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The cron job {{ $labels.cron_job }} in {{ $labels.cluster_id }} has a record in the future.
       - alert: CoterieConfigStale
         expr: coterie_config_stale == 1
         for: 10m

@@ -135,6 +135,17 @@ test('cron runs are counted by result', async () => {
   expect(await read(peer, 'locks_lost_total')).toBe(0);
 });
 
+test('a cron job is reported while its record is in the future', async () => {
+  const peer = await openSolo();
+  const cron = createCron(peer);
+  await cron.schedule('report', '0 3 * * *', () => undefined);
+  const states = peer.withEncoding<object>({ value: 'json' });
+  await states.update('~recipes/cron/report/state', (state) => ({ ...state, last: Date.now() + 30 * 86_400_000 }));
+  await expect.poll(() => read(peer, 'cron_suspended', { cron_job: 'report' }), patiently).toBe(1);
+  await cron.remove('report');
+  await expect.poll(() => read(peer, 'cron_suspended'), patiently).toBeUndefined();
+});
+
 test('job attempts, failed and lost jobs, and the last counts of a queue are reported', async () => {
   const peer = await openSolo();
   const queue = createQueue<string>(peer.namespace('app/'), { name: 'mail', attempts: 2, backoff: 0 });

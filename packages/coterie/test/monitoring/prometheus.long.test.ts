@@ -189,6 +189,7 @@ const faults: Record<string, Record<string, string>> = {
   JobsFailing: { 'queue_jobs_failed_total{queue="mail"}': '0x55 1x5' },
   QueueBacklogGrowing: { 'queue_jobs{queue="mail",state="waiting"}': '0+5x60' },
   CronRunsFailing: { 'cron_runs_total{cron_job="report",result="error"}': '0x55 1x5' },
+  CronJobSuspended: { 'cron_suspended{cron_job="report"}': '1x60' },
   BackupOverdue: { backup_due_timestamp_seconds: '60x60' },
   ConfigStale: { 'config_stale{config="pay"}': '1x60' },
 };
@@ -251,6 +252,14 @@ const courses: Record<string, readonly Course[]> = {
   'queue_jobs_failed_total{queue="mail"}': failureCourses,
   'cron_runs_total{cron_job="report",result="error"}': failureCourses,
   'cron_runs_total{cron_job="report",result="ok"}': [['appears and rises', '_x50 1+1x10', false]],
+  'cron_suspended{cron_job="report"}': [
+    ['lasts', '_x50 1x10', true],
+    ['ends after two minutes', '_x50 1x2 stale', false],
+  ],
+  backup_last_success_timestamp_seconds: [
+    ['is a month ahead', '2592000x60', true],
+    ['is always a few seconds ahead', '5+60x60', false],
+  ],
   'queue_jobs{queue="mail",state="delayed"}': [['grows', '0+5x60', false]],
   'queue_jobs{queue="mail",state="waiting"}': [
     ['grows unevenly', '50-2x9 100-2x9 150-2x9 200-2x9 250-2x9 300-2x10', true],

@@ -13,10 +13,15 @@ const recipeCloseMs = ttlMs + 3 * requestTimeoutMs;
 /** A run begins 500 ms before 03:00 UTC. */
 const epochMs = Date.UTC(2030, 0, 1, 3) - 500;
 
-export function virtualClock(time: VirtualTime, timers = new Set<unknown>(), minMs = 1): KvClock {
+export function virtualClock(
+  time: VirtualTime,
+  timers = new Set<unknown>(),
+  minMs = 1,
+  wallNow = () => epochMs + time.now,
+): KvClock {
   const clock: KvClock = {
     now: () => time.now,
-    wallNow: () => epochMs + time.now,
+    wallNow,
     setInterval(fn, ms) {
       const timer = { ms };
       const fire = () => {
@@ -42,6 +47,9 @@ export class App {
   readonly errors: CoterieError[] = [];
   /** Whether it has begun to close its recipes or its store. */
   isClosing = false;
+  /** The error of its system clock. */
+  clockOffsetMs = 0;
+  readonly wallNow = () => epochMs + this.time.now + this.clockOffsetMs;
   readonly #stop = new AbortController();
   /** Aborts when the application closes its recipes. */
   readonly signal = this.#stop.signal;
@@ -55,7 +63,7 @@ export class App {
     readonly fail: (problem: unknown) => void,
     closeTimeoutMs = storeCloseMs,
   ) {
-    const clock = virtualClock(time, this.#open.timers);
+    const clock = virtualClock(time, this.#open.timers, 1, this.wallNow);
     const log = (fields: object, message?: string) => void this.logged.push(`${message} ${JSON.stringify(fields)}`);
     this.connection = new FaultyConnection(store, time);
     this.kv = new KvHandle(this.connection.engine, {

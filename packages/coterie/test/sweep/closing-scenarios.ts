@@ -260,8 +260,28 @@ const cronCloses: Scenario = async (run) => {
   const startedMs = run.time.now;
   await job?.close();
   run.check(run.time.now - startedMs <= 1_100, 'a job waits at most a second for the store');
+  run.check(!run.a.logged.join().includes('close() has returned'), 'a close that has waited for the run does not warn');
   return () => undefined;
 };
+
+/** The listener of an event that a run emits is in that run's async context. */
+function runStartsShutdown(restMs: number): Scenario {
+  return async (run) => {
+    let closing: Promise<void> | undefined;
+    const job: coterie.CronJob | undefined = await runners['a cron run'](run, async () => {
+      let isRunning = true;
+      await run.sleep(10);
+      closing = job?.close().then(() => {
+        const hasWarned = run.a.logged.join().includes('close() has returned');
+        run.check(hasWarned === isRunning, 'close() warns exactly if it returns before the run');
+      });
+      await run.sleep(restMs);
+      isRunning = false;
+    });
+    await run.sleep(600 + restMs);
+    return () => closing;
+  };
+}
 
 const runClosesItsJob: Scenario = async (run) => {
   let isRunning = false;
@@ -313,6 +333,8 @@ export const closingScenarios: Scenarios = {
   'onClose: an older hook drains a registration': hookDrains,
   'createCron: a job closes in time': cronCloses,
   'createCron: a run closes its own job': runClosesItsJob,
+  'createCron: a short run starts the shutdown': runStartsShutdown(200),
+  'createCron: a long run starts the shutdown': runStartsShutdown(1_400),
   'onClose: a leader before a hook outlasts slow work after it': outlastsSlowWork('a leader'),
   'onClose: a cron run before a hook outlasts slow work after it': outlastsSlowWork('a cron run'),
   'onClose: a run takes a lock late, beside a job': cleansUp,

@@ -7,6 +7,7 @@ import type { Condition, Fate } from './faulty-engine.js';
 export const faults = [
   ...(['refused', 'unknown', 'late', 'ERR_NO_SPACE', 'ERR_PERMISSION', 'compacted watch', 'lost lease'] as const),
   ...(['outage', 'recipe close', 'store close', 'recipe close in an outage', 'store close in an outage'] as const),
+  ...(['clock ahead', 'clock behind'] as const),
 ];
 export type Fault = (typeof faults)[number];
 
@@ -19,6 +20,8 @@ export type Scenario = (run: Run) => Promise<() => unknown>;
 /** Scenarios by title. A title begins with the exports that it covers. */
 export type Scenarios = Readonly<Record<string, Scenario>>;
 
+/** How far a fault sets the system clock of `a`, until it is corrected. */
+export const clockStepMs = 30 * 86_400_000;
 const convergeMs = 15_000;
 const runMsMax = 120_000;
 
@@ -47,6 +50,10 @@ export class Run {
   /** Whether the fault can cost `a` its leases. For the others, that is a crash. */
   get mayLoseLease(): boolean {
     return /outage|lost lease/.test(this.fault ?? '');
+  }
+
+  get hasClockStep(): boolean {
+    return this.fault?.startsWith('clock') === true;
   }
 
   /** The processes that have not begun to close. */
@@ -137,7 +144,14 @@ export class Run {
       await then?.();
       a.connection.heal();
     };
+    const stepClock = async (ms: number) => {
+      a.clockOffsetMs += ms;
+      await this.sleep(ttlMs);
+      a.clockOffsetMs -= ms;
+    };
     this.#faulting = {
+      'clock ahead': () => stepClock(clockStepMs),
+      'clock behind': () => stepClock(-clockStepMs),
       ERR_NO_SPACE: () => during('ERR_NO_SPACE', ttlMs),
       ERR_PERMISSION: () => during('ERR_PERMISSION', ttlMs),
       'compacted watch': () => during('stalled watches', 300),

@@ -7,6 +7,7 @@ import { ModelEngine } from '@coterie/kv/testing';
 import { createKv } from '@coterie/kv';
 import { createCache, createCron, createRegistry } from '../../src/index.js';
 import { adapterScenarios } from './adapter-scenarios.js';
+import { clockScenarios } from './clock-scenarios.js';
 import { closingScenarios } from './closing-scenarios.js';
 import { holderScenarios } from './holder-scenarios.js';
 import { outcomeScenarios } from './outcome-scenarios.js';
@@ -23,6 +24,7 @@ export const scenarios: Scenarios = {
   ...adapterScenarios,
   ...removalScenarios,
   ...outcomeScenarios,
+  ...clockScenarios,
 };
 
 /** Virtual time would not wait for the libraries that recipes load at their first use. */

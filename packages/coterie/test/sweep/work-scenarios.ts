@@ -1,10 +1,13 @@
 import * as coterie from '../../src/index.js';
 import { session, type App } from './app.js';
+import { clockWarningsOf } from './clock-scenarios.js';
 import { holders } from './holder-scenarios.js';
 import type { Run, Scenario, Scenarios } from './run.js';
 
 /** The body of a handler. It is created before the recipe that calls it. */
 type Body = (run: Run) => (app: App) => Promise<(signal: AbortSignal) => Promise<unknown>>;
+
+const dayMs = 86_400_000;
 
 const plain: Body = (run) => async () => (signal) => run.sleep(200, signal);
 
@@ -63,6 +66,8 @@ function dailyJob(claim: 'before' | 'after', body: Body): Scenario {
     return async () => {
       if (!run.a.isClosing && !run.mayLoseLease) await run.eventually('the run starts in a', () => count.started > 0);
       const job = (await schedule(run.b))!;
+      if (run.fault === 'clock ahead' && Number(job.next()) > run.b.wallNow() + dayMs)
+        return run.eventually('a run of a later day is reported', () => clockWarningsOf(run.b).length > 0);
       await run.eventually('the run is recorded', async () => (await job.history()).length === 1);
       if (claim === 'before')
         run.check(count.started === 1 || (run.mayLoseLease && count.started === 0), `one start, not ${count.started}`);
@@ -166,6 +171,8 @@ export const workScenarios: Scenarios = {
     await run.sleep(700);
     return async () => {
       if (a.isClosing) return;
+      if (run.fault === 'clock ahead' && Number(job!.next()) > a.wallNow() + dayMs)
+        return run.eventually('the suspension is reported', () => clockWarningsOf(a).length > 0);
       const before = started.length;
       await run.eventually('a later run ends', () => started.slice(before).some((id) => ended.includes(id)));
       run.check(a.logged.join().includes('bug in the run'), 'the exception is logged');

@@ -15,6 +15,7 @@ const remedies = {
   CONFIG:
     "A logger and the namespace's instances() get the details. Publish a valid release, or restore the connection",
   BACKUP: 'Check the destination, its credentials, and the free space in TMPDIR',
+  CLOCK: 'Correct the clock',
   FAULT: 'Pass a logger to see every occurrence',
 } as const;
 

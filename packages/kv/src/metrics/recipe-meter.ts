@@ -83,6 +83,8 @@ export class RecipeMeter {
     election: new LockMeter(),
   };
   readonly cronRuns = new NamedMeters();
+  /** One entry per open cron job whose record is in the future. */
+  readonly suspendedCronJobs = new Set<{ readonly name: string }>();
   readonly registryCalls = new NamedMeters();
   readonly queues = new NamedMeters(QueueMeter);
   /** One entry per open configuration client. */

@@ -65,6 +65,7 @@ export const catalog = {
   coterie_locks_lost_total: counter('Locks and leaderships that ended without a release by their holder.'),
   coterie_cron_runs_total: counter('Finished cron runs, by job and result.'),
   coterie_cron_run_duration_seconds: histogram('The duration of cron runs.'),
+  coterie_cron_suspended: gauge('1 while a cron job skips runs, because its record is in the future.'),
   coterie_queue_attempts_total: counter('Finished job attempts, by queue and result.'),
   coterie_queue_attempt_duration_seconds: histogram('The duration of job attempts.'),
   coterie_queue_jobs_failed_total: counter('Jobs that were stored as failed.'),

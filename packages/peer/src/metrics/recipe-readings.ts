@@ -8,6 +8,7 @@ export function recipeReadings(meter: RecipeMeter): Readings {
   const locks = Object.entries(meter.locks);
   const waits: Operations = locks.map(([kind, lock]) => [kind, lock.waits]);
   const runs = [...meter.cronRuns.byName];
+  const suspended = new Set([...meter.suspendedCronJobs].map(({ name }) => name));
   const calls = [...meter.registryCalls.byName];
   const queues = [...meter.queues.byName];
   const attempts: Operations = queues.map(([name, queue]) => [name, queue.attempts]);
@@ -20,6 +21,7 @@ export function recipeReadings(meter: RecipeMeter): Readings {
     // Prometheus reserves the label `job`, and Kubernetes scrape configurations set `service` and `namespace`.
     coterie_cron_runs_total: results('cron_job', runs),
     coterie_cron_run_duration_seconds: durations('cron_job', runs),
+    coterie_cron_suspended: [...suspended].slice(0, metricNamesMax).map((name) => sample(1, { cron_job: name })),
     coterie_queue_attempts_total: results('queue', attempts),
     coterie_queue_attempt_duration_seconds: durations('queue', attempts),
     coterie_queue_jobs_failed_total: queues.map(([queue, { failed }]) => sample(failed, { queue })),

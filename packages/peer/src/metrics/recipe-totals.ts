@@ -8,6 +8,7 @@ export const sendersMax = 4_096;
 /** The gauges that end with their process, and how the values of two processes merge. */
 const liveGauges: Partial<Record<Series['name'], (a: number, b: number) => number>> = {
   coterie_lock_waiters: (a, b) => a + b,
+  coterie_cron_suspended: Math.max,
   coterie_config_version: Math.min,
   coterie_config_stale: Math.max,
 };

@@ -70,6 +70,8 @@ class Machine {
     await Promise.all(this.workers.map((each) => each.report(this.totals)));
     const meters = this.workers.map(({ meter }) => meter);
     this.model.locks.mutex.waiting = meters.reduce((sum, { locks }) => sum + locks.mutex.waiting, 0);
+    this.model.suspendedCronJobs.clear();
+    for (const job of meters.flatMap((meter) => [...meter.suspendedCronJobs])) this.model.suspendedCronJobs.add(job);
     this.model.configClients.clear();
     for (const read of meters.flatMap(({ configClients }) => [...configClients])) this.model.configClients.add(read);
     expect(linesOf(this.totals.read())).toEqual(linesOf(recipeReadings(this.model)));
@@ -108,6 +110,8 @@ class Machine {
       () => (worker.meter.locks.mutex.waiting = n),
       () => worker.meter.configClients.add(() => ({ namespace: 'pay', version: n, stale: n % 2 === 0 })),
       () => worker.meter.configClients.clear(),
+      () => worker.meter.suspendedCronJobs.add({ name: `n${n % 2}` }),
+      () => worker.meter.suspendedCronJobs.clear(),
       () => {
         const first = worker.report(this.totals);
         count(anyCount(random));

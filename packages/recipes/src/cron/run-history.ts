@@ -1,3 +1,4 @@
+import { describeThrown } from '@coterie/errors';
 import type { AnyKv, CallOptions, Compare, Kv } from '@coterie/kv';
 import { isLasting, revisionIsGone } from '../kernel/errors.js';
 import { follow } from '../kernel/follow.js';
@@ -23,6 +24,16 @@ export interface RunRecord extends Omit<EndedRun, 'scheduledAt'> {
 const keptMax = 20;
 /** Errors are truncated, so that a run can be recorded whatever it threw. */
 const errorMax = 1_000;
+
+/** What a run threw. Applications compare an error's text, so it gets neither its code nor its causes. */
+export function errorTextOf(thrown: unknown): string {
+  try {
+    const text = String(thrown);
+    return text.startsWith('[object ') ? describeThrown(thrown) : text;
+  } catch {
+    return describeThrown(thrown);
+  }
+}
 
 /** The latest runs of a job, ordered by due time. */
 export class RunHistory {

@@ -57,6 +57,7 @@ export class ScheduleKeeper {
   #snapshot: JobSnapshot | undefined;
   #deletion: Deletion | undefined;
   #removed = false;
+  #lastMs = 0;
   /** When the state was last seen to change, by the system clock. */
   #stateWallMs = 0;
   /** Since when no participant has had the stored schedule. */
@@ -74,6 +75,11 @@ export class ScheduleKeeper {
     return this.#snapshot;
   }
 
+  /** The time up to which runs count as done. It is known as soon as `begin` has resolved. */
+  get lastMs(): number {
+    return this.#lastMs;
+  }
+
   /**
    * Sets this process's schedule for all.
    * @returns the revision at which it was set
@@ -83,9 +89,10 @@ export class ScheduleKeeper {
     const { kv, place, schedule, wallNow } = this.#parts;
     const stateOf = (value: unknown): JobState | undefined => {
       const state = value as JobState | undefined;
-      if (state !== undefined && sameSchedule(state, schedule))
-        return state.announced === true ? undefined : { ...state, announced: true };
-      return { ...schedule, last: wallNow(), running: state?.running ?? [], announced: true };
+      const isSame = state !== undefined && sameSchedule(state, schedule);
+      this.#lastMs = isSame ? state.last : wallNow();
+      if (isSame) return state.announced === true ? undefined : { ...state, announced: true };
+      return { ...schedule, last: this.#lastMs, running: state?.running ?? [], announced: true };
     };
     await this.#participation.announce(call);
     try {
@@ -111,6 +118,7 @@ export class ScheduleKeeper {
     const { revision, state, participants } = snapshot;
     const before = this.#snapshot?.state;
     this.#snapshot = snapshot;
+    this.#lastMs = state?.value.last ?? 0;
     this.#parts.onChange();
     this.#changed.abort();
     if (state === undefined) {

@@ -23,8 +23,9 @@ import { placeOfJob, type JobPlace } from './job-place.js';
 import { dueOf, type Due, type JobState, type RunningRun } from './job-state.js';
 import type { JobSnapshot } from './job-view.js';
 import { claimRun } from './run-claim.js';
-import type { EndedRun, RunHistory } from './run-history.js';
+import { errorTextOf, type EndedRun, type RunHistory } from './run-history.js';
 import { ScheduleKeeper } from './schedule-keeper.js';
+import { Suspension } from './suspension.js';
 import type { Times } from './times.js';
 
 /** One run of a job, as passed to the job's function. */
@@ -43,7 +44,7 @@ export interface CronRun<T extends AnyKv = Kv> {
 /** This process's participation in a job. */
 export interface CronJob extends Closable {
   readonly name: string;
-  /** Returns the next due time, or `undefined` if there is none or this handle is closed. */
+  /** Returns the next due time that does not count as done, or `undefined` if there is none or this is closed. */
   next(): Date | undefined;
   /**
    * Yields runs as they end from now on, on any peer. Ends when `signal` aborts, or the job or store closes in this
@@ -97,6 +98,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
   readonly #kv: Kv<string, Ticket | JobState>;
   readonly #place: JobPlace;
   readonly #keeper: ScheduleKeeper;
+  readonly #suspension: Suspension;
   readonly #scope = new TaskScope(() => this.#leave());
   readonly #loop: Loop;
   readonly #running = new Map<Holding, Promise<void>>();
@@ -108,6 +110,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     this.#parts = parts;
     this.#kv = parts.kv.withEncoding<Ticket | JobState>({ value: 'json' }).withEncoding({ key: 'utf8' });
     this.#place = placeOfJob(parts.name);
+    this.#suspension = new Suspension(parts);
     // Its series start at zero, so that the first run is an increase.
     meterOf(parts.kv).cronRuns.of(parts.name);
     const { expression, tz, logger, sessions } = parts;
@@ -147,7 +150,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
 
   next(): Date | undefined {
     if (this.#scope.closed) return undefined;
-    const at = this.#parts.times.next(this.#parts.wallNow());
+    const at = this.#parts.times.next(Math.max(this.#parts.wallNow(), this.#keeper.lastMs));
     return at === undefined ? undefined : new Date(at);
   }
 
@@ -164,6 +167,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     await pauseOf(this.#parts.kv);
     const { snapshot } = this.#keeper;
     const nowMs = this.#parts.wallNow();
+    if (!this.#scope.closed) this.#suspension.check(this.#keeper.lastMs, nowMs);
     const action = snapshot && this.#actionOf(snapshot, nowMs);
     if (action !== undefined) await this.#act(action);
     // An action changes the job, or fails because another process did. Either way a new snapshot follows.
@@ -253,7 +257,7 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     } catch (reason) {
       // A run that was stopped because this process is closing is repeated elsewhere, as after a crash.
       if (policy.again && holding.held && (holding.signal.aborted || isClosing(kv))) return holding.close();
-      error = String(reason);
+      error = errorTextOf(reason);
       // A run that obeys its signal at a reload has no bug.
       const isStopped = holding.held && holding.signal.aborted && isAbortOf(holding.signal, reason);
       if (!isStopped) report(this.#parts.logger, this.#place.runs.name, reason, ofHandler);
@@ -306,13 +310,20 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
     void this.#scope.close();
     const stored = Promise.allSettled([...this.#running.values(), this.#looping]);
     const caller = currentRun.value;
+    let isWorking = true;
+    const stopped = this.#stopRuns().then(() => (isWorking = false));
     // A listed run may be awaiting this call, so it gets only the limited wait.
-    if (caller === undefined || !this.#running.has(caller)) await this.#stopRuns();
+    if (caller === undefined || !this.#running.has(caller)) await stopped;
     await within(stored, { timeoutMs: releaseTimeoutMs }, this.#loop.clock).catch(() => undefined);
+    if (!isWorking) return;
+    const message = 'close() has returned while a run is still working, because that run or its listener called it';
+    const remedy = 'To wait for the run, call close() outside it, for example after awaiting events.once()';
+    warn(this.#parts.logger, { job: this.name, remedy }, `${this.#place.runs.name}: ${message}`);
   }
 
   /** Leaves the job, and waits until this process's runs are recorded or handed back. */
   async #leave(): Promise<void> {
+    this.#suspension.end();
     this.#wake?.();
     await Promise.allSettled([this.#stopRuns(), this.#looping]);
     await Promise.allSettled(this.#running.values());

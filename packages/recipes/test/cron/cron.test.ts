@@ -83,7 +83,7 @@ describe('a scheduled job', () => {
 
   test('trap 38: a time of day that is left out, or comes twice, is due once', async () => {
     for (const [day, due] of [
-      [Date.UTC(2026, 2, 28, 12), Date.UTC(2026, 2, 29, 1)],
+      [Date.UTC(2027, 2, 27, 12), Date.UTC(2027, 2, 28, 1)],
       [Date.UTC(2026, 9, 24, 12), Date.UTC(2026, 9, 25, 0, 30)],
     ] as const) {
       const { world, jobs } = await setUp({ tz: 'Europe/Berlin' }, '30 2 * * *', ['a']);
@@ -310,4 +310,19 @@ describe('the coordinator of node-cron', () => {
     await world.pass(2 * minuteMs);
     expect(await world.keys()).toEqual([]);
   });
+});
+
+test.each([
+  ['an error', new TypeError('no disk', { cause: new Error('why') }), /^TypeError: no disk$/],
+  ['a string', 'no disk', /^no disk$/],
+  ['an object with a message', { message: 'no disk' }, /no disk/],
+  ['an object without a prototype', Object.create(null), /./],
+  ['an error without a text', Object.assign(new Error('no disk'), { toString: undefined }), /./],
+])('a run that throws %s is recorded', async (_, thrown: unknown, text) => {
+  const { world, jobs, work } = await setUp({}, '* * * * * *', ['a']);
+  work.run = () => {
+    throw thrown;
+  };
+  await world.pass(1_500);
+  expect(await jobs[0]!.history()).toMatchObject([{ ok: false, error: expect.stringMatching(text) }]);
 });
