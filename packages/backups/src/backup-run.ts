@@ -21,14 +21,22 @@ export interface Run extends BackupPlan {
   readonly step: <T>(what: string, step: (step: Step) => Promise<T>) => Promise<T>;
   /** Reports a failure that does not affect the new backup. */
   readonly cleanupFailed: (error: unknown) => void;
+  /** Warns of a likely mistake in the setup. */
+  readonly advise: (message: string, remedy: string) => void;
 }
 
 /** Resolves when a verified backup is stored. */
 export async function takeBackup(run: Run): Promise<StoredBackup> {
   const { step, destination } = run;
+  // While the destination is down, a retry ends here, before it has read all data.
+  const listed = await step('listing the backups', ({ signal }) => listBackups(destination, signal).catch(noneYet));
+  if (listed.length === 0 && run.status.lastMs !== undefined) {
+    const message = `the earlier backups are missing from ${destination.prefix || 'the destination'}`;
+    run.advise(message, 'Unless you have changed or emptied it, check that it is mounted and shared by all hosts');
+  }
   using file = new TemporaryFile(run.temporaryDisk);
   const nameIn = await step('writing the backup to TMPDIR', (control) => write(run, file, control));
-  const name = await claimName(run, nameIn);
+  const name = await claimName(run, nameIn, listed);
   const backup = { ...parseName(name)!, address: destination.prefix + name };
   // First, because they may have filled the destination.
   await step('deleting unfinished uploads', async ({ signal }) =>
@@ -44,9 +52,8 @@ type NameIn = (branch: number | undefined) => string;
  * The store records each backup before its upload. A later one of the same history at the destination therefore shows
  * that the store was rolled back, whatever the clocks say. It then continues as a branch, which is another history.
  */
-async function claimName({ step, destination, status, record }: Run, nameIn: NameIn): Promise<string> {
+async function claimName({ status, record }: Run, nameIn: NameIn, listed: readonly StoredBackup[]): Promise<string> {
   const { history, revision, wallMs } = parseName(nameIn(status.branch))!;
-  const listed = await step('listing the backups', ({ signal }) => listBackups(destination, signal).catch(noneYet));
   const isRolledBack = listed.some((each) => each.history === history && each.revision > (status.revision ?? 0));
   const branch = isRolledBack ? wallMs : status.branch;
   await record({ revision, branch });

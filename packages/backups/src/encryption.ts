@@ -31,7 +31,7 @@ export async function encrypterOf(recipients: unknown): Promise<Cipher> {
 export async function decrypterOf(argument: string, identities: string): Promise<Cipher> {
   const decrypter = new (await loadAge()).Decrypter();
   try {
-    for (const key of identities.match(/^AGE-SECRET-KEY-\S+/gm) ?? ['']) decrypter.addIdentity(key);
+    for (const key of identities.match(/(?<=^[ \t]*)AGE-SECRET-KEY-\S+/gm) ?? ['']) decrypter.addIdentity(key);
   } catch {
     throw invalid(argument, 'must be a file with age private keys, as age-keygen writes it');
   }

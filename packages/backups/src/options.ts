@@ -5,7 +5,7 @@ import { checkObject, optionsOf } from '@coterie/recipes/runtime';
 import { wallNow } from '@coterie/system';
 import type { Retention } from './catalog.js';
 import type { BackupDestination, Destination } from './destinations/destination.js';
-import { openDestination } from './destinations/open-destination.js';
+import { looksMistyped, openDestination } from './destinations/open-destination.js';
 import { encrypterOf, type Cipher } from './encryption.js';
 
 /** Options of {@link scheduleBackups}. Give all processes the same ones. */
@@ -28,6 +28,7 @@ export interface ScheduleBackupsOptions {
 /** Checked options. */
 export interface BackupPlan {
   readonly destination: Destination;
+  readonly looksMistyped: boolean;
   readonly schedule: string;
   /** The first scheduled time after the given one. */
   readonly next: (afterMs: number) => number | undefined;
@@ -50,6 +51,7 @@ export async function planBackups(opts: ScheduleBackupsOptions): Promise<BackupP
     keep: retentionOf(keep),
     encrypt: encryptTo === undefined ? undefined : await encrypterOf(encryptTo),
     destination: await openDestination('to', to, s3),
+    looksMistyped: looksMistyped(to),
   };
 }
 

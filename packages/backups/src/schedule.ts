@@ -18,6 +18,7 @@ import { Backoff, inRootContext, SystemClock, systemRandom, wallNow } from '@cot
 import { prune, takeBackup, type Run } from './backup-run.js';
 import type { StoredBackup } from './catalog.js';
 import { diskQueue } from './disk-queue.js';
+import { LastBackup } from './last-backup.js';
 import { planBackups, type BackupPlan, type ScheduleBackupsOptions } from './options.js';
 import { Watchdog } from './watchdog.js';
 
@@ -94,6 +95,10 @@ class Schedule implements Backups {
   }
 
   async start(): Promise<this> {
+    if (this.#plan.looksMistyped) {
+      const message = "the backups' destination has quotes, trailing white space, a variable or s3//, taken literally";
+      this.#advise(message, 'Write it as s3://BUCKET/FOLDER, or as the full path');
+    }
     // A host may boot before the others. If this failed then, its process would exit, and take its vote with it.
     const loop = { clock: systemClock, signal: this.#scope.signal, logger: undefined, what: 'scheduling the backups' };
     await retry({ ...loop, isFatal: (error) => !isOutage(error) }, () => this.#recordDueTime());
@@ -148,18 +153,33 @@ class Schedule implements Backups {
     }
   }
 
-  /** Takes over a run that keeps failing, perhaps on one host alone, or that cron dropped with an older schedule. */
+  /**
+   * Takes over a run that keeps failing, perhaps on one host alone, or that cron dropped with an older schedule, or
+   * skips after a wrong clock. Unlike an application's job, a backup does no harm if it is repeated.
+   */
   async #standBy(): Promise<void> {
     const { signal } = this.#scope;
+    const last = new LastBackup(this.#plan.next, this.#clock);
     const isNeeded = (status: BackupStatus): boolean =>
-      isOverdue(status) && wallNow() - (status.failedMs ?? status.dueMs!) > standInMs;
+      (this.#isSuspended() && last.isOutdated(status) && !isRecent(status.failedMs ?? 0)) ||
+      (isOverdue(status) && !isRecent(status.failedMs ?? status.dueMs!));
+    let checkedMs = wallNow();
     for (;;) {
-      await sleep(standInMs + systemRandom.nextInt(standInMs), this.#clock, signal);
+      const untilDueMs = Math.max(1, (this.#plan.next(checkedMs) ?? Infinity) - wallNow());
+      await sleep(Math.min(untilDueMs, standInMs + systemRandom.nextInt(standInMs)), this.#clock, signal);
+      checkedMs = wallNow();
       // A hot reload closes only the job.
       if (signal.aborted || this.#job?.next() === undefined) break;
-      if (isNeeded(await this.#status().catch(() => ({})))) await this.#tryIf(isNeeded, signal);
+      if (!(await this.#status().then(isNeeded, () => false))) continue;
+      // A due time from a wrong clock would hide the failure from the alert.
+      if (!(await this.#tryIf(isNeeded, signal))) await this.#recordDueTime().catch(() => undefined);
     }
     this.#scope.detach();
+  }
+
+  /** Whether cron skips the next scheduled time, because its record is in the future. */
+  #isSuspended(): boolean {
+    return (this.#job?.next()?.getTime() ?? 0) > (this.#plan.next(wallNow()) ?? Infinity);
   }
 
   async #status(): Promise<BackupStatus> {
@@ -208,6 +228,7 @@ class Schedule implements Backups {
       record: (fields) => fenced.update(backupStatusKey, (status) => ({ ...status, ...fields }), { signal }),
       step: (what, step) => this.#watchdog.run(what, signal, step),
       cleanupFailed: (error) => this.#warn('old files remain at the destination of the backups', error, signal),
+      advise: (message, remedy) => this.#advise(message, remedy),
     };
     const backup = await takeBackup(run).catch(async (error: unknown) => {
       await run.record({ failedMs: wallNow() }).catch(() => undefined);
@@ -218,10 +239,17 @@ class Schedule implements Backups {
     return backup;
   }
 
+  #advise(message: string, remedy: string): void {
+    loggerOf(this.#peer)?.warn({ warning: 'BACKUP', remedy }, message);
+  }
+
   #warn(message: string, error: unknown, signal: AbortSignal): void {
     if (signal.aborted || hasCode(error, 'ERR_CLOSED')) return;
     loggerOf(this.#peer)?.warn({ warning: 'BACKUP', error: String(error) }, message);
   }
 }
+
+/** A time far in the future comes from a wrong clock, and must not delay a retry. */
+const isRecent = (wallMs: number): boolean => Math.abs(wallNow() - wallMs) <= standInMs;
 
 const isOverdue = (status: BackupStatus | undefined): boolean => (status?.dueMs ?? Infinity) <= wallNow();

@@ -17,6 +17,10 @@ export class ManualClock {
     this.#timers.delete(timer as never);
   }
 
+  hasTimerOf(msMin: number): boolean {
+    return [...this.#timers].some(({ ms }) => ms >= msMin);
+  }
+
   advance(ms: number): void {
     this.#nowMs += ms;
     for (const timer of [...this.#timers])

@@ -2,19 +2,19 @@ import { placeOfJob } from '@coterie/recipes/layout';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { openPeer, openSharedPeer, type Peer } from 'coterie';
-import { scheduleBackups, type BackupDestination } from 'coterie/backups';
+import { scheduleBackups } from 'coterie/backups';
 import { createConsole } from 'coterie/console';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { Readable, type Writable } from 'node:stream';
-import { buffer } from 'node:stream/consumers';
+import type { Writable } from 'node:stream';
 import { inspect } from 'node:util';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { Visitor } from '../../console/test/served-console.js';
 import { planBackups, startBackups, Watchdog } from '../src/parts.js';
 import { rarely } from './faulty-world.mjs';
+import { inMemory } from './in-memory.js';
 import { ManualClock } from './manual-clock.js';
 
 const fresh = temporaryPaths();
@@ -22,20 +22,6 @@ const member = { name: 'a', cluster: { id: 'shop', solo: true } } as const;
 const eventually = { timeout: 30_000, interval: 10 };
 const statusKey = '~recipes/backups/status';
 const forever = (): Promise<never> => new Promise(() => undefined);
-
-function inMemory(beforePut: () => unknown = () => undefined): BackupDestination & { files: Map<string, Buffer> } {
-  const files = new Map<string, Buffer>();
-  return {
-    files,
-    async put(name, data) {
-      await beforePut();
-      files.set(name, await buffer(data));
-    },
-    get: async (name) => Readable.from([files.get(name)]),
-    list: async () => files.keys(),
-    delete: async (name) => files.delete(name),
-  };
-}
 
 async function gauge(peer: Pick<Peer, 'metrics'>, name: string): Promise<number | undefined> {
   const [sample] = (await peer.metrics()).metrics[`coterie_backup_${name}_timestamp_seconds`]!.samples;

@@ -22,3 +22,9 @@ export async function openDestination(argument: string, to: unknown, s3?: object
   if (typeof to === 'string' && !/^\s|^$|^~|^[\w+.@-]{2,}:|:\/\/|\0/.test(to)) return directoryDestination(to);
   throw invalid(argument, 'must be s3://BUCKET/FOLDER without credentials, or the path of a directory without ~');
 }
+
+/** Whether a valid address has what only a shell would remove or expand, or lacks the colon of `s3://`. */
+export function looksMistyped(to: unknown): boolean {
+  // A hidden Windows share ends with $, and a name may contain an apostrophe.
+  return typeof to === 'string' && /^["']|["'\s]$|\$[{(a-z_]|%[a-z_]{3,}%|^s3\/\//i.test(to);
+}

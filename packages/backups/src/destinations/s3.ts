@@ -1,4 +1,4 @@
-import type { CompletedPart, S3Client } from '@aws-sdk/client-s3';
+import type { CompletedPart, PutObjectCommand, S3Client, UploadPartCommand } from '@aws-sdk/client-s3';
 import { timeoutSignal } from '@coterie/system';
 import { createHash } from 'node:crypto';
 import type { Readable } from 'node:stream';
@@ -57,7 +57,7 @@ async function upload(
   const parts = partsOf(data, Math.max(partBytesMin, Math.ceil(bytes / partsMax)));
   if (bytes <= partBytesMin) {
     for await (const only of parts)
-      await client.send(new sdk.PutObjectCommand({ ...object, ...only }), { abortSignal });
+      await client.send(withOnlyMd5(new sdk.PutObjectCommand({ ...object, ...only })), { abortSignal });
     return;
   }
   const { UploadId } = await client.send(new sdk.CreateMultipartUploadCommand(object), { abortSignal });
@@ -66,7 +66,8 @@ async function upload(
     const Parts: CompletedPart[] = [];
     for await (const part of parts) {
       const PartNumber = Parts.length + 1;
-      const sent = await client.send(new sdk.UploadPartCommand({ ...target, ...part, PartNumber }), { abortSignal });
+      const command = withOnlyMd5(new sdk.UploadPartCommand({ ...target, ...part, PartNumber }));
+      const sent = await client.send(command, { abortSignal });
       Parts.push({ PartNumber, ETag: sent.ETag });
     }
     const complete = new sdk.CompleteMultipartUploadCommand({ ...target, MultipartUpload: { Parts } });
@@ -76,6 +77,22 @@ async function upload(
     await client.send(abort, { abortSignal: timeoutSignal(abortMs) }).catch(() => undefined);
     throw error;
   }
+}
+
+/**
+ * By default an application's client adds a CRC32, and Cloudflare R2 is reported to refuse two checksums. The SDK has
+ * no option for one command, so its headers are removed after it has added them, and before it signs the request.
+ */
+function withOnlyMd5<C extends PutObjectCommand | UploadPartCommand>(command: C): C {
+  (command as PutObjectCommand).middlewareStack.add(
+    (next) => (args) => {
+      const { headers } = args.request as { headers: Record<string, string> };
+      for (const name of Object.keys(headers)) if (/^x-amz-(sdk-)?checksum-/.test(name)) delete headers[name];
+      return next(args);
+    },
+    { step: 'build', priority: 'low' },
+  );
+  return command;
 }
 
 /** Buffers, because the SDK cannot resend a stream. Each is valid until the next. The last follows the data's end. */
