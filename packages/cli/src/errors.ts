@@ -37,17 +37,23 @@ const remedies: Partial<Record<ErrorCode, string>> = {
   ERR_LOCK_LOST: 'check what the command did before you run it again',
 };
 
+function remedyOf({ code, message }: CoterieError): string | undefined {
+  if (code === 'ERR_NO_LEADER' && message.includes('the shared peer of'))
+    return 'check that the application is running';
+  // The limit on a stall is fixed.
+  if (code === 'ERR_TIMEOUT' && message.includes('made no progress')) return 'check the storage and its connection';
+  return remedies[code];
+}
+
 /** Prints one line with the error code and a remedy. @returns the exit code */
 export function report(error: unknown, command: string | undefined): number {
   if (!(error instanceof CoterieError))
     return fail(error instanceof Error ? error.message : String(error), exitCodes.unavailable);
   const unknown = error.outcome === 'unknown';
   const help = `see 'coterie help${command === undefined ? '' : ` ${command}`}'`;
-  const unhosted = error.code === 'ERR_NO_LEADER' && error.message.includes('the shared peer of');
-  const known = unhosted ? 'check that the application is running' : remedies[error.code];
   const remedy = unknown
     ? 'the write may have been applied: check before you retry'
-    : (known ?? (error.code === 'ERR_INVALID_ARGUMENT' ? help : 'see docs/errors.md'));
+    : (remedyOf(error) ?? (error.code === 'ERR_INVALID_ARGUMENT' ? help : 'see docs/errors.md'));
   printError(`${error.code}: ${error.message.replace(/[.\s]+$/, '')}; ${remedy}`);
   return unknown ? exitCodes.unavailable : (exitCodeOfError[error.code] ?? exitCodes.unavailable);
 }

@@ -2,8 +2,11 @@ import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { generateIdentity, identityToRecipient } from 'age-encryption';
 import { openPeer } from 'coterie';
 import { scheduleBackups, type StoredBackup } from 'coterie/backups';
+import { once } from 'node:events';
 import fs from 'node:fs';
-import { expect, test } from 'vitest';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { expect, onTestFinished, test } from 'vitest';
 import { run, type Ended } from './command.js';
 
 const fresh = temporaryPaths();
@@ -64,7 +67,7 @@ test('older backups of a history do not raise the jump above that of a later res
 test('an encrypted backup needs its identity, which no message quotes', async () => {
   const [identity, to, file] = [await generateIdentity(), fresh(), fresh()];
   const { address } = await backUp(fresh(), to, [await identityToRecipient(identity)]);
-  const verify = (keys: string): Promise<Ended> => {
+  const verify = (keys: string | Buffer): Promise<Ended> => {
     fs.writeFileSync(file, keys);
     return coterie('verify', '--latest', to, '--identity', file);
   };
@@ -75,8 +78,37 @@ test('an encrypted backup needs its identity, which no message quotes', async ()
     expect(ended.err.toUpperCase()).not.toContain(identity.slice(20));
   }
   expect((await verify(`# two keys\r\n${await generateIdentity()}\r\n${identity}\r\n`)).out).toContain('is intact');
+  const utf16 = (): Buffer => Buffer.from(`\ufeff${identity}\r\n`, 'utf16le');
+  for (const keys of [`\ufeff${identity}`, `# key\n \t${identity}`, utf16(), utf16().swap16()])
+    expect((await verify(keys)).out).toContain('is intact');
+  expect(await verify(`# ${identity}`)).toEqual(failed(2, '--identity must be'));
   fs.truncateSync(address, 200_000);
   expect(await verify(identity)).toEqual(failed(1, 'ERR_CORRUPT'));
+});
+
+test.each([false, true])('a cut download is not reported as a damaged backup (encrypted: %s)', async (isEncrypted) => {
+  const identity = await generateIdentity();
+  const file = fresh();
+  fs.writeFileSync(file, identity);
+  const encryptTo = isEncrypted ? [await identityToRecipient(identity)] : undefined;
+  const { name, address } = await backUp(fresh(), fresh(), encryptTo);
+  const server = createServer((request, response) => {
+    if (!request.url!.includes(name)) response.end(`<List><Contents><Key>${name}</Key></Contents></List>`);
+    else response.write(fs.readFileSync(address).subarray(0, 200_000), () => response.socket!.end());
+  }).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  const variables = {
+    AWS_ENDPOINT_URL: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    AWS_EC2_METADATA_DISABLED: 'true',
+    AWS_REGION: 'auto',
+    AWS_ACCESS_KEY_ID: 'a',
+    AWS_SECRET_ACCESS_KEY: 'b',
+  };
+  for (const command of [['verify'], ['restore', '--data-dir', fresh()]])
+    expect(await run(variables, [...command, '--latest', 's3://bucket', '--identity', file])).toEqual(
+      failed(4, 'ERR_STORAGE'),
+    );
 });
 
 test.each([

@@ -1,6 +1,7 @@
 import { decrypterOf, type Cipher } from '@coterie/backups/parts';
 import { CoterieError, invalid } from '@coterie/errors';
 import { readAll } from '@coterie/mvcc';
+import { encodingOf } from '@coterie/system';
 import { open, readFile } from 'node:fs/promises';
 import type { Request } from '../command.js';
 import { exitCodes, printError } from '../errors.js';
@@ -11,7 +12,7 @@ import { openAddress, openLatest, type Source } from './stored-backups.js';
 /**
  * Runs a command on the decrypted bytes of the backup that its arguments select.
  *
- * @returns the exit code, which is 1 for a damaged backup or an unusable directory
+ * @returns the exit code, which is 1 for a damaged backup or an unusable directory, and 4 if reading broke off
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
 export async function withBackup(
@@ -35,7 +36,9 @@ export async function withBackup(
     await chunks.return();
     if (!(error instanceof CoterieError) || error.code === 'ERR_INVALID_ARGUMENT') throw error;
     printError(signal.aborted ? `${label} was interrupted.` : `${error.code}: ${error.message}`);
-    return signal.aborted ? interruption.exitCode : exitCodes.failure;
+    if (signal.aborted) return interruption.exitCode;
+    const isUnread = error.code === 'ERR_TIMEOUT' || (stream.errored !== null && error.cause === stream.errored);
+    return isUnread ? exitCodes.unavailable : exitCodes.failure;
   } finally {
     stream.destroy();
   }
@@ -43,10 +46,10 @@ export async function withBackup(
 
 /** The error omits the path, which may be the key itself. */
 async function readIdentity(path: string): Promise<Cipher> {
-  const text = await readFile(path, 'utf8').catch((error: unknown) => {
+  const bytes = await readFile(path).catch((error: unknown) => {
     throw invalid('--identity', `must be a readable file (${String((error as NodeJS.ErrnoException).code)})`);
   });
-  return decrypterOf('--identity', text);
+  return decrypterOf('--identity', new TextDecoder(encodingOf(bytes)).decode(bytes));
 }
 
 async function openFile(path: string): Promise<Source> {

@@ -41,6 +41,12 @@ const sections: Readonly<Record<string, Keys>> = {
 };
 const listenKeys = keys(['host', 'port', 'tls', 'origins']);
 
+/** What an empty value costs. It is not refused, because members already run with such files. */
+const losses = new Map([
+  ['backup-to', 'no backups are taken'],
+  ['backup-encrypt-to', 'backups are not encrypted'],
+]);
+
 /**
  * Reads a JSON or YAML file. A key is a flag's name, as `dataDir` or as `data-dir`.
  *
@@ -56,6 +62,7 @@ export async function readConfigFile(argument: string, path: string, warn: (mess
       const name = settingOf(key, known, origin);
       if (value === null || value === '') {
         if (needsValue(name, items)) throw invalid(origin, 'has no value');
+        if (losses.has(name)) warn(`${origin} has no value: unless a flag or variable sets it, ${losses.get(name)}`);
       } else if (name === 'listen' && isPlainObject(value)) {
         const { host = '127.0.0.1', port, ...rest } = value;
         visit(rest, listenKeys, `${key}.`);
