@@ -29,7 +29,10 @@ export class Suspension {
   /** @param lastMs the time up to which runs count as done */
   check(lastMs: number, nowMs: number): void {
     const { name, times, logger } = this.#parts;
-    if (lastMs <= nowMs || lastMs < (times.next(nowMs) ?? Infinity)) return this.end();
+    if (lastMs <= nowMs || lastMs < (times.next(nowMs) ?? Infinity)) {
+      this.end();
+      return;
+    }
     if (lastMs - nowMs <= skewMsMax || this.#suspended.has(this.#parts)) return;
     this.#suspended.add(this.#parts);
     const message =
