@@ -52,7 +52,7 @@ export interface DataDirPorts {
 export function diskPorts(dir: string, checkpointBytes: number | undefined, memoryBytes?: number): DataDirPorts {
   const guard = new DirectoryGuard();
   const guarded = (stores: OrderedStores): OrderedStores => ({
-    open: async (...args) => guard.checked(stores).open(...args),
+    open: async (at, bufferBytes) => guard.checked(stores).open(at, bufferBytes, () => guard.checked(undefined)),
     destroy: async (...args) => guard.checked(stores).destroy(...args),
   });
   return {

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { systemClock } from '@coterie/kv';
 import { classicOrderedStores, closeQuietly, type OrderedStore } from '@coterie/store';
-import { pause, retryWhileBusy } from '@coterie/system';
+import { pause, retryWhileBusy, sameFile } from '@coterie/system';
 import { holdFile } from './held-file.js';
 import { isRunning, ownHolder, readHolder } from './lock-holder.js';
 
@@ -115,16 +115,18 @@ async function takeLocks(
   const released = path.join(real, releasedHolderName);
   const leftByRelease = fs.statSync(released, { throwIfNoEntry: false })?.isFile() === true;
   const left = leftByRelease || fs.existsSync(file);
+  let isOwnFile = (): boolean => true;
   // Runs before the locks are released, because afterwards the file may belong to the next holder.
   held.push(() =>
     retryWhileBusy(async () => {
-      // The directory was replaced, and has another holder.
-      if ((readHolder(file)?.pid ?? process.pid) !== process.pid) return;
+      // The directory was replaced, or its lock was and has another holder.
+      if (!isOwnFile() || (readHolder(file)?.pid ?? process.pid) !== process.pid) return;
       if (left && keepsMark()) fs.truncateSync(file);
       else fs.rmSync(file, { force: true });
     }),
   );
   await retryWhileBusy(async () => fs.writeFileSync(file, JSON.stringify(ownHolder(real))));
+  isOwnFile = sameFile(file);
   if (leftByRelease) fs.rmSync(released, { force: true });
   return left;
 }

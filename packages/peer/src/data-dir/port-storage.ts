@@ -125,5 +125,6 @@ export function sharedPorts(
   checkpointBytes: number | undefined,
   memoryBytes?: number,
 ): DataDirPorts & { anchor: TimeAnchor } {
-  return { ...diskPorts(dir, checkpointBytes, memoryBytes), anchor: new TimeAnchor(dir) };
+  const ports = diskPorts(dir, checkpointBytes, memoryBytes);
+  return { ...ports, anchor: new TimeAnchor(ports.dir, () => ports.guard?.checked(undefined)) };
 }

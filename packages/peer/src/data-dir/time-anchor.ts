@@ -45,10 +45,13 @@ function sameBoot(a: Anchor, b: Anchor): boolean {
  */
 export class TimeAnchor {
   readonly #path: string;
+  readonly #checkInPlace: () => void;
   readonly #bootId = readBootId();
   #written: Anchor | undefined;
 
-  constructor(dir: string) {
+  /** @param checkInPlace throws if the directory was deleted or replaced */
+  constructor(dir: string, checkInPlace: () => void) {
+    this.#checkInPlace = checkInPlace;
     this.#path = `${dir}/ANCHOR`;
   }
 
@@ -87,6 +90,7 @@ export class TimeAnchor {
   #write(owner: string, logTimeMs: number): void {
     try {
       this.#written = this.#now(owner, logTimeMs);
+      this.#checkInPlace();
       fs.writeFileSync(this.#path, JSON.stringify(this.#written), { mode: 0o600 });
     } catch {
       // A full disk leaves the file empty.

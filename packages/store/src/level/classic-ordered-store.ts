@@ -59,7 +59,8 @@ export const classicOrderedStores: OrderedStores = {
 
 function storesThatRead(bytesMax: number): OrderedStores {
   return {
-    open: (directory, bufferBytes = writeBufferBytes) => openClassicOrderedStore(directory, bytesMax, bufferBytes),
+    open: (directory, bufferBytes = writeBufferBytes, checkInPlace = () => undefined) =>
+      openClassicOrderedStore(directory, bytesMax, bufferBytes, checkInPlace),
     destroy: (directory, optional) =>
       retryWhileBusy(
         () => rm(directory, { recursive: true, force: true }),
@@ -82,6 +83,7 @@ async function openClassicOrderedStore(
   directory: string,
   bytesMax: number,
   bufferBytes: number,
+  checkInPlace: () => void,
 ): Promise<OrderedStore> {
   let version: CheckedFiles | undefined;
   try {
@@ -94,7 +96,7 @@ async function openClassicOrderedStore(
   // Only tables that are not mapped into memory use the block cache.
   const sizes = { writeBufferSize: bufferBytes, cacheSize: Math.floor(bufferBytes * (2 / 3)) };
   const options = { keyEncoding: 'utf8', valueEncoding: 'view', ...sizes, compression: false };
-  const level = await openLevel(() => new ClassicLevel(directory, options), directory, version).catch(
+  const level = await openLevel(() => new ClassicLevel(directory, options), directory, version, checkInPlace).catch(
     (error: unknown) => {
       throw levelError('cannot open the store', error, directory);
     },
@@ -110,7 +112,7 @@ async function openClassicOrderedStore(
     } finally {
       await parent?.close();
     }
-    return new ClassicOrderedStore(level, directoryHandle, directory, version);
+    return new ClassicOrderedStore(level, directoryHandle, directory, version, checkInPlace);
   } catch (error) {
     await directoryHandle?.close();
     await level.close();
@@ -202,7 +204,7 @@ class ClassicOrderedStore implements OrderedStore {
   readonly #level: Level;
   readonly #directoryHandle: FileHandle | undefined;
   readonly #directory: string;
-  readonly #fence = new SnapshotFence();
+  readonly #fence: SnapshotFence;
   readonly #snapshots = new Set<OrderedSnapshot>();
   readonly #tables: LevelTables;
   readonly #reopening: LevelReopening;
@@ -215,13 +217,15 @@ class ClassicOrderedStore implements OrderedStore {
     directoryHandle: FileHandle | undefined,
     directory: string,
     opened: LevelVersion | undefined,
+    checkInPlace: () => void,
   ) {
     this.#level = level;
+    this.#fence = new SnapshotFence(checkInPlace);
     this.#directoryHandle = directoryHandle;
     this.#directory = directory;
     this.#tables = new LevelTables(level, this.#fence, directory, opened);
     this.#reopening = new LevelReopening(level, this.#fence, directory, async (files) => {
-      await openLevel(() => level, directory, files);
+      await openLevel(() => level, directory, files, checkInPlace);
       await syncFile(directoryHandle);
     });
   }

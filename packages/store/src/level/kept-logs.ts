@@ -25,10 +25,16 @@ export function pendingLogs({ name, names, logs, hasWrites }: CheckedFiles): rea
  *
  * @returns a function that removes all kept logs, outdated ones included
  */
-export async function keepLogs(directory: string, logs: readonly string[], files: CheckedFiles): Promise<() => void> {
+export async function keepLogs(
+  directory: string,
+  logs: readonly string[],
+  files: CheckedFiles,
+  checkInPlace: () => void,
+): Promise<() => void> {
   const kept = files.names.filter((name) => name.startsWith('kept-'));
   for (const log of logs.toReversed()) {
     const name = `kept-${files.nextFile}-${numberOf(log)}`;
+    checkInPlace();
     await link(`${directory}/${log}`, `${directory}/${name}`).catch(async (error: unknown) => {
       if (systemErrorCode(error) === 'EEXIST') return;
       // Not every file system has hard links.

@@ -54,6 +54,7 @@ export class LevelReopening {
     await this.#fence.writing(async () => {
       // Opening then has next to no log to replay, which keeps the pause short.
       await this.#level.compactRange('\0', '\0');
+      this.#fence.checkInPlace();
       // A flush hides its failure. A write reports one of the table, which closing would forget. If only the new log
       // could not be created, LevelDB records no error and keeps the old log, which is checked and replayed.
       await this.#level.del(Buffer.of(0xff), { keyEncoding: 'buffer', sync: true }).catch((error: unknown) => {
@@ -71,6 +72,7 @@ export class LevelReopening {
       // LevelDB still serves reads, so it stays open until reopening is likely to succeed.
       if (!nodeBackgroundFiles.mayOpen!(spareDescriptors)) throw error;
       await this.#pauseAndReopen();
+      this.#fence.checkInPlace();
       await write();
     });
   }
@@ -93,6 +95,8 @@ export class LevelReopening {
       this.steps++;
       await this.#open(version);
     } catch (error) {
+      // The files of another directory must not be reported as damage to this one.
+      this.#fence.checkInPlace();
       throw error instanceof CoterieError ? error : levelError('cannot reopen the store', error, this.#directory);
     }
   }

@@ -19,21 +19,31 @@ const batchHeadBytes = 12;
  * from taking one exclusively. Elsewhere, LevelDB may find no file descriptor, and the logs are kept and replayed.
  *
  * @param handle called only once the logs are held, because a new handle opens itself
+ * @param checkInPlace see `OrderedStores.open`
  */
-export async function openLevel(handle: () => Level, directory: string, files?: CheckedFiles): Promise<Level> {
+export async function openLevel(
+  handle: () => Level,
+  directory: string,
+  files: CheckedFiles | undefined,
+  checkInPlace: () => void,
+): Promise<Level> {
   const pending = files === undefined ? [] : pendingLogs(files);
   const [names, logs] = [[...pending, ...(files?.logs ?? [])], [] as FileHandle[]];
   try {
+    checkInPlace();
     if (files?.repeatedAt !== undefined) await truncate(`${directory}/${files.name}`, files.repeatedAt);
     for (const name of names) logs.push(await retryWhileBusy(() => open(`${directory}/${name}`, 'r')));
     const maySkip = files !== undefined && process.platform !== 'win32';
     // A kept log that lost its end in a power failure would be replayed over the table that has all of it.
     if (maySkip) await Promise.all(logs.map(syncFile));
-    const discard = maySkip ? await keepLogs(directory, names, files) : undefined;
+    const discard = maySkip ? await keepLogs(directory, names, files, checkInPlace) : undefined;
+    checkInPlace();
     const level = handle();
     await retryWhileBusy(() => level.open(), isOpenBlocked, openWaitMs);
     try {
+      checkInPlace();
       if (pending.length > 0 || (maySkip && !wereRead(directory, names))) await replay(level, logs);
+      checkInPlace();
       discard?.();
     } catch (error) {
       await level.close();

@@ -56,8 +56,13 @@ export class Reclaimer {
   async #save(): Promise<void> {
     const text = this.plan.encode();
     if (this.#saved === undefined || text === this.#saved) return;
-    this.#saved = text;
-    await writeFile(this.#path, text).catch(() => (this.#saved = ''));
+    try {
+      this.#fence.checkInPlace();
+      this.#saved = text;
+      await writeFile(this.#path, text);
+    } catch {
+      this.#saved = '';
+    }
   }
 
   async #run(hasSpace: Garbage['hasSpace']): Promise<void> {

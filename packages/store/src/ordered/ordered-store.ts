@@ -129,9 +129,10 @@ export interface OrderedStores {
   /**
    * Opens or creates the store in a directory.
    *
+   * @param checkInPlace throws if the path no longer leads to this store. Called before each step that may change files
    * @throws CoterieError ERR_DATA_DIR_IN_USE, ERR_CORRUPT, ERR_STORAGE
    */
-  open(directory: string, writeBufferBytes?: number): Promise<OrderedStore>;
+  open(directory: string, writeBufferBytes?: number, checkInPlace?: () => void): Promise<OrderedStore>;
   /** A variant that checks more before opening, for a directory that was not closed cleanly. */
   readonly afterCrash?: OrderedStores;
   /**

@@ -22,6 +22,12 @@ export class SnapshotFence {
   #explicit = 0;
   #readsEnded: (() => void) | undefined;
 
+  /**
+   * @param checkInPlace throws if the store's directory was deleted or replaced. Any write can make LevelDB create and
+   *   remove files by path, while it records them in its open MANIFEST. That would damage both directories.
+   */
+  constructor(readonly checkInPlace: () => void = () => undefined) {}
+
   /** Registers the snapshot of one read, before it is taken. @returns to be called once, after its release */
   read(): () => void {
     const takenAt = this.#completedWrites;
@@ -53,10 +59,12 @@ export class SnapshotFence {
     this.#advance();
   }
 
-  /** As {@link write}, for a write that returns a promise. */
+  /** As {@link write}, for a write that returns a promise. It fails if the directory is gone when it is due. */
   writing(run: () => Promise<void>): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.write((finished) => void Promise.resolve().then(run).finally(finished).then(resolve, reject));
+      this.write((finished) => {
+        Promise.resolve().then(this.checkInPlace).then(run).finally(finished).then(resolve, reject);
+      });
     });
   }
 
@@ -66,9 +74,9 @@ export class SnapshotFence {
     this.#readsEnded = undefined;
   }
 
-  /** Resolves when the writes that were given so far are done. */
+  /** Resolves when the writes that were given so far are done, even if the directory is gone. */
   async idle(): Promise<void> {
-    if (this.#writing || this.#queued.length > 0) await this.writing(() => Promise.resolve());
+    if (this.#writing || this.#queued.length > 0) await this.writing(() => Promise.resolve()).catch(() => undefined);
   }
 
   #advance(): void {

@@ -19,7 +19,6 @@ export class DirectoryGuard {
   readonly background: BackgroundFiles = {
     ...nodeBackgroundFiles,
     open: (path, mode, done) => this.#orFail(done)?.open(path, mode, done),
-    // A checkpoint writes its history first, so this stops it before LevelDB creates files.
     write: (file, bytes, at, done) => this.#orFail(done)?.write(file, bytes, at, done),
     rename: (from, to, done) => this.#orFail(done)?.rename(from, to, done),
     unlink: (path, done) => this.#orFail(done)?.unlink(path, done),
