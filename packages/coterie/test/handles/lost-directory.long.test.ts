@@ -1,11 +1,32 @@
 import fs from 'node:fs';
 import { restoreStore } from '@coterie/mvcc';
 import { filesBelow } from '@coterie/test-support/archive';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { openStateMachine } from '../../src/state-machine.js';
 import { Site } from './handles.js';
 
 const gone = /was deleted or replaced/;
+
+// A step of the system clock makes a shared peer write its file ANCHOR.
+const clock = vi.hoisted(() => ({ aheadMs: 0 }));
+vi.mock(import('@coterie/system'), async (original) => {
+  const system = await original();
+  return { ...system, wallNow: () => system.wallNow() + clock.aheadMs };
+});
+
+/** A state machine that takes a snapshot after every second command. `put` returns the number of commands so far. */
+async function openCounter(site: Site, dataDir: string) {
+  const { name, listen } = site.options(0);
+  let count = 0;
+  const member = await openStateMachine({
+    ...{ name, dataDir, listen: listen as never, cluster: { id: 'lost', peers: site.peers } },
+    limits: { snapshotEntries: 2 },
+    apply: () => ++count,
+    snapshot: () => String(count),
+    restore: (snapshot) => void (count = Number(snapshot.toString())),
+  });
+  return site.keep({ put: (command: string) => member.propose(command), close: () => member.close() });
+}
 
 // Windows does not move a directory that has open files.
 describe.skipIf(process.platform === 'win32')('a directory that is lost while it is open', () => {
@@ -42,12 +63,57 @@ describe.skipIf(process.platform === 'win32')('a directory that is lost while it
 
   test('by a state machine fails its next command', async () => {
     await using site = await Site.of(1);
-    const { name, dataDir, listen } = site.options(0);
-    const machine = { apply: () => 1, snapshot: () => '', restore: () => undefined };
-    const cluster = { id: 'lost', peers: site.peers };
-    const member = site.keep(await openStateMachine({ name, dataDir, listen: listen as never, cluster, ...machine }));
-    await member.propose('first');
+    const { dataDir } = site.options(0);
+    const member = await openCounter(site, dataDir);
+    await member.put('first');
     fs.rmSync(dataDir, { recursive: true, maxRetries: 5 });
-    await expect(member.propose('second')).rejects.toThrow(gone);
+    await expect(member.put('second')).rejects.toThrow(gone);
+  });
+
+  test.each([1, 2, 3, 4])('by a state machine after %i commands keeps both directories intact', async (commands) => {
+    await using site = await Site.of(1);
+    const { dataDir } = site.options(0);
+    const member = await openCounter(site, dataDir);
+    for (let n = 0; n < commands; n++) await member.put('add');
+    fs.renameSync(dataDir, `${site.dir}/moved`);
+    fs.mkdirSync(dataDir);
+    fs.copyFileSync(`${site.dir}/moved/HOLDER`, `${dataDir}/HOLDER`);
+    await member.close();
+    expect(fs.readdirSync(dataDir)).toEqual(['HOLDER']);
+    expect(await (await openCounter(site, `${site.dir}/moved`)).put('add')).toBe(commands + 1);
+  });
+
+  test("by a shared peer does not get that peer's log time", async () => {
+    await using site = await Site.of(1);
+    const { dataDir } = site.options(0);
+    const { peer } = await site.open('shared host', { logger: false });
+    await peer!.put('k', 'v');
+    expect(fs.readdirSync(dataDir)).toContain('ANCHOR');
+    fs.renameSync(dataDir, `${site.dir}/moved`);
+    fs.mkdirSync(dataDir);
+    clock.aheadMs = 60_000;
+    await expect(peer!.put('lost', 'v').finally(() => (clock.aheadMs = 0))).rejects.toThrow(gone);
+    expect(fs.readdirSync(dataDir)).not.toContain('ANCHOR');
+  });
+});
+
+describe.each(['store', 'peer', 'thread', 'shared host', 'state machine'] as const)('a %s behind a link', (kind) => {
+  test.each(['current', 'current/not/created/yet'])('keeps %s when the link is switched', async (given) => {
+    await using site = await Site.of(1);
+    const open = (dataDir: string) =>
+      kind === 'state machine' ? openCounter(site, dataDir) : site.open(kind, { logger: false, dataDir });
+    for (const release of ['old', 'new']) fs.mkdirSync(`${site.dir}/${release}`);
+    fs.symlinkSync(`${site.dir}/old`, `${site.dir}/current`, 'junction');
+    const handle = await open(`${site.dir}/${given}`);
+    await handle.put('before', 'v');
+    fs.unlinkSync(`${site.dir}/current`);
+    await handle.put('between', 'v');
+    fs.symlinkSync(`${site.dir}/new`, `${site.dir}/current`, 'junction');
+    await handle.put('after', 'v');
+    await handle.close();
+    expect(fs.readdirSync(`${site.dir}/new`)).toEqual([]);
+    const again = await open(`${site.dir}/${given.replace('current', 'old')}`);
+    if ('range' in again) expect((await again.range({ gte: 'a' })).entries).toHaveLength(3);
+    else expect(await again.put('fourth')).toBe(4);
   });
 });

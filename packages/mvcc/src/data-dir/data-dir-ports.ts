@@ -1,4 +1,5 @@
 import { CoterieError } from '@coterie/errors';
+import fs from 'node:fs';
 import path from 'node:path';
 import {
   type BackgroundFiles,
@@ -56,7 +57,7 @@ export function diskPorts(dir: string, checkpointBytes: number | undefined, memo
     destroy: async (...args) => guard.checked(stores).destroy(...args),
   });
   return {
-    dir: absolute(dir),
+    dir: withoutLinks(absolute(dir)),
     guard,
     files: guard.files,
     background: guard.background,
@@ -90,6 +91,18 @@ function absolute(dir: string): string {
     return process.platform === 'win32' ? windowsPath(dir) : path.resolve(dir);
   } catch (error) {
     throw storageError(`${dir} is relative to a working directory that no longer exists`, error);
+  }
+}
+
+/** Resolved once, so that a deploy may switch a link on the way while the directory is open. */
+function withoutLinks(dir: string): string {
+  try {
+    // As the lock does. The native variant would also replace a mapped drive on Windows, and fails on some volumes.
+    return fs.realpathSync(dir);
+  } catch {
+    // It is not created yet, or opening it will report the error.
+    const parent = path.dirname(dir);
+    return parent === dir ? dir : path.join(withoutLinks(parent), path.basename(dir));
   }
 }
 

@@ -72,7 +72,8 @@ export async function startEngine(prepared: PreparedPeer, storage: PeerStorage):
     cluster.solo === true ? undefined : (options.transport ?? wsTransport(options, clients, logger, discovery));
   const clock = options.clock ?? ownClock;
   const { electionTimeoutMs } = limits.node;
-  const meter = new EngineMeter({ clock, logger, electionTimeoutMs, dataDir: options.dataDir, transport });
+  const dataDir = options.dataDir === undefined ? undefined : storage.path;
+  const meter = new EngineMeter({ clock, logger, electionTimeoutMs, dataDir, transport });
   const engine = new PeerEngine({
     name,
     clusterId: cluster.id,
