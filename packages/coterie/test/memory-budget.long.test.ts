@@ -2,6 +2,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { PastReads } from '../../store/src/read/past-reads.js';
 import { openPeer, openSharedPeer, type Kv, type Peer } from '../src/index.js';
 import { openStore } from '../src/mvcc.js';
 import { RaftCore } from '../src/raft.js';
@@ -69,6 +70,36 @@ test.each(Object.entries(peers))('a %s sizes its parts by the budget, and report
   expect(used['leveldb']).toBeLessThan(14 * MiB);
   expect([used['history'], used['ttl_keys'], kind === 'peer in memory' || used['leveldb']]).not.toContain(0);
   expect(await gauges(peer, 'memory_budget_bytes')).toEqual({ all: 64 * MiB });
+});
+
+/** Deletes keys whose names take 10 MB in the history's indexes. @returns the revision that still has them */
+async function deleteLongKeys(kv: Kv): Promise<number> {
+  const keys = Array.from({ length: 2_500 }, (_, n) => `gone/${n}`.padEnd(4_000));
+  await Promise.all(keys.map((key) => kv.put(key, '')));
+  const { revision } = await kv.put('mark', '');
+  await Promise.all(keys.map((key) => kv.delete(key)));
+  // Only history files count against the limit, so checkpoints must follow.
+  await write(kv, 25);
+  return revision;
+}
+
+describe.each([
+  ['may exceed their share of the default budget', undefined],
+  ['stay within an explicit budget', 64 * MiB],
+])('in a small container, the indexes for earlier revisions %s', (_, memoryBytes) => {
+  test.each(Object.entries(openers))('of a %s', async (__, open) => {
+    inContainer(512 * MiB);
+    const views = vi.spyOn(PastReads.prototype, 'view');
+    await using kv = await open({ memoryBytes });
+    await kv.range({ prefix: 'gone/' }, { revision: await deleteLongKeys(kv), limit: 10 });
+    // A store has no metrics.
+    const used =
+      'metrics' in kv
+        ? (await gauges(kv, 'memory_used_bytes'))['history']
+        : (views.mock.contexts[0] as PastReads).bytes;
+    if (memoryBytes === undefined) expect(used).toBeGreaterThan(10_000_000);
+    else expect(used).toBeLessThan(10_000_000);
+  });
 });
 
 // Only a follower whose apply lags reaches this limit. The core's own tests cover what happens then.

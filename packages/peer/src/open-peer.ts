@@ -71,7 +71,7 @@ export async function openPeerHandle(
 async function openHere(prepared: PreparedPeer, held: DataDirPorts['lock']): Promise<RunningEngine> {
   const { options, limits, logger } = prepared;
   const { checkpointBytes, memory } = limits;
-  const ports = held && { ...sharedPorts(options.dataDir!, checkpointBytes, memory.memoryBytes), lock: held };
+  const ports = held && { ...sharedPorts(options.dataDir!, checkpointBytes, memory), lock: held };
   const open = await (ports === undefined ? startHere(prepared) : startEngine(prepared, new PortStorage(ports)));
   if (held !== undefined) await serveLocally(open.engine, options, logger);
   return { ...open, gateway: new PeerGatewayEngine(open.engine), status: open.engine.status };
@@ -79,9 +79,8 @@ async function openHere(prepared: PreparedPeer, held: DataDirPorts['lock']): Pro
 
 function startHere(prepared: PreparedPeer): Promise<OpenEngine> {
   const { dataDir } = prepared.options;
-  const [{ checkpointBytes }, { memoryBytes }] = [prepared.limits, prepared.limits.memory];
-  const storage =
-    dataDir === undefined ? memoryStorage(memoryBytes) : diskStorage(dataDir, checkpointBytes, memoryBytes);
+  const { checkpointBytes, memory } = prepared.limits;
+  const storage = dataDir === undefined ? memoryStorage(memory) : diskStorage(dataDir, checkpointBytes, memory);
   return startEngine(prepared, storage);
 }
 

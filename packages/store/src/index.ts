@@ -16,7 +16,7 @@ export { classicOrderedStores, preloadLevel } from './level/classic-ordered-stor
 export { completion } from './completion.js';
 export type { ContentHash } from './read/content-hash.js';
 export { ContentSum } from './memory/content-sum.js';
-export { memoryShares, resolveMemoryBytes, type MemorySizes, type MemoryUse } from './memory-budget.js';
+export { memoryShares, resolveMemory, resolveMemoryBytes, type MemorySizes, type MemoryUse } from './memory-budget.js';
 export { ByteQueue } from './history/byte-queue.js';
 export { ChangeAssembler } from './history/change-assembler.js';
 export { ListedRun } from './history/change-run.js';

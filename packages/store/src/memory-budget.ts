@@ -10,9 +10,14 @@ const usedBytesMax = 4096 * MiB;
 /** With smaller tables, LevelDB rewrites its first level too often. */
 const writeBufferBytesMin = 4 * MiB;
 
+/** The share of `undoBytes` for the history's indexes. The rest caches replaced records. */
+export const indexShare = 3 / 4;
+
 /** A member's budget, and the container's limit or the machine's memory. */
 export interface MemorySizes {
   readonly memoryBytes: number;
+  /** @see StoreLimits.indexBytes */
+  readonly indexBytes?: number;
   readonly limitBytes: number;
 }
 
@@ -63,4 +68,13 @@ export function resolveMemoryBytes(given: unknown, limitBytes: number): number {
   if (given === undefined) return Math.min(full, Math.max(min, Math.floor(limitBytes / 8)));
   if (typeof given === 'number' && given >= min && given <= Number.MAX_SAFE_INTEGER) return Math.floor(given);
   throw invalid('memoryBytes', `must be a number of bytes, at least ${min} (${min / MiB} MiB)`);
+}
+
+/**
+ * As {@link resolveMemoryBytes}. Only an explicit budget shrinks the history's indexes: the history is as long in a
+ * small container, and without them each page of an earlier revision reads whole files. They are built on demand.
+ */
+export function resolveMemory(given: unknown, limitBytes: number): MemorySizes {
+  const sizes = { memoryBytes: resolveMemoryBytes(given, limitBytes), limitBytes };
+  return given === undefined ? { ...sizes, indexBytes: memoryShares(budgetBytes.full).undoBytes * indexShare } : sizes;
 }

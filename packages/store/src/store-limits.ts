@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { budgetBytes, memoryShares } from './memory-budget.js';
+import { budgetBytes, indexShare, memoryShares } from './memory-budget.js';
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
@@ -47,6 +47,8 @@ export interface StoreLimits {
   readonly viewBytes: number;
   /** Bytes of indexes and cached records for reads of earlier revisions. Beyond it they are slower. */
   readonly undoBytes: number;
+  /** Replaces the indexes' three quarters of `undoBytes`. */
+  readonly indexBytes?: number;
   /** Reads that wait for the disk; default 100,000, beyond it ERR_OVERLOADED. */
   readonly pendingReads: number;
 }
@@ -67,7 +69,9 @@ const fixedDefaults = {
 export function resolveStoreLimits(given: Partial<StoreLimits> = {}): StoreLimits {
   const { memoryBytes = budgetBytes.full, checkpointBytes, cacheBytes } = given;
   const checkpointBytesMax = memoryShares(budgetBytes.full, checkpointBytes).checkpointBytes;
-  const limits = { ...fixedDefaults, ...memoryShares(memoryBytes), memoryBytes, checkpointBytesMax };
+  const shares = memoryShares(memoryBytes);
+  const indexBytes = Math.ceil((given.undoBytes ?? shares.undoBytes) * indexShare);
+  const limits = { ...fixedDefaults, ...shares, memoryBytes, checkpointBytesMax, indexBytes };
   if (cacheBytes !== undefined) limits.scannedBytes = cacheBytes / 4;
   for (const name of Object.keys(limits) as (keyof StoreLimits)[]) {
     const value = given[name];

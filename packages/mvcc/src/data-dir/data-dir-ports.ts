@@ -14,9 +14,10 @@ import {
 import { systemScheduler } from '@coterie/kv';
 import {
   classicOrderedStores,
+  type MemorySizes,
   ModelOrderedStores,
   type OrderedStores,
-  resolveMemoryBytes,
+  resolveMemory,
   type StoreLimits,
 } from '@coterie/store';
 import { memoryLimitBytes } from '@coterie/system';
@@ -48,9 +49,13 @@ export interface DataDirPorts {
 /**
  * A directory on a real disk.
  * @param checkpointBytes default: the store's own
- * @param memoryBytes default: as for the option
+ * @param memory the option `memoryBytes`, or the sizes that were derived from it
  */
-export function diskPorts(dir: string, checkpointBytes: number | undefined, memoryBytes?: number): DataDirPorts {
+export function diskPorts(
+  dir: string,
+  checkpointBytes: number | undefined,
+  memory?: number | MemorySizes,
+): DataDirPorts {
   const guard = new DirectoryGuard();
   const guarded = (stores: OrderedStores): OrderedStores => ({
     open: async (at, bufferBytes) => guard.checked(stores).open(at, bufferBytes, () => guard.checked(undefined)),
@@ -66,7 +71,7 @@ export function diskPorts(dir: string, checkpointBytes: number | undefined, memo
     defer: (fn) => systemScheduler.defer(fn),
     lock: { check: checkUnlocked, take: lockDataDir, untilLeft: (dir) => untilLeft(dir) },
     storeLimits: {
-      memoryBytes: resolveMemoryBytes(memoryBytes, memoryLimitBytes()),
+      ...(typeof memory === 'object' ? memory : resolveMemory(memory, memoryLimitBytes())),
       ...(checkpointBytes === undefined ? {} : { checkpointBytes }),
     },
   };

@@ -18,7 +18,7 @@ import type { Durability } from './local-log.js';
 import { resolveStoreLimits } from './local-limits.js';
 import { LocalStore, type KvStore } from './local-store.js';
 import { StoreEngine } from './store-engine.js';
-import { resolveMemoryBytes } from '@coterie/store';
+import { resolveMemory } from '@coterie/store';
 import { inRootContext, memoryLimitBytes, SystemClock, systemRandom, systemWall } from '@coterie/system';
 
 /** Options of {@link openStore}. `undefined` selects the default. */
@@ -98,17 +98,16 @@ export interface OpenStoreEngine {
 export async function openStoreEngine(options: OpenStoreOptions = {}): Promise<OpenStoreEngine> {
   checkOptions(options);
   const limits = resolveStoreLimits(options.limits);
-  const limitBytes = memoryLimitBytes();
-  const memoryBytes = resolveMemoryBytes(options.memoryBytes, limitBytes);
+  const memory = resolveMemory(options.memoryBytes, memoryLimitBytes());
   const ports =
     options.dir === undefined
-      ? { ...memoryPorts(), storeLimits: { memoryBytes } }
-      : diskPorts(options.dir, limits.checkpointBytes, memoryBytes);
+      ? { ...memoryPorts(), storeLimits: memory }
+      : diskPorts(options.dir, limits.checkpointBytes, memory);
   const ownClock = new SystemClock();
   const logger = loggerFor(options.logger);
   const engine = await StoreEngine.open({
     dir: new DataDir(ports),
-    memory: { memoryBytes, limitBytes },
+    memory,
     clock: options.clock ?? ownClock,
     wall: systemWall,
     turns: systemScheduler,

@@ -1,5 +1,5 @@
 import { DataDir, diskPorts, memoryPorts, type Condemned, type DataDirPorts, type TimeNote } from '@coterie/mvcc';
-import type { Store, StoreBuilder } from '@coterie/store';
+import type { MemorySizes, Store, StoreBuilder } from '@coterie/store';
 import { logMetadata, logName, parseIdentity, type Identity } from './identity.js';
 import type { MemberLog, PeerStorage } from './storage.js';
 import { TimeAnchor } from './time-anchor.js';
@@ -110,21 +110,21 @@ export class PortStorage implements PeerStorage {
 }
 
 /** A data directory on a real disk. @param checkpointBytes default: the store's own */
-export function diskStorage(dataDir: string, checkpointBytes?: number, memoryBytes?: number): PeerStorage {
-  return new PortStorage(diskPorts(dataDir, checkpointBytes, memoryBytes));
+export function diskStorage(dataDir: string, checkpointBytes?: number, memory?: MemorySizes): PeerStorage {
+  return new PortStorage(diskPorts(dataDir, checkpointBytes, memory));
 }
 
 /** A data directory in memory. A restart is then equivalent to a wiped disk. */
-export function memoryStorage(memoryBytes?: number): PeerStorage {
-  return new PortStorage({ ...memoryPorts(), storeLimits: memoryBytes === undefined ? {} : { memoryBytes } }, true);
+export function memoryStorage(memory?: MemorySizes): PeerStorage {
+  return new PortStorage({ ...memoryPorts(), storeLimits: memory ?? {} }, true);
 }
 
 /** The disk of a shared peer. */
 export function sharedPorts(
   dir: string,
   checkpointBytes: number | undefined,
-  memoryBytes?: number,
+  memory?: MemorySizes,
 ): DataDirPorts & { anchor: TimeAnchor } {
-  const ports = diskPorts(dir, checkpointBytes, memoryBytes);
+  const ports = diskPorts(dir, checkpointBytes, memory);
   return { ...ports, anchor: new TimeAnchor(ports.dir, () => ports.guard?.checked(undefined)) };
 }

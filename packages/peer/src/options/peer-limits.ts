@@ -2,7 +2,7 @@ import { CoterieError, invalid } from '@coterie/errors';
 import { defaultKvLimits, resolveKvLimits, type KvLimits } from '@coterie/kv';
 import { historyLimitsOf, type HistoryLimits } from '@coterie/mvcc';
 import { completeNodeOptions, type CoreConfig, type NodeOptions } from '@coterie/raft';
-import { memoryShares, type MemorySizes, resolveMemoryBytes } from '@coterie/store';
+import { memoryShares, type MemorySizes, resolveMemory } from '@coterie/store';
 import { memoryLimitBytes } from '@coterie/system';
 import type { PeerOptions } from './peer-options.js';
 import { checkBoolean } from './value-checks.js';
@@ -65,8 +65,8 @@ export function resolvePeerLimits(
   }
   const chosen = (names: readonly string[]): Record<string, number> =>
     Object.fromEntries(names.flatMap((name) => (limits[name] === undefined ? [] : [[name, limits[name]]])));
-  const [{ checkpointBytes }, limitBytes] = [limits, memoryLimitBytes()];
-  const memoryBytes = resolveMemoryBytes(choices.memoryBytes, limitBytes);
+  const { checkpointBytes } = limits;
+  const memory = resolveMemory(choices.memoryBytes, memoryLimitBytes());
   return {
     node: completeNodeOptions({
       ...Object.fromEntries(choiceNames.map((name) => [name, choices[name]])),
@@ -80,8 +80,8 @@ export function resolvePeerLimits(
       bytesPerSecond: limits['scrubBytesPerSecond'] ?? defaultScrubOptions.bytesPerSecond,
     },
     checkpointBytes,
-    memory: { memoryBytes, limitBytes },
-    core: { maxUnappliedBytes: memoryShares(memoryBytes, checkpointBytes).unappliedBytes },
+    memory,
+    core: { maxUnappliedBytes: memoryShares(memory.memoryBytes, checkpointBytes).unappliedBytes },
   };
 }
 

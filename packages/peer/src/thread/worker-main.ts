@@ -108,9 +108,9 @@ class EngineWorker implements WorkerControl {
 
   /** The application's thread has checked the directory's lock. It also holds and releases it. */
   #storage(dataDir: string | undefined, { shared, limits }: EngineSetup): PeerStorage {
-    if (dataDir === undefined) return memoryStorage(limits.memory.memoryBytes);
+    if (dataDir === undefined) return memoryStorage(limits.memory);
     const take = async () => ({ afterCrash: await this.#host.lock(null, {}), release: async () => undefined });
-    const ports = (shared ? sharedPorts : diskPorts)(dataDir, limits.checkpointBytes, limits.memory.memoryBytes);
+    const ports = (shared ? sharedPorts : diskPorts)(dataDir, limits.checkpointBytes, limits.memory);
     return new PortStorage({ ...ports, lock: { check: () => undefined, take } });
   }
 

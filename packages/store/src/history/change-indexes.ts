@@ -47,11 +47,11 @@ export class ChangeIndexes {
   /** Files are indexed one at a time, which bounds the memory and the work per event-loop iteration. */
   #queue: Promise<void> = Promise.resolve();
 
-  constructor(sources: IndexSources, bytesMax: number, defer: Defer) {
+  constructor(sources: IndexSources, bytesMax: number, readBytesMax: number, defer: Defer) {
     this.#sources = sources;
     this.#bytesMax = bytesMax;
     this.#defer = defer;
-    this.#frameReads = new ByteQueue(bytesMax / 3);
+    this.#frameReads = new ByteQueue(readBytesMax);
   }
 
   get bytes(): number {

@@ -6,6 +6,7 @@ import { partitionPoint } from '../history/change-run.js';
 import type { Layers } from '../memory/layers.js';
 import type { RecentChanges } from '../memory/recent-changes.js';
 import { RecordCache } from '../memory/record-cache.js';
+import { indexShare } from '../memory-budget.js';
 import { OpenList } from '../open-list.js';
 import { compactedError } from '../store-errors.js';
 import type { StoreLimits } from '../store-limits.js';
@@ -22,9 +23,6 @@ export interface PastSources extends IndexSources {
   readonly views: Views;
 }
 
-/** The share of `undoBytes` that caches replaced records. The indexes get the rest. */
-const cacheShare = 1 / 4;
-
 /** Opens reads of earlier revisions, and keeps the history that they need until they end. */
 export class PastReads {
   readonly #sources: PastSources;
@@ -40,8 +38,9 @@ export class PastReads {
     this.#sources = sources;
     this.#limits = limits;
     this.#defer = defer;
-    this.#indexes = new ChangeIndexes(sources, limits.undoBytes * (1 - cacheShare), defer);
-    this.#cache = new RecordCache(limits.undoBytes * cacheShare);
+    const recordBytes = limits.undoBytes * (1 - indexShare);
+    this.#indexes = new ChangeIndexes(sources, limits.indexBytes!, recordBytes, defer);
+    this.#cache = new RecordCache(recordBytes);
   }
 
   get bytes(): number {
