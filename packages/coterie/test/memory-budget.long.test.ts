@@ -1,8 +1,8 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import { DataDir } from '@coterie/mvcc';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
-import { PastReads } from '../../store/src/read/past-reads.js';
 import { openPeer, openSharedPeer, type Kv, type Peer } from '../src/index.js';
 import { openStore } from '../src/mvcc.js';
 import { RaftCore } from '../src/raft.js';
@@ -89,14 +89,14 @@ describe.each([
 ])('in a small container, the indexes for earlier revisions %s', (_, memoryBytes) => {
   test.each(Object.entries(openers))('of a %s', async (__, open) => {
     inContainer(512 * MiB);
-    const views = vi.spyOn(PastReads.prototype, 'view');
+    const opened = vi.spyOn(DataDir.prototype, 'openStore');
     await using kv = await open({ memoryBytes });
     await kv.range({ prefix: 'gone/' }, { revision: await deleteLongKeys(kv), limit: 10 });
     // A store has no metrics.
     const used =
       'metrics' in kv
         ? (await gauges(kv, 'memory_used_bytes'))['history']
-        : (views.mock.contexts[0] as PastReads).bytes;
+        : (await opened.mock.results[0]!.value).memoryUse().history;
     if (memoryBytes === undefined) expect(used).toBeGreaterThan(10_000_000);
     else expect(used).toBeLessThan(10_000_000);
   });

@@ -5,6 +5,7 @@ import { createRequire, syncBuiltinESMExports } from 'node:module';
 
 const require = createRequire(new URL('../../../store/package.json', import.meta.url));
 const { ClassicLevel } = require('classic-level');
+// @ts-expect-error -- this file has no declarations
 const { ChainedBatch } = require('classic-level/chained-batch.js');
 
 const quietPollsMax = 3_000;
