@@ -8,6 +8,7 @@ import { rollup } from 'rollup';
 import { dts } from 'rollup-plugin-dts';
 import { consolePage } from './console-page.mjs';
 import { filledIn, generate, root } from './generate.mjs';
+import { licenseComments } from './licenses.mjs';
 
 /**
  * @typedef {object} Order
@@ -98,7 +99,7 @@ const engineImports = () => ({
  * from the working directory, so the program gets a `require` that starts at the bundle instead.
  */
 const engineText = filledIn(engineTextFile, 'engineText', async () => {
-  const [{ code }] = await generate(
+  const [chunk] = await generate(
     {
       input: path.join(root, 'packages/peer/build/engine-worker.js'),
       platform: 'node',
@@ -109,11 +110,8 @@ const engineText = filledIn(engineTextFile, 'engineText', async () => {
     // Names stay, for stack traces.
     { ...oneScript, dynamicImportInCjs: false, minify: { mangle: false } },
   );
-  const licenses = engineLibraries.map(
-    (name) => `/* ${name}\n${fs.readFileSync(path.join(root, 'node_modules', name, 'LICENSE'), 'utf8')}*/\n`,
-  );
   const ownRequire = "require('node:module').createRequire(require('node:worker_threads').workerData)";
-  return `${licenses.join('')}(function (require) {${code}\n})(${ownRequire});`;
+  return `${licenseComments(chunk)}(function (require) {${chunk.code}\n})(${ownRequire});`;
 });
 
 /**

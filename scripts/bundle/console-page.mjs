@@ -5,10 +5,10 @@ import { createRequire, isBuiltin } from 'node:module';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { filledIn, generate } from './generate.mjs';
+import { licenseComments } from './licenses.mjs';
 
 const folder = fileURLToPath(new URL('../../packages/console', import.meta.url));
 const assetsModule = path.join(folder, 'build', 'http', 'assets.js');
-const libraries = ['preact', 'uplot'];
 
 /** @param {string[]} parts */
 const readText = (...parts) => fs.readFileSync(path.join(...parts), 'utf8');
@@ -37,14 +37,7 @@ async function formatsFile() {
     ],
   };
   const output = await generate(input, { format: 'esm', minify: true, codeSplitting: false });
-  const searched = createRequire(path.join(recipes, 'package.json')).resolve.paths('yaml') ?? [];
-  const licenses = ['yaml', 'dotenv', 'properties-file'].map((name) => {
-    const modules = searched.find((each) => fs.existsSync(path.join(each, name))) ?? '';
-    return `/*! ${name}\n${readText(modules, name, 'LICENSE')}*/\n`;
-  });
-  // This package has no license file.
-  licenses.push('/*! @humanwhocodes/momoa, by Nicholas C. Zakas: https://www.apache.org/licenses/LICENSE-2.0 */\n');
-  return licenses.join('') + output[0].code;
+  return licenseComments(output[0]) + output[0].code;
 }
 
 /** The files of the page, by name. @returns {Promise<Record<string, string>>} */
@@ -54,12 +47,11 @@ async function pageFiles() {
     { input: path.join(ui, 'main.tsx'), platform: 'browser', tsconfig: path.join(ui, 'tsconfig.json') },
     { format: 'esm', minify: true },
   );
-  const licenses = libraries.map((name) => `/*! ${name}\n${readText(libraryFolder(name), 'LICENSE')}*/\n`);
   const styles = ['base', 'layout', 'views'].map((name) => readText(ui, 'styles', `${name}.css`));
   return {
     'index.html': readText(ui, 'index.html'),
     'console.svg': readText(ui, 'console.svg'),
-    'console.js': licenses.join('') + output[0].code,
+    'console.js': licenseComments(output[0]) + output[0].code,
     'console-formats.js': await formatsFile(),
     'console.css': [readText(libraryFolder('uplot'), 'dist', 'uPlot.min.css'), ...styles].join('\n'),
   };

@@ -34,7 +34,7 @@ function install(folder, package_, release) {
 
 /** An installed package has the license, and the target of each link in its pages. @param {string} dir */
 function checkPages(dir) {
-  assert.equal(read(dir, 'LICENSE'), read(root, 'LICENSE'));
+  for (const file of ['LICENSE', 'NOTICE']) assert.equal(read(dir, file), read(root, file));
   const files = filesIn(dir).filter((file) => !file.startsWith('node_modules'));
   for (const page of files.filter((file) => file.endsWith('.md')))
     for (const link of read(dir, page).match(/(?<=\]\()[^):#\s]+(?=[)#])/g) ?? [])

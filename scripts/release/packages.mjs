@@ -32,6 +32,7 @@ export function releasePackages(destination, wanted = standAlonePackages()) {
       const { files } = JSON.parse(fs.readFileSync(path.join(dir, 'package.json'), 'utf8'));
       for (const file of [...files, 'LICENSE'])
         fs.cpSync(path.join(dir, file), path.join(to, file), { recursive: true });
+      fs.cpSync(path.join(root, 'NOTICE'), path.join(to, 'NOTICE'));
       stagePages(dir, to);
       // Private, because file dependencies do not work from a registry.
       const manifest = { ...publishedManifest(dir), private: true };

@@ -2,6 +2,7 @@ import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import path from 'node:path';
 import { Folder, root } from '../install/folder.mjs';
+import { noticeFaults } from './notices.mjs';
 
 /** What only a checkout can use. `private` keeps a checkout from being published. */
 const checkoutOnly = [
@@ -64,6 +65,8 @@ export function releaseTarball(destination) {
     );
     for (const file of files) fs.cpSync(path.join(root, file), path.join(stage.path, file));
     for (const file of files) if (file.endsWith('.md')) stage.write(file, publishedPage(stage.path, file));
+    const faults = noticeFaults(stage.path);
+    if (faults.length > 0) throw new Error(faults.join('\n'));
     stage.write('package.json', `${JSON.stringify(publishedManifest(root), null, 2)}\n`);
     return path.join(destination, pack('--pack-destination', destination).filename);
   } finally {
