@@ -1,5 +1,7 @@
 // The quorum commands: what index a configuration has committed, and how it has voted.
-import { jointVote, majorityIndex, majorityVote } from '../build/core/quorum.js';
+import { defaultCoreConfig } from '../build/core/config.js';
+import { Members } from '../build/core/members.js';
+import { emptyConf } from '../build/core/membership.js';
 import { valuesOf } from './data-driven.mjs';
 
 /** @typedef {import('./data-driven.mjs').Stanza} Stanza */
@@ -48,18 +50,24 @@ function chart(ids, known) {
   return [`${' '.repeat(size)}    idx`, ...lines, ''].join('\n');
 }
 
-/** @param {number[]} voters @param {Map<number, number>} known */
-function committed(voters, known) {
-  return majorityIndex(
-    voters.map((id) => known.get(id) ?? 0),
-    voters.length,
-  );
-}
-
-/** @param {number[]} voters @param {Map<number, string>} votes */
-function verdict(voters, votes) {
-  const count = (/** @type {string} */ vote) => voters.filter((id) => votes.get(id) === vote).length;
-  return majorityVote(count('y'), count('n'), voters.length);
+/**
+ * Asks a configuration with these two voter sets, in both orders.
+ *
+ * @template T
+ * @param {number[]} one
+ * @param {number[]} other
+ * @param {(members: Members) => T} question
+ */
+function ask(one, other, question) {
+  /** @type {(voters: number[], votersOutgoing: number[]) => T} */
+  const answerOf = (voters, votersOutgoing) => {
+    const members = new Members(defaultCoreConfig);
+    members.switchTo({ ...emptyConf, voters, votersOutgoing }, 1);
+    return question(members);
+  };
+  const answer = answerOf(one, other);
+  if (answer !== answerOf(other, one)) throw new Error('the halves of a joint configuration are not equal');
+  return answer;
 }
 
 /** @param {Stanza} stanza @returns {string} */
@@ -67,14 +75,16 @@ function run(stanza) {
   const { incoming, outgoing, joint, ids } = readConfiguration(stanza);
   if (stanza.command === 'vote') {
     const votes = assign(ids, valuesOf(stanza, 'votes') ?? []);
-    const both = [jointVote, (/** @type {any} */ a, /** @type {any} */ b) => jointVote(b, a)].map((combine) =>
-      combine(verdict(incoming, votes), verdict(outgoing, votes)),
-    );
-    if (both[0] !== both[1]) throw new Error('the halves of a joint configuration are not equal');
-    return verdicts[both[0] ?? 'pending'];
+    return ask(incoming, outgoing, (members) => {
+      for (const member of members.all) if (votes.has(member.id)) member.vote = votes.get(member.id) === 'y' ? 1 : 2;
+      return verdicts[members.voteResult()];
+    });
   }
   const known = new Map([...assign(ids, valuesOf(stanza, 'idx') ?? [])].map(([id, text]) => [id, Number(text)]));
-  const index = Math.min(committed(incoming, known), committed(outgoing, known));
+  const index = ask(incoming, outgoing, (members) => {
+    for (const member of members.all) member.match = known.get(member.id) ?? 0;
+    return members.quorumIndex();
+  });
   return `${chart(joint ? ids : incoming, known)}${Number.isFinite(index) ? index : '∞'}`;
 }
 
