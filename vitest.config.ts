@@ -53,6 +53,7 @@ const long = '**/*.long.test.ts';
 const released = [
   'packages/coterie/test/released/{data,features,paged,queues,programs,queue-upgrade,state-machine}.long.test.ts',
   'packages/coterie/test/compare/releases.long.test.ts',
+  'packages/raft/test/core/released-core.long.test.ts',
   'scripts/test/exports.long.test.ts',
 ];
 const drill = 'packages/backups/test/drill.long.test.ts';

@@ -2,7 +2,7 @@ import { decodeConfChange } from '../../src/core/conf-change.js';
 import { RaftCore } from '../../src/core/core.js';
 import { emptyConf } from '../../src/core/membership.js';
 import type { ConfState, Entry, Message, NodeId, SnapshotMeta } from '../../src/core/messages.js';
-import type { AppendBatch, CoreConfig, HardState, Random, ReadState } from '../../src/core/ready.js';
+import type { AppendBatch, CoreConfig, CoreInit, HardState, Random, ReadState } from '../../src/core/ready.js';
 
 /** The state of the test's state machine: the entries it has applied, and the configuration they made. */
 export interface MachineState {
@@ -49,6 +49,7 @@ export class ClusterMember {
     private readonly random: Random,
     conf: ConfState,
     private readonly listener: MemberListener,
+    private readonly createCore = (init: CoreInit) => new RaftCore(init),
   ) {
     // The founders begin behind a snapshot that names them; others know nothing, and get that snapshot or a later one.
     const index = conf === emptyConf ? 0 : 1;
@@ -162,7 +163,7 @@ export class ClusterMember {
   }
 
   private boot(): RaftCore {
-    return new RaftCore({
+    return this.createCore({
       id: this.id,
       config: this.config,
       random: this.random,

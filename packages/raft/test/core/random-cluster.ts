@@ -1,8 +1,9 @@
 import { encodeConfChange } from '../../src/core/conf-change.js';
 import { defaultCoreConfig } from '../../src/core/config.js';
+import type { RaftCore } from '../../src/core/core.js';
 import { emptyConf } from '../../src/core/membership.js';
 import type { ConfState, Entry, Message, NodeId } from '../../src/core/messages.js';
-import type { CoreConfig, ReadState } from '../../src/core/ready.js';
+import type { CoreConfig, CoreInit, ReadState } from '../../src/core/ready.js';
 import { ClusterMember, type MemberListener, type SnapshotMessage } from './cluster-member.js';
 import { SeededRandom } from '../../src/testing/seeded-random.js';
 
@@ -19,6 +20,9 @@ export interface ClusterOptions {
    */
   readonly removeLeaders?: boolean;
   readonly config?: Partial<CoreConfig>;
+  readonly createCore?: (init: CoreInit) => RaftCore;
+  /** False for a run with inputs under which Raft promises nothing. */
+  readonly checked?: boolean;
 }
 
 const inflightMax = 400;
@@ -41,6 +45,8 @@ export class RandomCluster implements MemberListener {
   private tokens = 0;
   answeredReads = 0;
   fetchedPages = 0;
+  /** A member that receives nothing. */
+  deaf: NodeId = 0;
 
   constructor(private readonly options: ClusterOptions) {
     this.random = new SeededRandom(options.seed);
@@ -48,7 +54,7 @@ export class RandomCluster implements MemberListener {
     const config: CoreConfig = { ...defaultCoreConfig, electionTicks: 5, maxInflightMessages: 4, ...options.config };
     for (let id = 1; id <= options.voters + options.spares; id++) {
       const conf: ConfState = id <= options.voters ? { ...emptyConf, voters } : emptyConf;
-      this.members.set(id, new ClusterMember(id, config, this.random, conf, this));
+      this.members.set(id, new ClusterMember(id, config, this.random, conf, this, options.createCore));
     }
   }
 
@@ -101,13 +107,13 @@ export class RandomCluster implements MemberListener {
   }
 
   /** No faults: time passes evenly and everything arrives, until the cluster has come to rest for a while. */
-  calm(rounds: number): void {
+  calm(rounds: number, exchanges = 50): void {
     for (let round = 0; round < rounds; round++) {
       for (const member of this.members.values()) {
         member.core.tick();
         this.settle(member);
       }
-      for (let i = 0; i < 50; i++) {
+      for (let i = 0; i < exchanges; i++) {
         for (const member of this.members.values()) {
           member.finishWrites(100);
           this.settle(member);
@@ -161,7 +167,7 @@ export class RandomCluster implements MemberListener {
   }
 
   private check(holds: boolean, broken: string): void {
-    if (!holds) throw new Error(`seed ${this.options.seed}: ${broken}`);
+    if (!holds && this.options.checked !== false) throw new Error(`seed ${this.options.seed}: ${broken}`);
   }
 
   private member(id: NodeId): ClusterMember {
@@ -213,7 +219,7 @@ export class RandomCluster implements MemberListener {
     // Mostly in order: with every message out of order hardly anything would ever happen.
     const at = anyOrder && this.random.chance(0.3) ? this.random.nextInt(this.network.length) : 0;
     const [message] = this.network.splice(at, 1) as [Message | SnapshotMessage];
-    const lost = this.random.chance(loss);
+    const lost = this.random.chance(loss) || message.to === this.deaf;
     if (!lost && this.random.chance(doubles)) this.network.push(message);
     const to = this.member(message.to);
     if ('state' in message) {
