@@ -4,6 +4,7 @@ export const plantedDifferences: readonly (readonly [string, string, string])[] 
   ["a heartbeat's commit index that is not recorded", 'progress.sentHeartbeat(commit);', ''],
   ['a probe after a snapshot that never arrived', 'progress.pendingSnapshot = 0;', ';'],
   ['a disk read that is requested twice', 'progress.fetching !== progress.next', 'true'],
+  ['a snapshot for a silent member', 'if (!progress.recentActive)', 'if (false)'],
   ['one more random draw', 's.role = "preCandidate";', '$& s.random.nextInt(1);'],
   ['a missing trace event', 'trace(s, "BecomeLeader");', ''],
   ['a demoted voter that is forgotten', 'this.learnersNext.add(id);', ';'],

@@ -80,6 +80,13 @@ function leaveBehind(cluster: RandomCluster, id: number, random: SeededRandom): 
     cluster.calm(1, 4);
     if (random.chance(0.6)) leader.takeCheckpoint();
   }
+  if (random.chance(0.5)) {
+    // The leader may need a snapshot or a disk read for a member that has missed a quorum check.
+    cluster.calm(random.pick([0, 8]), 2);
+    leader.core.reportUnreachable(id);
+    cluster.proposeOn(leader);
+    leader.takeCheckpoint();
+  }
   cluster.deaf = 0;
 }
 
