@@ -106,21 +106,23 @@ const durability = [
 const consensus = [
   {
     name: 'half-is-a-majority',
-    place: ['raft/core/quorum', 'majorityVote'],
-    broken: (majorityVote) => (granted, rejected, total) =>
-      2 * granted >= total ? 'won' : majorityVote(granted, rejected, total),
+    place: ['raft/core/electorate', 'Electorate.agrees'],
+    broken: () =>
+      function (test) {
+        return this.sets.every((/** @type {unknown[]} */ voters) => 2 * voters.filter(test).length >= voters.length);
+      },
     why: 'with an even number of voters, half of them elect and confirm (hashicorp/raft commit 163a55f)',
     seed: 1,
     world: practising(['deposed', 'handover'], { members: 4 }),
   },
   {
     name: 'old-term-committed-by-counting',
-    place: ['raft/core/replication', 'onAppendResponse'],
-    broken: (onAppendResponse) => (s, progress, message) => {
-      const further = onAppendResponse(s, progress, message);
+    place: ['raft/core/feedback', 'onResponse'],
+    broken: (onResponse) => (s, member, message) => {
+      onResponse(s, member, message);
+      if (message.type !== 'appendResponse') return;
       const held = Math.min(s.members.quorumIndex(), s.log.lastIndex);
-      if (held > s.log.commit) s.log.commitTo(held);
-      return further;
+      if (held > s.log.commit) s.log.raiseCommit(held);
     },
     why: 'an entry of an earlier term is committed by counting its copies (Raft §5.4.2, figure 8)',
     seed: 46531378,
@@ -129,9 +131,10 @@ const consensus = [
   {
     name: 'outgoing-half-not-asked',
     place: ['raft/core/members', 'Members.quorumIndex'],
-    broken: () =>
+    broken: (quorumIndex) =>
       function () {
-        return this.majorityMatch(this.incoming);
+        const { constructor: Electorate, sets } = this.electorate;
+        return quorumIndex.call({ electorate: new Electorate(sets.slice(0, 1)) });
       },
     why: 'a joint configuration commits with its new half alone (thesis §4.3)',
     seed: 1,

@@ -119,10 +119,10 @@ describe('import cycles', () => {
 
   it('shows the shortest chain of an indirect cycle, on the line of the import', async () => {
     const [result] = await untyped.lintText(`\nimport './core.js';\n`, {
-      filePath: 'packages/raft/src/core/inflights.ts',
+      filePath: 'packages/raft/src/core/send-window.ts',
     });
     expect(result?.messages).toMatchObject([
-      { line: 2, message: expect.stringMatching(/inflights\.ts → core\.ts → (\S+ → )*progress\.ts → inflights\.ts/) },
+      { line: 2, message: expect.stringMatching(/send-window\.ts → core\.ts → (\S+ → )*member\.ts → send-window\.ts/) },
     ]);
   });
 

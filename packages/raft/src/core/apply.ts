@@ -5,8 +5,8 @@ import type { ConfState, Index } from './messages.js';
 import { maybeProposeLeave, releaseQuota } from './proposals.js';
 import { maybeFinishReadRound } from './read-index.js';
 import type { ConfChange } from './ready.js';
-import { broadcastAppend, maybeCommit, sendAppend } from './replication.js';
-import { becomeFollower } from './roles.js';
+import { advanceCommit, offerToAll } from './replication.js';
+import { stepDown } from './role-change.js';
 import type { CoreState } from './state.js';
 import { traceConf } from './trace.js';
 import { abortTransferToNonVoter } from './transfer.js';
@@ -34,7 +34,8 @@ export function applied(s: CoreState, index: Index): void {
 function evictApplied(s: CoreState, memoryBytes: number): void {
   let replicated = s.durability.index;
   if (s.role === 'leader') {
-    for (const { state, match } of s.members.all) if (state === 'replicate') replicated = Math.min(replicated, match);
+    for (const { flow, match } of s.members.all)
+      if (flow.state === 'replicate') replicated = Math.min(replicated, match);
   }
   s.log.evict(tailBytes, replicated);
   s.log.evict(memoryBytes, s.durability.index);
@@ -55,24 +56,20 @@ export function applyConfChange(s: CoreState, change: ConfChange, at: Index): Co
   if (!next.ok) return members.conf;
   members.switchTo(next.conf, s.log.lastIndex);
   traceConf(s, change, next.conf, at);
-  if (s.role === 'leader') onLeaderConfChange(s);
+  if (s.role !== 'leader') return members.conf;
+  if (members.isVoter(s.id)) leadNewQuorum(s);
+  // The change is committed, so the remaining voters can go on without this leader (thesis §4.2.2).
+  else if (s.config.stepDownOnRemoval) stepDown(s);
   return members.conf;
 }
 
-function onLeaderConfChange(s: CoreState): void {
-  const self = s.members.get(s.id);
-  if (self === undefined || self.learner) {
-    // Without the option it leads until it is deposed, and commits with the other members' acknowledgements.
-    if (s.config.stepDownOnRemoval) becomeFollower(s, s.term, 0);
-    return;
-  }
-  if (maybeCommit(s)) {
-    // A smaller quorum may commit entries immediately.
-    broadcastAppend(s);
-  } else {
-    // New members need not wait for the next heartbeat.
-    for (const progress of s.members.all) if (progress.id !== s.id) sendAppend(s, progress, false);
-  }
+/**
+ * Counts again what waits for a quorum, because no further response may come. Example: of voters 1 to 4, only 1 and 2
+ * have an entry. It is committed as soon as 4 is removed.
+ */
+function leadNewQuorum(s: CoreState): void {
+  // Either way, a new member gets its first probe.
+  if (!advanceCommit(s)) offerToAll(s, 'unforced');
   maybeFinishReadRound(s);
   abortTransferToNonVoter(s);
 }

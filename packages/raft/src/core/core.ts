@@ -3,8 +3,8 @@ import { applied, applyConfChange } from './apply.js';
 import { validateCoreConfig } from './config.js';
 import { drain, hasEffects, onDurable } from './drain.js';
 import { onFetched } from './fetching.js';
-import { hup, isOnlyVoter, learnCommit } from './election.js';
-import { reportSnapshot, reportUnreachable } from './leader.js';
+import { startElection, isOnlyVoter, learnCommit } from './election.js';
+import { onSnapshotEnded, onUnreachable } from './feedback.js';
 import { forgetLeader } from './follower.js';
 import { leasePosition } from './lease.js';
 import type { LogPoint } from './log.js';
@@ -21,7 +21,7 @@ import type {
   RefusalReason,
   Role,
 } from './ready.js';
-import { becomeFollower } from './roles.js';
+import { stepDown } from './role-change.js';
 import { restoreSnapshot } from './snapshots.js';
 import { CoreState } from './state.js';
 import { reportArriving, step, tick } from './step.js';
@@ -149,7 +149,7 @@ export class RaftCore {
   /** On a leader, calls `visit` with each member's replication state, without allocating. */
   visitProgress(visit: (id: NodeId, state: ProgressStatus['state'], match: Index) => void): void {
     if (!this.isLeader) return;
-    for (const { id, state, match } of this.state.members.all) visit(id, state, match);
+    for (const { id, flow, match } of this.state.members.all) visit(id, flow.state, match);
   }
 
   /** Why a proposal of this size would be refused now, or undefined if it would be accepted. */
@@ -274,7 +274,7 @@ export class RaftCore {
 
   /** Starts an election now, with a pre-vote if configured. No effect on a leader or a member that cannot lead. */
   campaign(): void {
-    hup(this.state);
+    startElection(this.state);
   }
 
   /**
@@ -296,12 +296,12 @@ export class RaftCore {
   /** Turns a leader into a follower without a leader, in the same term. */
   stepDown(): void {
     const s = this.state;
-    if (s.role === 'leader') becomeFollower(s, s.term, 0);
+    if (s.role === 'leader') stepDown(s);
   }
 
   /** The transport could not deliver to `id`. */
   reportUnreachable(id: NodeId): void {
-    reportUnreachable(this.state, id);
+    onUnreachable(this.state, id);
   }
 
   /** Counts data from a member as a sign of life, although no message is complete yet. It confirms no read or lease. */
@@ -321,7 +321,7 @@ export class RaftCore {
    * Reports the end of a transfer requested by `Ready.snapshotsTo`. Until it is reported, `id` is sent nothing more.
    */
   reportSnapshot(id: NodeId, ok: boolean): void {
-    reportSnapshot(this.state, id, ok);
+    onSnapshotEnded(this.state, id, ok);
   }
 
   /**
@@ -361,7 +361,7 @@ export class RaftCore {
       firstIndex: s.log.firstIndex,
       transferee: s.transferee,
       conf: s.members.conf,
-      progress: s.role === 'leader' ? s.members.all.map((progress) => progress.status()) : [],
+      progress: s.role === 'leader' ? s.members.all.map((member) => member.status()) : [],
     };
   }
 }

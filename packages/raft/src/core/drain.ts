@@ -1,9 +1,9 @@
-import { broadcastHeartbeat } from './leader.js';
 import { selfVoteDurable } from './election.js';
+import { selfAppendDurable } from './feedback.js';
 import type { Entry, Message, NodeId } from './messages.js';
 import { beginReadRound, maybeFinishReadRound, readRoundDue } from './read-index.js';
 import type { AppendBatch, HardState, ReadState, Ready } from './ready.js';
-import { selfAppendDurable } from './replication.js';
+import { sendHeartbeats } from './replication.js';
 import { snapshotDurable } from './snapshots.js';
 import type { CoreState } from './state.js';
 import { trace } from './trace.js';
@@ -55,7 +55,7 @@ export function hasEffects(s: CoreState): boolean {
 /** Removes and returns all pending effects. */
 export function drain(s: CoreState): Ready {
   if (readRoundDue(s)) {
-    broadcastHeartbeat(s, beginReadRound(s));
+    sendHeartbeats(s, beginReadRound(s));
     // A leader that is its own quorum needs no responses.
     maybeFinishReadRound(s);
   }

@@ -2,8 +2,8 @@ import { invariant } from '@coterie/errors';
 import { isPromised } from './lease.js';
 import type { LogPoint } from './log.js';
 import type { Index, Message, NodeId, Term } from './messages.js';
-import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from './roles.js';
-import { appendOwn, broadcastAppend } from './replication.js';
+import { changeRole, stepDown } from './role-change.js';
+import { appendOwn, offerToAll } from './replication.js';
 import type { CoreState } from './state.js';
 import { traceOwnVote } from './trace.js';
 
@@ -22,12 +22,12 @@ export function campaign(s: CoreState, kind: CampaignKind): boolean {
   if (s.role === 'leader' || !s.promotable || hasUnappliedConfChange(s, s.log.commit)) return false;
   if (kind !== 'transfer' && isPromised(s)) return false;
   if (kind === 'pre') {
-    becomePreCandidate(s);
+    changeRole(s, { role: 'preCandidate' });
     requestVotes(s, 'preVote', s.term + 1, false);
     // A pre-vote promises nothing, so it need not be durable.
     recordVote(s, s.id, true);
   } else {
-    becomeCandidate(s);
+    changeRole(s, { role: 'candidate' });
     requestVotes(s, 'vote', s.term, kind === 'transfer');
     // The self-vote counts once it is durable: see selfVoteDurable.
     traceOwnVote(s, 'Send');
@@ -35,8 +35,8 @@ export function campaign(s: CoreState, kind: CampaignKind): boolean {
   return true;
 }
 
-/** Starts an election on a timeout or the application's request (etcd's MsgHup). @returns whether it was started */
-export function hup(s: CoreState): boolean {
+/** Starts an election on a timeout or the application's request. @returns whether it was started */
+export function startElection(s: CoreState): boolean {
   return campaign(s, s.config.preVote ? 'pre' : 'real');
 }
 
@@ -66,8 +66,8 @@ export function learnCommit(s: CoreState, { index, term }: LogPoint, senderTerm:
 
 /** A candidate that thereby commits a membership change gives up: it counts votes of an outdated configuration. */
 export function commitWithoutAppend(s: CoreState, index: Index): void {
-  s.log.commitTo(index);
-  if (s.role !== 'follower' && hasUnappliedConfChange(s, index)) becomeFollower(s, s.term, 0);
+  s.log.raiseCommit(index);
+  if (s.role !== 'follower' && hasUnappliedConfChange(s, index)) stepDown(s);
 }
 
 /**
@@ -118,28 +118,33 @@ function isTransferVote(message: VoteRequest): boolean {
 }
 
 /**
- * Learners and members that do not know the candidate vote too. They may not have seen a committed promotion or
- * addition yet, and refusing could leave the cluster without a leader forever (etcd PR #10998).
+ * Answers a request of the current term, or a pre-vote for a later one. The response waits for the disk: a member that
+ * forgot its vote in a crash could vote again in that term (Raft, Figure 2).
  */
-export function onVoteRequest(s: CoreState, message: VoteRequest): void {
-  const pre = message.type === 'preVote';
-  const canVote = s.vote === message.from || (s.vote === 0 && s.leader === 0) || (pre && message.term > s.term);
-  const free = isTransferVote(message) || !isPromised(s);
-  const granted = canVote && free && s.log.isUpToDate(message.lastIndex, message.lastTerm);
-  if (granted && !pre) {
+export function onVoteRequest(s: CoreState, request: VoteRequest): void {
+  const reject = objectsTo(s, request);
+  if (request.type === 'vote' && !reject) {
+    s.vote = request.from;
     s.electionElapsed = 0;
-    s.vote = message.from;
   }
-  s.sendAfterDurable({
-    type: pre ? 'preVoteResponse' : 'voteResponse',
-    group: s.config.group,
-    from: s.id,
-    to: message.from,
-    // A granted pre-vote carries the requested term. A rejection carries ours, so that the candidate can catch up.
-    term: granted ? message.term : s.term,
-    reject: !granted,
-  });
-  if (pre && s.role === 'preCandidate' && message.term === s.term + 1) onRivalPreVote(s, message);
+  const type = request.type === 'vote' ? 'voteResponse' : 'preVoteResponse';
+  // A granted pre-vote names the term that it is for, so that it cannot count for a later one.
+  const term = reject ? s.term : request.term;
+  s.sendAfterDurable({ type, group: s.config.group, from: s.id, to: request.from, term, reject });
+  if (s.role === 'preCandidate' && request.term === s.term + 1) onRivalPreVote(s, request);
+}
+
+/**
+ * The configuration plays no part: a change that this member has not seen may have made it or the candidate a voter
+ * (thesis §4.1).
+ */
+function objectsTo(s: CoreState, request: VoteRequest): boolean {
+  // The candidate could lack a committed entry (Raft §5.4.1).
+  if (s.log.isAheadOf(request.lastIndex, request.lastTerm)) return true;
+  if (isPromised(s) && !isTransferVote(request)) return true;
+  // A term has one vote and one leader (Raft §5.2). Neither binds a pre-vote for a later term.
+  const termIsTaken = s.vote === 0 ? s.leader !== 0 : s.vote !== request.from;
+  return request.term === s.term && termIsTaken;
 }
 
 /**
@@ -152,8 +157,8 @@ export function onVoteRequest(s: CoreState, message: VoteRequest): void {
  */
 function onRivalPreVote(s: CoreState, { from, term, lastIndex, lastTerm }: VoteRequest): void {
   if (!s.members.isVoter(from)) return;
-  if (!s.log.isUpToDate(lastIndex, lastTerm)) requestVote(s, from, 'preVote', term, false);
-  else if (from < s.id && lastIndex === s.log.lastIndex && lastTerm === s.log.lastTerm) becomeFollower(s, s.term, 0);
+  if (s.log.isAheadOf(lastIndex, lastTerm)) requestVote(s, from, 'preVote', term, false);
+  else if (from < s.id && lastIndex === s.log.lastIndex && lastTerm === s.log.lastTerm) stepDown(s);
 }
 
 export function onVoteResponse(s: CoreState, message: VoteResponse): void {
@@ -173,13 +178,13 @@ export function selfVoteDurable(s: CoreState): void {
 }
 
 function recordVote(s: CoreState, from: NodeId, granted: boolean): void {
-  const progress = s.members.get(from);
+  const member = s.members.get(from);
   // Only a member's first response counts.
-  if (progress === undefined || progress.vote !== 0) return;
-  progress.vote = granted ? 1 : 2;
+  if (member === undefined || member.vote !== 0) return;
+  member.vote = granted ? 1 : 2;
   const result = s.members.voteResult();
   if (result === 'lost') {
-    becomeFollower(s, s.term, 0);
+    stepDown(s);
   } else if (result === 'won') {
     if (s.role === 'preCandidate') {
       campaign(s, 'real');
@@ -190,9 +195,9 @@ function recordVote(s: CoreState, from: NodeId, granted: boolean): void {
         applied: s.log.applied,
         commit: s.log.commit,
       });
-      becomeLeader(s);
+      changeRole(s, { role: 'leader' });
       appendOwn(s, 'empty', [new Uint8Array(0)]);
-      broadcastAppend(s);
+      offerToAll(s, 'forced');
     }
   }
 }

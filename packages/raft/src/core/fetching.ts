@@ -1,6 +1,6 @@
 import type { Entry, Index } from './messages.js';
-import type { Progress } from './progress.js';
-import { sendAppend, sendEntries, sendSnapshot } from './replication.js';
+import type { Member } from './member.js';
+import { canAppendTo, fill, shipEntries, shipSnapshot } from './replication.js';
 import type { CoreState } from './state.js';
 
 /**
@@ -13,18 +13,19 @@ import type { CoreState } from './state.js';
 export function onFetched(s: CoreState, from: Index, entries: readonly Entry[]): void {
   if (s.role !== 'leader') return;
   const matching = s.log.matchingPrefix(from, entries);
-  for (const progress of s.members.all) {
-    if (progress.fetching !== from) continue;
-    progress.fetching = 0;
-    if (progress.next === from && !progress.paused) serve(s, progress, matching);
-    while (sendAppend(s, progress, false));
+  for (const member of s.members.all) {
+    if (member.fetching !== from) continue;
+    member.fetching = 0;
+    if (member.next === from && !member.flow.paused) serve(s, member, matching);
+    fill(s, member);
   }
 }
 
-function serve(s: CoreState, progress: Progress, entries: readonly Entry[]): void {
+function serve(s: CoreState, member: Member, entries: readonly Entry[]): void {
   // Compacted meanwhile: the next append turns into a snapshot.
-  if (s.log.termAt(progress.next - 1) === undefined) return;
-  if (entries.length > 0) sendEntries(s, progress, entries);
+  if (!canAppendTo(s, member)) return;
+  if (entries.length > 0) shipEntries(s, member, entries);
+  else if (member.active) shipSnapshot(s, member);
   // An inactive member gets no snapshot. Pause until it answers a heartbeat, because another read would fail too.
-  else if (!sendSnapshot(s, progress)) progress.pause();
+  else member.setPaused(true);
 }

@@ -1,4 +1,4 @@
-import { acknowledge, acknowledgeOrWithhold } from './answers.js';
+import { acknowledge, acknowledgeOrWithhold, rejectAppend } from './answers.js';
 import type { Message, NodeId } from './messages.js';
 import { isPromised, promise } from './lease.js';
 import { dropReads } from './read-index.js';
@@ -31,7 +31,7 @@ export function onAppend(s: CoreState, message: Append): void {
     return;
   }
   if (!log.matches(prevIndex, prevTerm)) {
-    reject(s, message);
+    rejectAppend(s, message.from, prevIndex, log.lastPossibleMatch(prevIndex, prevTerm));
     return;
   }
   let from = 0;
@@ -45,7 +45,7 @@ export function onAppend(s: CoreState, message: Append): void {
   const duplicate = entries.length > 0 && from === entries.length;
   const last = prevIndex + entries.length;
   // Entries after `last` may not be the leader's, whatever its commit index is (copycat #265, ra #508).
-  log.commitTo(Math.min(message.commit, last));
+  log.raiseCommit(Math.min(message.commit, last));
   // A leader that resends entries does not know our position, and would keep resending until it gets a response.
   if (duplicate) acknowledge(s, message.from, last);
   else acknowledgeOrWithhold(s, message.from, last);
@@ -54,7 +54,7 @@ export function onAppend(s: CoreState, message: Append): void {
 export function onHeartbeat(s: CoreState, message: Heartbeat): void {
   // A leader's commit index is capped at our match index. If our log is shorter, the disk has lost acknowledged
   // entries, so commit nothing.
-  if (message.commit <= s.log.lastIndex) s.log.commitTo(message.commit);
+  if (message.commit <= s.log.lastIndex) s.log.raiseCommit(message.commit);
   // An unfit member reports no priority, so that the leader does not keep trying to transfer to it.
   const priority = s.fit ? (s.config.leaderPriority ?? 0) : 0;
   s.send({
@@ -66,21 +66,5 @@ export function onHeartbeat(s: CoreState, message: Heartbeat): void {
     context: message.context,
     ...promise(s),
     ...(priority > 0 ? { priority } : {}),
-  });
-}
-
-function reject(s: CoreState, message: Append): void {
-  const { log } = s;
-  const hint = log.findConflict(Math.min(message.prevIndex, log.lastIndex), message.prevTerm);
-  s.sendAfterDurable({
-    type: 'appendResponse',
-    group: s.config.group,
-    from: s.id,
-    to: message.from,
-    term: s.term,
-    index: message.prevIndex,
-    reject: true,
-    rejectHint: hint.index,
-    logTerm: hint.term,
   });
 }

@@ -1,4 +1,4 @@
-import type { Progress } from './progress.js';
+import type { Member } from './member.js';
 import type { CoreState } from './state.js';
 
 /**
@@ -39,8 +39,8 @@ export function isPromised(s: CoreState): boolean {
  * Counts a member's `readAck` for the lease if its promise lasts as long as the lease. That is not so with lease reads
  * off or a shorter election timeout.
  */
-export function countPromise(s: CoreState, progress: Progress, promiseMs: number | undefined): void {
+export function countPromise(s: CoreState, member: Member, promiseMs: number | undefined): void {
   if (s.takesLeases && promiseMs !== undefined && promiseMs >= (s.config.leasePromiseMs ?? 0)) {
-    progress.promiseAck = progress.readAck;
+    member.promiseAck = member.readAck;
   }
 }

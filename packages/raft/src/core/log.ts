@@ -148,27 +148,27 @@ export class RaftLog {
     return this.termAt(index) === term;
   }
 
-  /** Whether a log that ends in (index, term) holds everything that ours may have committed (Raft §5.4.1). */
-  isUpToDate(index: Index, term: Term): boolean {
-    const ours = this.lastTerm;
-    return term > ours || (term === ours && index >= this.lastIndex);
+  /** Whether this log is more up to date than one that ends with the given entry (Raft §5.4.1). */
+  isAheadOf(lastIndex: Index, lastTerm: Term): boolean {
+    return this.lastTerm === lastTerm ? this.lastIndex > lastIndex : this.lastTerm > lastTerm;
   }
 
   /**
-   * The last index at or before `index` whose term does not exceed `term`: the highest at which a log with that term
-   * can still match ours. Both sides skip whole terms this way, so divergent tails cost one probe per term, not per
-   * entry.
+   * The highest entry up to `index` that another log can share, if that log has `term` at `index`. Terms never decrease
+   * along a log, so the other one has no higher term before it, and the boundary can be found by bisection.
    *
-   * Example: a follower with terms 1 1 3 3 3 3 rejects a probe at index 6 with term 2. No entry of term 3 can match, so
-   * it responds with index 2, term 1, and the leader skips its own terms above 1 the same way.
+   * Example: with terms 1 1 4 4 4 here and term 3 at index 5 there, entries 3 to 5 cannot match, and the result is 2.
+   * A compacted entry cannot be ruled out, so it counts as term 0.
    */
-  findConflict(index: Index, term: Term): LogPoint {
-    for (let at = index; at > 0; at--) {
-      const ours = this.termAt(at);
-      if (ours === undefined) return { index: at, term: 0 };
-      if (ours <= term) return { index: at, term: ours };
+  lastPossibleMatch(index: Index, term: Term): LogPoint {
+    let possible = 0;
+    let ruledOut = Math.min(index, this.lastIndex) + 1;
+    while (ruledOut - possible > 1) {
+      const middle = possible + Math.floor((ruledOut - possible) / 2);
+      if ((this.termAt(middle) ?? 0) > term) ruledOut = middle;
+      else possible = middle;
     }
-    return { index: 0, term: 0 };
+    return { index: possible, term: this.termAt(possible) ?? 0 };
   }
 
   /** Appends `entries`, replacing everything from the first of them on. */
@@ -207,9 +207,10 @@ export class RaftLog {
     this.sharedFrom = 0;
   }
 
-  commitTo(index: Index): void {
+  /** A lower index, as from a late message, has no effect: what is committed stays committed. */
+  raiseCommit(index: Index): void {
     if (index <= this.commit) return;
-    invariant(index <= this.lastIndex, 'what is committed is in the log', { index, last: this.lastIndex });
+    invariant(index <= this.lastIndex, 'only entries of the log are committed', { index, last: this.lastIndex });
     this.commit = index;
   }
 

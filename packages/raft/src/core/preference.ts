@@ -1,5 +1,5 @@
 import type { NodeId } from './messages.js';
-import type { Progress } from './progress.js';
+import type { Member } from './member.js';
 import type { CoreState } from './state.js';
 import { transferLeadership } from './transfer.js';
 
@@ -26,15 +26,15 @@ export function resetPreference(s: CoreState): void {
  * election timeout.
  */
 export function preferredSuccessor(s: CoreState): NodeId {
-  // Without the quorum check, `recentActive` is never reset.
+  // Without the quorum check, `active` is never reset.
   if (!s.config.checkQuorum || s.transferee !== 0) return 0;
   if (s.log.commit < s.termStart || s.pendingConfIndex > s.log.applied || s.members.joint) return 0;
   const own = s.config.leaderPriority ?? 0;
-  let best: Progress | undefined;
-  for (const progress of s.members.all) {
-    if (progress.id === s.id || progress.learner || progress.priority <= own) continue;
-    if (!progress.recentActive || progress.state !== 'replicate' || progress.match < s.log.commit) continue;
-    if (best === undefined || progress.priority > best.priority) best = progress;
+  let best: Member | undefined;
+  for (const member of s.members.all) {
+    if (member.id === s.id || member.learner || member.priority <= own) continue;
+    if (!member.active || member.flow.state !== 'replicate' || member.match < s.log.commit) continue;
+    if (best === undefined || member.priority > best.priority) best = member;
   }
   if (best === undefined) return 0;
   return --s.preferenceWait > 0 ? 0 : best.id;

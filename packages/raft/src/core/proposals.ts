@@ -3,7 +3,7 @@ import { decodeConfChange, encodeConfChange, leavesJoint, resolveIds } from './c
 import { nextConf } from './membership.js';
 import type { Entry, Message } from './messages.js';
 import type { ConfChange, ProposeResult, RefusalReason } from './ready.js';
-import { appendOwn, broadcastAppend } from './replication.js';
+import { appendOwn, offerToAll } from './replication.js';
 import type { CoreState } from './state.js';
 import { handOverBeforeLeaving } from './transfer.js';
 
@@ -127,7 +127,7 @@ function mayChange(s: CoreState, entry: Entry): boolean {
 
 function accept(s: CoreState, kind: Entry['kind'], data: readonly Uint8Array[]): ProposeResult {
   const index = appendOwn(s, kind, data);
-  broadcastAppend(s);
+  offerToAll(s, 'forced');
   return { ok: true, term: s.term, index };
 }
 

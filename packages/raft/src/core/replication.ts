@@ -1,10 +1,11 @@
 import { dataBytes } from './log.js';
-import type { Entry, Index, Message } from './messages.js';
-import type { Progress } from './progress.js';
+import type { Entry, Index } from './messages.js';
+import type { Member } from './member.js';
 import type { CoreState } from './state.js';
-import { trace, traceOwn, traceOwnAppend } from './trace.js';
+import { trace, traceOwn } from './trace.js';
 
-type AppendResponse = Message & { readonly type: 'appendResponse' };
+/** A forced offer sends an append even without entries, for its commit index or for the response to it. */
+type OfferKind = 'forced' | 'unforced';
 
 const noEntries: readonly Entry[] = Object.freeze([]);
 
@@ -24,62 +25,66 @@ export function appendOwn(s: CoreState, kind: Entry['kind'], data: readonly Uint
   return first;
 }
 
-export function broadcastAppend(s: CoreState): void {
-  for (const progress of s.members.all) if (progress.id !== s.id) sendAppend(s, progress, true);
-}
-
-/**
- * Sends the next entries to a member, as far as flow control allows.
- *
- * @param evenEmpty whether to send an append without entries, to carry the commit index or to probe
- * @returns whether something was sent
- */
-export function sendAppend(s: CoreState, progress: Progress, evenEmpty: boolean): boolean {
-  if (progress.paused) return false;
-  if (s.log.termAt(progress.next - 1) === undefined) return sendSnapshot(s, progress);
-  const entries = nextEntries(s, progress);
-  if (entries.length === 0 && !evenEmpty) return false;
-  sendEntries(s, progress, entries);
-  return true;
-}
-
-/**
- * Repeats an unanswered probe without its entries. On a slow link or disk, each heartbeat would add a copy of them.
- *
- * @returns whether it did
- */
-export function repeatProbe(s: CoreState, progress: Progress): boolean {
-  if (s.config.slowLinks !== true || progress.state !== 'probe' || !progress.paused) return false;
-  if (s.log.termAt(progress.next - 1) === undefined) return false;
-  sendEntries(s, progress, noEntries);
-  return true;
-}
-
-/** The entries that may be sent now. Entries that are only on disk are requested, and sent once they are read. */
-function nextEntries(s: CoreState, progress: Progress): readonly Entry[] {
-  // A full window allows only an empty append. If everything in flight is lost, its response restarts replication.
-  if (progress.state === 'replicate' && progress.inflights.full) return noEntries;
-  if (progress.next > s.log.lastEvicted) return s.log.sharedPage(progress.next, s.config.maxAppendBytes);
-  if (progress.fetching !== progress.next) {
-    progress.fetching = progress.next;
-    s.outbox.fetch({ index: progress.next, term: s.log.termAt(progress.next)! });
+/** Sends a member the next thing that it needs, if it can take it now. */
+export function offer(s: CoreState, member: Member, kind: OfferKind): void {
+  if (member.flow.paused) return;
+  if (canAppendTo(s, member)) {
+    const entries = gatherEntries(s, member);
+    if (entries.length > 0 || kind === 'forced') shipEntries(s, member, entries);
+  } else if (member.active) {
+    // A snapshot is too expensive to send to a member that may be down.
+    shipSnapshot(s, member);
   }
+}
+
+export function offerToAll(s: CoreState, kind: OfferKind): void {
+  for (const member of s.members.all) if (member.id !== s.id) offer(s, member, kind);
+}
+
+/** Sends a member all that it can take now. An offer that does not move `next` has sent nothing, or has paused it. */
+export function fill(s: CoreState, member: Member): void {
+  let from: Index;
+  do {
+    from = member.next;
+    offer(s, member, 'unforced');
+  } while (member.next > from);
+}
+
+/** An append needs the term of the entry before it, for the consistency check (Raft §5.3). */
+export function canAppendTo(s: CoreState, member: Member): boolean {
+  return s.log.termAt(member.next - 1) !== undefined;
+}
+
+/** The entries that can be sent now. Those that are only on disk are requested, and sent by `onFetched`. */
+function gatherEntries({ log, config, outbox }: CoreState, member: Member): readonly Entry[] {
+  const { flow, next } = member;
+  if (flow.state === 'replicate' && flow.window.full) return noEntries;
+  if (next > log.lastEvicted) return log.sharedPage(next, config.maxAppendBytes);
+  if (member.fetching !== next) outbox.fetch({ index: next, term: log.termAt(next)! });
+  member.fetching = next;
   return noEntries;
 }
 
-/** `entries` must start at `progress.next`. */
-export function sendEntries(s: CoreState, progress: Progress, entries: readonly Entry[]): void {
-  sendAppendMessage(s, progress, entries);
-  progress.sent(entries.length, dataBytes(entries), s.log.commit);
+/** Sends entries from `next` on. They are recorded afterwards, because that moves `next`. */
+export function shipEntries(s: CoreState, member: Member, entries: readonly Entry[]): void {
+  sendAppendMessage(s, member, entries);
+  member.recordAppend(entries, s.log.commit);
 }
 
-function sendAppendMessage(s: CoreState, progress: Progress, entries: readonly Entry[]): void {
-  const prevIndex = progress.next - 1;
+/** Asks the driver to send a snapshot in place of entries that are gone (Raft §7). */
+export function shipSnapshot(s: CoreState, member: Member): void {
+  s.outbox.snapshotsTo.push(member.id);
+  member.recordSnapshot(s.log.applied);
+  if (s.config.tellsOfSnapshots === true) sendAppendMessage(s, member, noEntries);
+}
+
+function sendAppendMessage(s: CoreState, member: Member, entries: readonly Entry[]): void {
+  const prevIndex = member.next - 1;
   s.send({
     type: 'append',
     group: s.config.group,
     from: s.id,
-    to: progress.id,
+    to: member.id,
     term: s.term,
     prevIndex,
     prevTerm: s.log.termAt(prevIndex)!,
@@ -88,14 +93,17 @@ function sendAppendMessage(s: CoreState, progress: Progress, entries: readonly E
   });
 }
 
-/** Requests a snapshot, because the entry before `next` is compacted or unreadable. An inactive member gets none. */
-export function sendSnapshot(s: CoreState, progress: Progress): boolean {
-  if (!progress.recentActive) return false;
-  progress.becomeSnapshot(s.log.applied);
-  s.outbox.snapshotsTo.push(progress.id);
-  // The member rejects this append, but learns how far behind it is. The snapshot may take a minute to arrive.
-  if (s.config.tellsOfSnapshots === true) sendAppendMessage(s, progress, noEntries);
-  return true;
+/**
+ * A heartbeat has no consistency check, so it commits only what is known to match. With commit 7 and match 5, the
+ * member's entries 6 and 7 may still be those of a deposed leader.
+ */
+export function sendHeartbeats(s: CoreState, context: number): void {
+  for (const member of s.members.all) {
+    if (member.id === s.id) continue;
+    const commit = Math.min(s.log.commit, member.match);
+    member.announcedCommit = commit;
+    s.send({ type: 'heartbeat', group: s.config.group, from: s.id, to: member.id, term: s.term, commit, context });
+  }
 }
 
 /**
@@ -105,69 +113,13 @@ export function sendSnapshot(s: CoreState, progress: Progress): boolean {
  * and 1 3 elsewhere, index 2 of term 2 could be on a majority and still be overwritten. It commits with the first entry
  * of our term. From `termStart` on, every entry of a leader's log is of its own term.
  *
- * @returns whether the commit index moved
+ * @returns whether the commit index moved, and was therefore offered to all members
  */
-export function maybeCommit(s: CoreState): boolean {
+export function advanceCommit(s: CoreState): boolean {
   const index = s.members.quorumIndex();
   if (index <= s.log.commit || index < s.termStart || index > s.log.lastIndex) return false;
-  s.log.commitTo(index);
+  s.log.raiseCommit(index);
   trace(s, 'Commit');
-  return true;
-}
-
-/** Counts the leader's own entries once they are durable. */
-export function selfAppendDurable(s: CoreState): void {
-  if (s.role !== 'leader') return;
-  const self = s.members.get(s.id);
-  const { index } = s.durability;
-  // The specification counts entries from before this term from the start.
-  if (self !== undefined && index > self.match && index >= s.termStart) traceOwnAppend(s, 'Receive', index);
-  if (self?.maybeUpdate(index) === true && maybeCommit(s)) broadcastAppend(s);
-}
-
-/** @returns whether the member made progress */
-export function onAppendResponse(s: CoreState, progress: Progress, message: AppendResponse): boolean {
-  progress.recentActive = true;
-  if (!message.reject) return onAppended(s, progress, message.index);
-  onRejected(s, progress, message);
-  return false;
-}
-
-/**
- * Handles a log mismatch. The member's hint is the last point where the logs may match, and our entries with a term
- * above the hinted one cannot match either.
- *
- * Example: our terms are 1 1 1 5 5 5 5, the member's 1 1 1 2 2 2. A probe at index 7 (term 5) is rejected with hint
- * index 6, term 2. We skip all of term 5 and probe at index 3, which matches. Without hints, that takes one round trip
- * per entry.
- */
-function onRejected(s: CoreState, progress: Progress, message: AppendResponse): void {
-  if (progress.state === 'snapshot') return;
-  const hinted = message.rejectHint ?? 0;
-  const logTerm = message.logTerm ?? 0;
-  const hint = logTerm > 0 ? s.log.findConflict(Math.min(hinted, s.log.lastIndex), logTerm).index : hinted;
-  if (!progress.maybeDecrease(message.index, hint)) return;
-  if (progress.state === 'replicate') progress.becomeProbe();
-  sendAppend(s, progress, true);
-}
-
-function onAppended(s: CoreState, progress: Progress, index: Index): boolean {
-  // A peer that acknowledges more than our log holds has a different log under our term, and must not count.
-  if (index > s.log.lastIndex) return false;
-  const advanced = progress.maybeUpdate(index);
-  // A response without progress still ends a probe, or a caught-up member would stay in that state.
-  if (!advanced && !(progress.match === index && progress.state === 'probe')) return false;
-  if (progress.state === 'probe') {
-    progress.becomeReplicate();
-  } else if (progress.state === 'snapshot') {
-    // Replication resumes once the log reaches the member, whichever snapshot got it there (etcd raft #110).
-    if (progress.match + 1 >= s.log.firstIndex) progress.becomeReplicate();
-  } else {
-    progress.inflights.freeUpTo(index);
-  }
-  if (maybeCommit(s)) broadcastAppend(s);
-  else if (progress.canBumpCommit(s.log.commit)) sendAppend(s, progress, true);
-  // The window may have room for several messages now.
-  while (sendAppend(s, progress, false));
+  offerToAll(s, 'forced');
   return true;
 }

@@ -1,7 +1,7 @@
 import { acknowledge } from './answers.js';
 import { commitWithoutAppend } from './election.js';
 import type { NodeId, SnapshotMeta } from './messages.js';
-import { becomeFollower } from './roles.js';
+import { stepDown } from './role-change.js';
 import type { CoreState } from './state.js';
 import { traceRestored, traceSnapshot } from './trace.js';
 
@@ -29,7 +29,7 @@ export function restoreSnapshot(s: CoreState, meta: SnapshotMeta, from: NodeId):
     acknowledge(s, from, log.commit);
     return false;
   }
-  if (s.role !== 'follower') becomeFollower(s, s.term, 0);
+  if (s.role !== 'follower') stepDown(s);
   s.durability.replaced();
   log.restore(meta.index, meta.term);
   s.withheld = undefined;

@@ -61,8 +61,8 @@ export function traceStart(s: TracedState): void {
 
 export function traceSent(s: TracedState, message: Message): void {
   if (s.trace === undefined || !isKnown(message)) return;
-  const progress = message.type === 'append' ? s.members.get(message.to) : undefined;
-  const prop = progress === undefined ? {} : { prop: { match: progress.match, next: progress.next } };
+  const member = message.type === 'append' ? s.members.get(message.to) : undefined;
+  const prop = member === undefined ? {} : { prop: { match: member.match, next: member.next } };
   trace(s, `Send${requests[message.type][0]}`, { msg: describe(message), ...prop });
 }
 

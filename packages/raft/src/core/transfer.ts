@@ -1,6 +1,6 @@
 import type { Message, NodeId } from './messages.js';
-import type { Progress } from './progress.js';
-import { sendAppend } from './replication.js';
+import type { Member } from './member.js';
+import { offer } from './replication.js';
 import type { CoreState } from './state.js';
 
 type TransferLeader = Message & { readonly type: 'transferLeader' };
@@ -14,14 +14,14 @@ type TransferLeader = Message & { readonly type: 'transferLeader' };
  */
 export function transferLeadership(s: CoreState, to: NodeId): boolean {
   if (s.role !== 'leader') return askLeader(s, to);
-  const progress = to === 0 ? bestSuccessor(s) : s.members.get(to);
-  if (progress === undefined || progress.learner || progress.id === s.id) return false;
+  const member = to === 0 ? bestSuccessor(s) : s.members.get(to);
+  if (member === undefined || member.learner || member.id === s.id) return false;
   // Repeating a request does not extend the deadline. A request for another target replaces the first.
-  if (s.transferee === progress.id) return true;
-  s.transferee = progress.id;
+  if (s.transferee === member.id) return true;
+  s.transferee = member.id;
   s.transferElapsed = s.transferExtension = 0;
-  if (progress.match === s.log.lastIndex) sendTimeoutNow(s, progress.id);
-  else sendAppend(s, progress, true);
+  if (member.match === s.log.lastIndex) sendTimeoutNow(s, member.id);
+  else offer(s, member, 'forced');
   return true;
 }
 
@@ -43,17 +43,17 @@ export function onTransferLeader(s: CoreState, message: TransferLeader): void {
 }
 
 /** Prefers active voters, then those with all committed entries, then a higher priority, then a longer log. */
-function bestSuccessor(s: CoreState): Progress | undefined {
-  const before = (a: Progress, b: Progress): boolean => {
-    if (a.recentActive !== b.recentActive) return a.recentActive;
+function bestSuccessor(s: CoreState): Member | undefined {
+  const before = (a: Member, b: Member): boolean => {
+    if (a.active !== b.active) return a.active;
     const [aCaughtUp, bCaughtUp] = [a.match >= s.log.commit, b.match >= s.log.commit];
     if (aCaughtUp !== bCaughtUp) return aCaughtUp;
     return aCaughtUp && a.priority !== b.priority ? a.priority > b.priority : a.match > b.match;
   };
-  let best: Progress | undefined;
-  for (const progress of s.members.all) {
-    if (progress.id === s.id || !s.members.isVoter(progress.id)) continue;
-    if (best === undefined || before(progress, best)) best = progress;
+  let best: Member | undefined;
+  for (const member of s.members.all) {
+    if (member.id === s.id || !s.members.isVoter(member.id)) continue;
+    if (best === undefined || before(member, best)) best = member;
   }
   return best;
 }
@@ -70,10 +70,10 @@ function bestSuccessor(s: CoreState): Progress | undefined {
 export function handOverBeforeLeaving(s: CoreState): boolean {
   const { conf } = s.members;
   if (s.sentTimeoutNow || !conf.votersOutgoing.includes(s.id) || conf.voters.includes(s.id)) return false;
-  let best: Progress | undefined;
-  for (const progress of s.members.all) {
-    if (!conf.voters.includes(progress.id) || !progress.recentActive || progress.match < s.log.commit) continue;
-    if (best === undefined || progress.match > best.match) best = progress;
+  let best: Member | undefined;
+  for (const member of s.members.all) {
+    if (!conf.voters.includes(member.id) || !member.active || member.match < s.log.commit) continue;
+    if (best === undefined || member.match > best.match) best = member;
   }
   return best !== undefined && transferLeadership(s, best.id);
 }
@@ -87,11 +87,11 @@ export function tickTransfer(s: CoreState): void {
  * Tells the transferee to campaign once it has the whole log. If the rest is in transit, its progress extends the
  * transfer, by at most two election timeouts.
  */
-export function maybeHandOver(s: CoreState, progress: Progress): void {
-  if (progress.id !== s.transferee) return;
-  if (s.config.slowLinks === true && progress.next > s.log.lastIndex)
+export function maybeHandOver(s: CoreState, member: Member): void {
+  if (member.id !== s.transferee) return;
+  if (s.config.slowLinks === true && member.next > s.log.lastIndex)
     s.transferExtension = Math.min(s.transferElapsed, 2 * s.config.electionTicks);
-  if (progress.match === s.log.lastIndex) sendTimeoutNow(s, progress.id);
+  if (member.match === s.log.lastIndex) sendTimeoutNow(s, member.id);
 }
 
 export function abortTransferToNonVoter(s: CoreState): void {

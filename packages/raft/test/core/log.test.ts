@@ -94,7 +94,7 @@ describe('the log', () => {
     expect([1, 20_000, 20_001, 20_003, 20_004].map((index) => log.termAt(index))).toEqual([1, 1, 3, 5, undefined]);
     expect(log.hasChange(20_001, 20_003)).toBe(false);
     expect(() => log.hasChange(20_000, 20_003)).toThrow(/invariant/);
-    expect(log.findConflict(20_003, 2)).toEqual({ index: 20_000, term: 1 });
+    expect(log.lastPossibleMatch(20_003, 2)).toEqual({ index: 20_000, term: 1 });
     // To about 64 KiB, and never more than was asked for.
     const window = log.windowBefore(20_000, 1e6, 100_000);
     expect(window).toBeGreaterThan(9_990);
@@ -123,7 +123,7 @@ describe('the log', () => {
             model = [...model.slice(0, first - 1), ...new Array<number>(each.count).fill(term)];
           } else {
             const through = Math.min(log.startIndex + ('compact' in each ? each.compact : each.apply), log.lastIndex);
-            log.commitTo(through);
+            log.raiseCommit(through);
             log.handed = Math.max(log.handed, through);
             log.applied = Math.max(log.applied, through);
             log.staged = log.lastIndex + 1;
@@ -143,19 +143,19 @@ describe('the log', () => {
 
   test('finds where two logs can agree, skipping whole terms', () => {
     const log = new RaftLog(origin, logOf(1, 1, 3, 3, 3, 3, 5, 5), 0, 0);
-    expect(log.findConflict(8, 4)).toEqual({ index: 6, term: 3 });
-    expect(log.findConflict(6, 2)).toEqual({ index: 2, term: 1 });
-    expect(log.findConflict(8, 9)).toEqual({ index: 8, term: 5 });
-    expect(log.findConflict(2, 0)).toEqual({ index: 0, term: 0 });
-    expect(new RaftLog({ index: 4, term: 3 }, [], 4, 4).findConflict(4, 1)).toEqual({ index: 3, term: 0 });
+    expect(log.lastPossibleMatch(8, 4)).toEqual({ index: 6, term: 3 });
+    expect(log.lastPossibleMatch(6, 2)).toEqual({ index: 2, term: 1 });
+    expect(log.lastPossibleMatch(8, 9)).toEqual({ index: 8, term: 5 });
+    expect(log.lastPossibleMatch(2, 0)).toEqual({ index: 0, term: 0 });
+    expect(new RaftLog({ index: 4, term: 3 }, [], 4, 4).lastPossibleMatch(4, 1)).toEqual({ index: 3, term: 0 });
   });
 
   test('isUpToDate compares the last term first, then the length', () => {
     const log = new RaftLog(origin, logOf(1, 2, 2), 0, 0);
-    expect(log.isUpToDate(1, 3)).toBe(true);
-    expect(log.isUpToDate(3, 2)).toBe(true);
-    expect(log.isUpToDate(2, 2)).toBe(false);
-    expect(log.isUpToDate(9, 1)).toBe(false);
+    expect(!log.isAheadOf(1, 3)).toBe(true);
+    expect(!log.isAheadOf(3, 2)).toBe(true);
+    expect(!log.isAheadOf(2, 2)).toBe(false);
+    expect(!log.isAheadOf(9, 1)).toBe(false);
   });
 });
 

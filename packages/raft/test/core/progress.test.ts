@@ -1,49 +1,64 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Inflights } from '../../src/core/inflights.js';
-import { Progress } from '../../src/core/progress.js';
-import { testConfig } from './scripted-cluster.js';
+import { onResponse, onSnapshotEnded } from '../../src/core/feedback.js';
+import { Member, probing, replicating } from '../../src/core/member.js';
+import type { Entry } from '../../src/core/messages.js';
+import { changeRole, stepDown } from '../../src/core/role-change.js';
+import { SendWindow } from '../../src/core/send-window.js';
+import { CoreState } from '../../src/core/state.js';
+import { confOf, initOf, testConfig } from './scripted-cluster.js';
+
+function entriesOf(count: number, bytes = 1): Entry[] {
+  return Array.from({ length: count }, (_, i) => ({
+    term: 1,
+    index: i + 1,
+    kind: 'normal',
+    data: new Uint8Array(bytes),
+  }));
+}
 
 describe('the window in flight', () => {
   test('is full by messages, and frees what has arrived', () => {
-    const window = new Inflights(3, 1000);
-    for (const last of [1, 2, 3]) window.add(last, 10);
+    const window = new SendWindow({ maxInflightMessages: 3, maxInflightBytes: 1000 });
+    for (const last of [1, 2, 3]) window.admit(last, 10);
     expect(window.full).toBe(true);
-    expect(() => window.add(4, 10)).toThrow(/invariant/);
-    window.freeUpTo(0);
-    expect(window.count).toBe(3);
-    window.freeUpTo(2);
-    expect([window.count, window.bytes, window.full]).toEqual([1, 10, false]);
-    window.freeUpTo(99);
-    expect([window.count, window.bytes]).toEqual([0, 0]);
+    expect(() => window.admit(4, 10)).toThrow(/invariant/);
+    window.release(0);
+    expect(window.messages).toBe(3);
+    window.release(2);
+    expect([window.messages, window.bytes, window.full]).toEqual([1, 10, false]);
+    window.release(99);
+    expect([window.messages, window.bytes]).toEqual([0, 0]);
   });
 
   test('is full by bytes once they are reached, so that one message of any size fits', () => {
-    const window = new Inflights(100, 50);
-    window.add(1, 5000);
-    expect(window.full).toBe(true);
-    window.reset();
-    expect([window.full, window.bytes]).toEqual([false, 0]);
+    const limits = { maxInflightMessages: 100, maxInflightBytes: 50 };
+    const member = new Member(2, 1);
+    member.restart(replicating(limits));
+    member.recordAppend(entriesOf(1, 5000), 0);
+    expect(member.status().inflightFull).toBe(true);
+    member.restart(replicating(limits));
+    expect(member.status()).toMatchObject({ inflightFull: false, inflightBytes: 0 });
   });
 
   test('is a queue, whatever is added and freed in whatever order', () => {
     const step = fc.oneof(fc.record({ add: fc.nat(20) }), fc.record({ free: fc.nat(100) }));
     fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
-        const window = new Inflights(37, 200);
+        const window = new SendWindow({ maxInflightMessages: 37, maxInflightBytes: 200 });
         let model: { last: number; bytes: number }[] = [];
         let last = 0;
         for (const each of steps) {
           if ('add' in each) {
             if (window.full) continue;
-            window.add(++last, each.add);
+            window.admit(++last, each.add);
             model.push({ last, bytes: each.add });
           } else {
-            window.freeUpTo(each.free);
+            window.release(each.free);
             model = model.filter((message) => message.last > each.free);
           }
           const sum = model.reduce((total, message) => total + message.bytes, 0);
-          expect([window.count, window.bytes]).toEqual([model.length, sum]);
+          expect([window.messages, window.bytes]).toEqual([model.length, sum]);
           expect(window.full).toBe(model.length >= 37 || sum >= 200);
         }
       }),
@@ -52,101 +67,134 @@ describe('the window in flight', () => {
 });
 
 describe('progress', () => {
-  function progressAt(state: 'probe' | 'replicate', match: number, next: number): Progress {
-    const progress = new Progress(2, { ...testConfig, maxInflightMessages: 2 });
-    progress.reset(match, next);
-    if (state === 'replicate') {
-      progress.becomeReplicate();
-      progress.next = next;
+  /** A leader and its record of member 2. */
+  function leaderWith(state: 'probe' | 'replicate', match: number, next: number, lastIndex = 9) {
+    const config = { ...testConfig, maxInflightMessages: 2 };
+    const hardState = { term: 1, vote: 0, commit: 0 };
+    const s = new CoreState({ ...initOf(1, confOf([1, 2, 3])), config, hardState, entries: entriesOf(lastIndex) });
+    changeRole(s, { role: 'candidate' });
+    changeRole(s, { role: 'leader' });
+    const member = s.members.get(2)!;
+    member.match = match;
+    member.active = true;
+    member.restart(state === 'probe' ? probing({ paused: false }) : replicating(config), next);
+
+    /** @returns whether the response had an effect */
+    function respond(index: number, reject: boolean, rejectHint = 0): boolean {
+      const observe = () => JSON.stringify([member.status(), s.outbox.send.length]);
+      const before = observe();
+      onResponse(s, member, {
+        type: 'appendResponse',
+        group: 0,
+        from: 2,
+        to: 1,
+        term: s.term,
+        index,
+        reject,
+        rejectHint,
+      });
+      return observe() !== before;
     }
-    return progress;
+    const acknowledge = (index: number) => respond(index, false);
+    const refuse = (index: number, hint: number) => respond(index, true, hint);
+    return { s, member, acknowledge, refuse };
   }
 
   test('a probe waits for its answer, an empty one does not', () => {
-    const progress = progressAt('probe', 0, 5);
-    progress.sent(0, 0, 3);
-    expect(progress.paused).toBe(false);
-    progress.sent(2, 10, 3);
-    expect([progress.paused, progress.next]).toEqual([true, 5]);
-    progress.resume();
-    expect(progress.paused).toBe(false);
+    const { member } = leaderWith('probe', 0, 5);
+    member.recordAppend(entriesOf(0), 3);
+    expect(member.flow.paused).toBe(false);
+    member.recordAppend(entriesOf(2), 3);
+    expect([member.flow.paused, member.next]).toEqual([true, 5]);
+    member.setPaused(false);
+    expect(member.flow.paused).toBe(false);
   });
 
   test('replication runs ahead until the window is full, and goes on with the first answer', () => {
-    const progress = progressAt('replicate', 4, 5);
-    progress.sent(3, 10, 4);
-    expect([progress.next, progress.paused]).toEqual([8, false]);
-    progress.sent(1, 10, 4);
-    expect([progress.next, progress.paused]).toEqual([9, true]);
-    expect(progress.maybeUpdate(7)).toBe(true);
-    expect(progress.paused).toBe(false);
+    const { member, acknowledge } = leaderWith('replicate', 4, 5, 8);
+    member.recordAppend(entriesOf(3), 4);
+    expect([member.next, member.flow.paused]).toEqual([8, false]);
+    member.recordAppend(entriesOf(1), 4);
+    expect([member.next, member.flow.paused]).toEqual([9, true]);
+    expect(acknowledge(7)).toBe(true);
+    expect(member.flow.paused).toBe(false);
   });
 
   test('an acknowledgement only moves match forward, and next stays ahead of it', () => {
-    const progress = progressAt('replicate', 4, 5);
-    expect(progress.maybeUpdate(4)).toBe(false);
-    expect(progress.maybeUpdate(9)).toBe(true);
-    expect([progress.match, progress.next]).toEqual([9, 10]);
+    const { member, acknowledge } = leaderWith('replicate', 4, 5);
+    expect(acknowledge(4)).toBe(false);
+    expect(acknowledge(9)).toBe(true);
+    expect([member.match, member.next]).toEqual([9, 10]);
   });
 
   test('a late refusal never moves next to or below match', () => {
-    const progress = progressAt('replicate', 5, 9);
-    expect(progress.maybeDecrease(5, 5)).toBe(false);
-    expect(progress.maybeDecrease(4, 0)).toBe(false);
-    expect(progress.maybeDecrease(8, 2)).toBe(true);
-    expect(progress.next).toBe(6);
+    const { member, refuse } = leaderWith('replicate', 5, 9);
+    expect(refuse(5, 5)).toBe(false);
+    expect(refuse(4, 0)).toBe(false);
+    expect(refuse(8, 2)).toBe(true);
+    expect(member.next).toBe(6);
   });
 
   test('a member that refuses what it acknowledged is not asked the same again at once', () => {
-    const progress = progressAt('probe', 5, 6);
-    progress.pause();
-    expect(progress.maybeDecrease(5, 2)).toBe(false);
-    expect([progress.next, progress.paused]).toEqual([6, true]);
+    const { member, refuse } = leaderWith('probe', 5, 6);
+    member.setPaused(true);
+    expect(refuse(5, 2)).toBe(false);
+    expect([member.next, member.flow.paused]).toEqual([6, true]);
   });
 
   test('a refused probe goes back to the hint, and only the answer to the last probe counts', () => {
-    const progress = progressAt('probe', 2, 9);
-    expect(progress.maybeDecrease(7, 3)).toBe(false);
-    expect(progress.maybeDecrease(8, 5)).toBe(true);
-    expect(progress.next).toBe(6);
-    expect(progress.maybeDecrease(5, 0)).toBe(true);
-    expect(progress.next).toBe(3);
+    const { member, refuse } = leaderWith('probe', 2, 9);
+    expect(refuse(7, 3)).toBe(false);
+    expect(refuse(8, 5)).toBe(true);
+    expect(member.next).toBe(6);
+    expect(refuse(5, 0)).toBe(true);
+    expect(member.next).toBe(3);
   });
 
   test('after a snapshot it probes behind it, after a failed one behind match', () => {
-    const progress = progressAt('probe', 1, 2);
-    progress.becomeSnapshot(10);
-    expect([progress.paused, progress.next]).toEqual([true, 11]);
-    progress.becomeProbe();
-    expect([progress.paused, progress.next, progress.pendingSnapshot]).toEqual([false, 11, 0]);
-    progress.becomeSnapshot(20);
-    progress.pendingSnapshot = 0;
-    progress.becomeProbe();
-    expect(progress.next).toBe(2);
+    const { s, member } = leaderWith('probe', 1, 2);
+    member.recordSnapshot(10);
+    expect([member.flow.paused, member.next]).toEqual([true, 11]);
+    onSnapshotEnded(s, 2, true);
+    // As the next heartbeat response does.
+    member.setPaused(false);
+    expect([member.flow.paused, member.next, member.status().pendingSnapshot]).toEqual([false, 11, 0]);
+    member.recordSnapshot(20);
+    onSnapshotEnded(s, 2, false);
+    expect(member.next).toBe(2);
   });
 
   test('a commit index is told once for what was sent', () => {
-    const progress = progressAt('replicate', 5, 6);
-    progress.sent(3, 1, 5);
-    expect(progress.canBumpCommit(5)).toBe(false);
-    expect(progress.canBumpCommit(7)).toBe(true);
-    progress.sent(0, 0, 8);
-    expect(progress.canBumpCommit(9)).toBe(false);
+    const { s, member, acknowledge } = leaderWith('replicate', 4, 6, 9);
+    /** Whether an acknowledgement causes an append, if the commit index is `commit`. */
+    function tells(commit: number, index: number): boolean {
+      s.log.raiseCommit(commit);
+      expect(acknowledge(index)).toBe(true);
+      return s.outbox.send.splice(0).length > 0;
+    }
+    // A full window keeps entry 9 back, so that only the commit index can cause an append.
+    const limits = { maxInflightMessages: 1, maxInflightBytes: 1000 };
+    member.restart(replicating(limits), 6);
+    member.recordAppend(entriesOf(3), 5);
+    expect(tells(5, 5)).toBe(false);
+    expect(tells(7, 6)).toBe(true);
+    member.recordAppend([], 8);
+    expect(tells(9, 7)).toBe(false);
     // What carried it may be lost once the member is probed again.
-    progress.becomeProbe();
-    progress.becomeReplicate();
-    expect(progress.maybeUpdate(8)).toBe(true);
-    expect(progress.canBumpCommit(8)).toBe(true);
+    member.restart(probing({ paused: false }));
+    expect(member.announcedCommit).toBe(7);
+    expect(tells(9, 8)).toBe(true);
   });
 
   test('a new term knows nothing', () => {
-    const progress = progressAt('replicate', 5, 6);
-    progress.recentActive = true;
-    progress.vote = 1;
-    progress.readAck = 9;
-    progress.sent(1, 1, 5);
-    progress.reset(0, 7);
-    expect(progress.status()).toMatchObject({
+    const { s, member } = leaderWith('replicate', 5, 6, 6);
+    member.active = true;
+    member.vote = 1;
+    member.readAck = 9;
+    member.recordAppend(entriesOf(1), 5);
+    stepDown(s);
+    const after = s.members.get(2)!;
+    expect(after.status()).toMatchObject({
       state: 'probe',
       match: 0,
       next: 7,
@@ -154,6 +202,6 @@ describe('progress', () => {
       paused: false,
       inflightMessages: 0,
     });
-    expect([progress.vote, progress.readAck]).toEqual([0, 0]);
+    expect([after.vote, after.readAck]).toEqual([0, 0]);
   });
 });

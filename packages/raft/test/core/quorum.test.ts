@@ -1,7 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Members } from '../../src/core/members.js';
-import { majorityIndex, majorityVote } from '../../src/core/quorum.js';
 import { confOf, testConfig } from './scripted-cluster.js';
 import { SeededRandom } from '../../src/testing/seeded-random.js';
 
@@ -10,6 +9,27 @@ function naiveMajority(matches: readonly number[]): number {
   if (matches.length === 0) return Number.POSITIVE_INFINITY;
   const reached = (index: number) => matches.filter((match) => match >= index).length;
   return Math.max(...[0, ...matches].filter((index) => reached(index) * 2 > matches.length));
+}
+
+/** `count` members, of which the first `voters` vote. */
+function membersOf(count: number, voters: number): Members {
+  const ids = Array.from({ length: count }, (_, i) => i + 1);
+  const members = new Members(testConfig);
+  members.switchTo(confOf(ids.slice(0, voters), { learners: ids.slice(voters) }), 1);
+  return members;
+}
+
+function majorityIndex(matches: readonly number[], voters: number): number {
+  const members = membersOf(matches.length, voters);
+  for (const [i, member] of members.all.entries()) member.match = matches[i]!;
+  return members.quorumIndex();
+}
+
+function majorityVote(granted: number, rejected: number, total: number): string {
+  const members = membersOf(total, total);
+  for (const member of members.all.slice(0, granted)) member.vote = 1;
+  for (const member of members.all.slice(granted, granted + rejected)) member.vote = 2;
+  return members.voteResult();
 }
 
 describe('majorityIndex', () => {
@@ -70,7 +90,7 @@ describe('a configuration of one half or two', () => {
       for (const progress of members.all) {
         progress.match = random.nextInt(12);
         progress.vote = random.pick([0, 1, 2] as const);
-        progress.recentActive = random.chance(0.6);
+        progress.active = random.chance(0.6);
         progress.readAck = random.nextInt(4);
       }
       const halves = votersOutgoing.length === 0 ? [voters] : [voters, votersOutgoing];
@@ -87,7 +107,7 @@ describe('a configuration of one half or two', () => {
       const right =
         members.quorumIndex() === Math.max(...reached) &&
         members.voteResult() === vote &&
-        members.quorumActive() === inAll((id) => of(id).recentActive) &&
+        members.quorumActive() === inAll((id) => of(id).active) &&
         members.readConfirmed(2) === inAll((id) => of(id).readAck >= 2);
       if (!right) wrong.push(run);
       if (votersOutgoing.length > 0) seen.joint++;

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { RaftCore } from '../../src/core/core.js';
 import type { Entry, Message, Term } from '../../src/core/messages.js';
 import type { Role } from '../../src/core/ready.js';
-import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate } from '../../src/core/roles.js';
+import { changeRole, stepDown } from '../../src/core/role-change.js';
 import { CoreState } from '../../src/core/state.js';
 import { allRoles, memberInRole, roleTerm } from './member-in-role.js';
 import { bytes, confOf, initOf, logOf, ScriptedCluster } from './scripted-cluster.js';
@@ -147,10 +147,10 @@ describe('roles', () => {
 
   test('only some follow on each other; the others are mistakes of ours', () => {
     const become: Record<Role, (s: CoreState) => void> = {
-      follower: (s) => becomeFollower(s, s.term, 0),
-      preCandidate: becomePreCandidate,
-      candidate: becomeCandidate,
-      leader: becomeLeader,
+      follower: stepDown,
+      preCandidate: (s) => changeRole(s, { role: 'preCandidate' }),
+      candidate: (s) => changeRole(s, { role: 'candidate' }),
+      leader: (s) => changeRole(s, { role: 'leader' }),
     };
     const way: Record<Role, Role[]> = {
       follower: [],
@@ -179,7 +179,7 @@ describe('roles', () => {
       }
     }
     const s = new CoreState(initOf(1, confOf([1, 2, 3]), { hardState: { term: 4, vote: 0, commit: 0 } }));
-    expect(() => becomeFollower(s, 3, 0)).toThrow(/invariant/);
+    expect(() => changeRole(s, { role: 'follower', term: 3, leader: 0 })).toThrow(/invariant/);
   });
 
   test('only a follower takes over when it is told to, and only a leader steps down', () => {
