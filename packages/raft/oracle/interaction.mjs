@@ -10,10 +10,17 @@ import { TestNode } from './node.mjs';
 /**
  * @typedef {import('./data-driven.mjs').Stanza} Stanza
  * @typedef {import('./node.mjs').Parcel} Parcel
+ *
+ * @typedef {object} WorkKind
+ * @property {string} title
+ * @property {(it: Interaction, node: TestNode) => number} count How many steps are pending.
+ * @property {(it: Interaction, node: TestNode) => void} step Does the oldest.
  */
 
 const encoder = new TextEncoder();
 const dropped = 'raft proposal dropped';
+/** The published scripts settle in far fewer rounds. A core that never does fails its stanza. */
+const roundsMax = 1_000;
 const roleNames = {
   follower: 'StateFollower',
   preCandidate: 'StatePreCandidate',
@@ -26,6 +33,33 @@ const isTrue = (/** @type {Stanza} */ stanza, /** @type {string} */ key) => firs
 /** Bare numbers of a command line. @param {Stanza} stanza */
 const numbers = (stanza) =>
   stanza.args.filter(({ key, values }) => /^\d+$/.test(key) && values.length === 0).map(({ key }) => Number(key));
+
+/**
+ * What a node can have pending, in the order in which `stabilize` handles it.
+ * @type {Record<'ready' | 'inbox' | 'append' | 'apply', WorkKind>}
+ */
+const work = {
+  ready: {
+    title: 'handling Ready',
+    count: (_, node) => Number(node.hasReady()),
+    step: (it, node) => it.processReady(node),
+  },
+  inbox: {
+    title: 'receiving messages',
+    count: (it, node) => it.addressedTo(node.id).length,
+    step: (it, node) => it.deliver(it.addressedTo(node.id).slice(0, 1)),
+  },
+  append: {
+    title: 'processing append thread',
+    count: (_, node) => node.appendWork.length,
+    step: (it, node) => it.runOldest(node.appendWork, (item) => item.process()),
+  },
+  apply: {
+    title: 'processing apply thread',
+    count: (_, node) => node.applyWork.length,
+    step: (it, node) => it.runOldest(node.applyWork, (item) => node.apply(item.entries)),
+  },
+};
 
 class Interaction {
   /** @type {TestNode[]} */
@@ -83,16 +117,15 @@ class Interaction {
   }
 
   /**
-   * Does the same with several nodes, each under a title if there is more than one.
+   * Does one step on each named node, under a title if there is more than one.
    * @param {Stanza} stanza
-   * @param {string} title
-   * @param {(node: TestNode) => void} action
+   * @param {WorkKind} kind
    */
-  each(stanza, title, action) {
+  stepEach(stanza, { title, step }) {
     const nodes = this.named(stanza);
     for (const node of nodes) {
-      if (nodes.length > 1) this.section(`${node.id} ${title}`, () => action(node));
-      else action(node);
+      if (nodes.length > 1) this.section(`${node.id} ${title}`, () => step(this, node));
+      else step(this, node);
     }
   }
 
@@ -103,91 +136,70 @@ class Interaction {
     this.network.push(...parcels);
   }
 
-  /** @param {TestNode} node */
-  processAppend(node) {
-    const work = node.appendWork.shift();
-    if (work === undefined) {
-      this.print('no append work to perform');
-      return;
-    }
-    this.printWork(work);
-    work.process();
-    this.network.push(...work.responses);
-  }
-
-  /** @param {TestNode} node */
-  processApply(node) {
-    const work = node.applyWork.shift();
-    if (work === undefined) {
-      this.print('no apply work to perform');
-      return;
-    }
-    this.printWork(work);
-    node.apply(work.entries);
-    this.network.push(...work.responses);
-  }
-
-  /** @param {{ picture: import('./describe.mjs').Picture, responses: Parcel[] }} work */
-  printWork({ picture, responses }) {
-    this.print('Processing:');
-    this.print(describePicture(picture));
-    this.print('Responses:');
-    for (const each of responses) this.print(describePicture(each.picture));
-  }
-
-  /** @param {number} to @param {string | undefined} type @param {boolean} drop */
-  take(to, type, drop) {
-    const wanted = (/** @type {Parcel} */ each) =>
-      each.to === to && (type === undefined || each.picture.type === type) && !(drop && each.local !== undefined);
-    const taken = this.network.filter(wanted);
-    this.network = this.network.filter((each) => !wanted(each));
-    return taken;
-  }
-
   /**
-   * @param {number} to
-   * @param {string | undefined} type
-   * @param {boolean} drop
-   * @returns {number} how many messages there were
+   * @template {{ picture: Parcel['picture'], responses: Parcel[] }} Item
+   * @param {Item[]} queue of a storage thread
+   * @param {(item: Item) => void} perform
    */
-  deliver(to, type, drop) {
-    const taken = this.take(to, type, drop);
-    for (const each of taken) {
-      this.print(`${drop ? 'dropped: ' : ''}${describePicture(each.picture)}`);
-      const refusal = drop ? undefined : this.node(to).receive(each);
+  runOldest(queue, perform) {
+    const item = queue.shift();
+    if (item === undefined) {
+      this.print('the thread is idle');
+      return;
+    }
+    perform(item);
+    this.network.push(...item.responses);
+    const responses = item.responses.map(({ picture }) => describePicture(picture));
+    this.print(['Processing:', describePicture(item.picture), 'Responses:', ...responses].join('\n'));
+  }
+
+  /** @param {number} id @param {string} [type] */
+  addressedTo(id, type) {
+    return this.network.filter(({ to, picture }) => to === id && (type === undefined || picture.type === type));
+  }
+
+  /** Takes a parcel off the network and prints it. @param {Parcel} parcel */
+  unload(parcel, prefix = '') {
+    this.network = this.network.filter((other) => other !== parcel);
+    this.print(prefix + describePicture(parcel.picture));
+  }
+
+  /** @param {Parcel[]} parcels */
+  deliver(parcels) {
+    for (const parcel of parcels) {
+      this.unload(parcel);
+      const refusal = this.node(parcel.to).receive(parcel);
       if (refusal !== undefined) this.print(refusal);
     }
-    return taken.length;
   }
 
-  /** @param {readonly TestNode[]} nodes */
+  /** @param {Stanza} stanza */
+  deliverAndDrop(stanza) {
+    const type = first(stanza, 'type');
+    const before = this.network.length;
+    for (const id of numbers(stanza)) this.deliver(this.addressedTo(id, type));
+    for (const id of valuesOf(stanza, 'drop') ?? []) {
+      const remote = this.addressedTo(Number(id), type).filter(({ local }) => local === undefined);
+      for (const parcel of remote) this.unload(parcel, 'dropped: ');
+    }
+    if (this.network.length === before) this.print('nothing on the network matches');
+  }
+
+  /** Does the steps that are pending now, under one title. @param {TestNode} node @param {WorkKind} kind */
+  drain(node, { title, count, step }) {
+    const steps = count(this, node);
+    if (steps === 0) return;
+    this.section(`${node.id} ${title}`, () => {
+      for (let i = 0; i < steps; i++) step(this, node);
+    });
+  }
+
+  /** @param {TestNode[]} nodes */
   stabilize(nodes) {
-    for (let busy = true; busy;) {
-      busy = false;
-      for (const node of nodes) {
-        if (!node.hasReady()) continue;
-        busy = true;
-        this.section(`${node.id} handling Ready`, () => this.processReady(node));
-      }
-      for (const node of nodes) {
-        if (!this.network.some(({ to }) => to === node.id)) continue;
-        busy = true;
-        this.section(`${node.id} receiving messages`, () => this.deliver(node.id, undefined, false));
-      }
-      for (const node of nodes) {
-        if (node.appendWork.length === 0) continue;
-        busy = true;
-        this.section(`${node.id} processing append thread`, () => {
-          while (node.appendWork.length > 0) this.processAppend(node);
-        });
-      }
-      for (const node of nodes) {
-        if (node.applyWork.length === 0) continue;
-        busy = true;
-        this.section(`${node.id} processing apply thread`, () => {
-          while (node.applyWork.length > 0) this.processApply(node);
-        });
-      }
+    const agenda = Object.values(work).flatMap((kind) => nodes.map((node) => ({ kind, node })));
+    for (let round = 0; agenda.some(({ kind, node }) => kind.count(this, node) > 0); round++) {
+      if (round === roundsMax) throw new Error(`work is still pending after ${roundsMax} rounds`);
+      for (const { kind, node } of agenda) this.drain(node, kind);
     }
   }
 
@@ -274,14 +286,7 @@ const commands = {
     it.one(stanza).compact(numbers(stanza)[1] ?? 0);
     printLog(it, it.one(stanza));
   },
-  'deliver-msgs': (it, stanza) => {
-    const type = first(stanza, 'type');
-    const drops = (valuesOf(stanza, 'drop') ?? []).map(Number);
-    let count = 0;
-    for (const id of numbers(stanza)) count += it.deliver(id, type, false);
-    for (const id of drops) count += it.deliver(id, type, true);
-    if (count === 0) it.print('no messages');
-  },
+  'deliver-msgs': (it, stanza) => it.deliverAndDrop(stanza),
   'forget-leader': (it, stanza) => {
     const node = it.one(stanza);
     // etcd refuses under lease reads, which our core does not have.
@@ -290,10 +295,9 @@ const commands = {
   'log-level': (it, stanza) => {
     it.quiet = stanza.args[0]?.key === 'none';
   },
-  'process-append-thread': (it, stanza) =>
-    it.each(stanza, 'processing append thread', (node) => it.processAppend(node)),
-  'process-apply-thread': (it, stanza) => it.each(stanza, 'processing apply thread', (node) => it.processApply(node)),
-  'process-ready': (it, stanza) => it.each(stanza, 'handling Ready', (node) => it.processReady(node)),
+  'process-append-thread': (it, stanza) => it.stepEach(stanza, work.append),
+  'process-apply-thread': (it, stanza) => it.stepEach(stanza, work.apply),
+  'process-ready': (it, stanza) => it.stepEach(stanza, work.ready),
   propose: (it, stanza) => it.propose(stanza),
   'propose-conf-change': (it, stanza) => it.proposeConfChange(stanza),
   'raft-log': (it, stanza) => printLog(it, it.one(stanza)),

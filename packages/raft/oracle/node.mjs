@@ -124,7 +124,7 @@ export class TestNode {
     const committed = this.takeCommitted(ready.committed);
     const mustSync = this.mustSync(append);
     if (append?.hardState !== undefined) text.push(`HardState ${describeHardState(append.hardState)}`);
-    if (ready.reads.length > 0) text.push(`ReadStates ${JSON.stringify(ready.reads)}`);
+    if (ready.reads.length > 0) text.push(`answered reads: ${JSON.stringify(ready.reads)}`);
     if ((append?.entries.length ?? 0) > 0) text.push('Entries:', ...(append?.entries ?? []).map(describeEntry));
     if (append?.snapshot !== undefined) text.push(`Snapshot ${describeSnapshot(append.snapshot)}`);
     if (committed.length > 0) text.push('CommittedEntries:', ...committed.map(describeEntry));

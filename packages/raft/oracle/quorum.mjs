@@ -29,25 +29,23 @@ function assign(ids, values) {
 }
 
 /**
- * A chart of who is how far: the more voters are behind one, the longer its bar.
- * @param {number[]} ids
+ * A row per voter, whose bar has one "x" for each voter with a lower index. "?" marks an unknown index.
+ * @param {number[]} voters
  * @param {Map<number, number>} known
  */
-function chart(ids, known) {
-  const size = ids.length;
-  if (size === 0) return '<empty majority quorum>';
-  const rows = ids.map((id) => ({ id, index: known.get(id) ?? 0, bar: 0 }));
-  rows.sort((a, b) => a.index - b.index || a.id - b.id);
-  rows.forEach((row, i) => {
-    const before = rows[i - 1];
-    row.bar = before?.index === row.index ? before.bar : i;
-  });
-  rows.sort((a, b) => a.id - b.id);
-  const lines = rows.map(({ id, index, bar }) => {
-    const mark = known.has(id) ? `${'x'.repeat(bar)}>${' '.repeat(size - bar)}` : `?${' '.repeat(size)}`;
-    return `${mark} ${String(index).padStart(5)}    (id=${id})`;
-  });
-  return [`${' '.repeat(size)}    idx`, ...lines, ''].join('\n');
+function chart(voters, known) {
+  if (voters.length === 0) return '<empty majority quorum>';
+  const indexOf = (/** @type {number} */ id) => known.get(id) ?? 0;
+  /** @type {(bar: string, index: string) => string} */
+  const columns = (bar, index) => bar.padEnd(voters.length + 2) + index.padStart(5);
+  const rows = voters
+    .toSorted((a, b) => a - b)
+    .map((id) => {
+      const lower = voters.filter((other) => indexOf(other) < indexOf(id));
+      const bar = known.has(id) ? `${'x'.repeat(lower.length)}>` : '?';
+      return `${columns(bar, String(indexOf(id)))}    (id=${id})\n`;
+    });
+  return `${columns('', 'idx')}\n${rows.join('')}`;
 }
 
 /**
