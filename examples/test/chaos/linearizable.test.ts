@@ -90,6 +90,28 @@ describe('the search for an order', () => {
     expect(Math.min(counts.linearizable, counts['not-linearizable'])).toBeGreaterThan(400);
   });
 
+  test('agrees with trying every order where reads and swaps compete for deletes', () => {
+    let seed = 1;
+    const below = (n: number): number => (seed = (seed * 48_271) % 2_147_483_647) % n;
+    const counts = { linearizable: 0, 'not-linearizable': 0, undecided: 0 };
+    for (let round = 0; round < 6_000; round++) {
+      const lines: Line[] = [];
+      while (lines.length < 8) {
+        const from = below(16);
+        const until = from + below(8);
+        const own = `v${lines.length}`;
+        const question = [get, put(own), cas(null, own), cas(null, own), remove, remove][below(6)]!;
+        lines.push([from, question === remove && below(4) === 0 ? null : until, question]);
+        if ('value' in question.input && below(4) === 0) lines.push([until + below(4), until + 4, get, own]);
+      }
+      const all = operations(lines);
+      const verdict = checkKey(all).kind;
+      expect(verdict, JSON.stringify(lines)).toBe(anyOrder(all, null) ? 'linearizable' : 'not-linearizable');
+      counts[verdict]++;
+    }
+    expect(Math.min(counts.linearizable, counts['not-linearizable'])).toBeGreaterThan(1_000);
+  });
+
   test('takes a long history with many open outcomes in its stride, and gives up where it is told to', () => {
     const lines: Line[] = [];
     for (let i = 0; i < 400; i++) {

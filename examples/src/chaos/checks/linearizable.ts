@@ -1,3 +1,6 @@
+// Just-in-time linearization (Lowe, Testing for linearizability, 2017): an operation takes effect only when a return
+// forces it to. The values of a key are unique, so an answer names the write that it saw. That leaves one best choice
+// at each return, and the search never backtracks.
 import type { Operation } from '../operation.js';
 
 /** What a search for an order has found. */
@@ -8,62 +11,20 @@ export type Verdict =
   /** The search was given up. */
   | { readonly kind: 'undecided' };
 
-/** Operations that are tried at a place in the order. Short histories take one try each, or little more. */
+/** Answers that the search tries to place. A longer history is undecided, unless these already have no order. */
 const triesMax = 5_000_000;
 
-/** A call or a return, in a list from which both are taken while their operation is placed. */
-interface Moment {
-  readonly operation: Operation;
-  readonly index: number;
-  /** For a call: its return. */
-  readonly end?: Moment;
-  before: Moment | undefined;
-  after: Moment | undefined;
-}
-
 /**
- * Whether there is an order of the operations of one key that respects their times and explains their answers.
- *
- * The search is that of Wing and Gong (Testing and verifying concurrent objects, 1993) with the memory of Lowe (Testing
- * for linearizability, 2017): from the front of the list it places any operation that was called before the first
- * return, and where that leads nowhere it goes back; what was placed, together with the value, is tried once.
- *
- * @param operations of one key, whose values are unique
+ * Operations that are adjacent in any valid order, because an overwritten value never comes back: a write, the reads of
+ * its value, the swap that replaced it, the reads of that value, and so on. Between blocks, all that matters is whether
+ * the key exists.
  */
-export function checkKey(operations: readonly Operation[], tries: number = triesMax): Verdict {
-  const list = listOf(narrow(operations));
-  const placed = new Uint16Array(Math.ceil(operations.length / 16));
-  const tried = new Set<string>();
-  const trail: { readonly call: Moment; readonly value: string | null }[] = [];
-  let value: string | null = null;
-  let stuck: { readonly operation: Operation; readonly depth: number } | undefined;
-  let moment = list.after;
-  for (let left = tries; moment !== undefined; left--) {
-    if (left === 0) return { kind: 'undecided' };
-    if (moment.end !== undefined) {
-      const next = apply(moment.operation, value);
-      if (next !== undefined && isNew(tried, placed, moment.index, next)) {
-        trail.push({ call: moment, value });
-        value = next;
-        flip(placed, moment.index);
-        take(moment);
-        take(moment.end);
-        moment = list.after;
-      } else {
-        moment = moment.after;
-      }
-      continue;
-    }
-    if (stuck === undefined || trail.length > stuck.depth) stuck = { operation: moment.operation, depth: trail.length };
-    const last = trail.pop();
-    if (last === undefined) return { kind: 'not-linearizable', stuck: stuck.operation };
-    value = last.value;
-    flip(placed, last.call.index);
-    putBack(last.call.end!);
-    putBack(last.call);
-    moment = last.call.after;
-  }
-  return { kind: 'linearizable' };
+interface Block {
+  /** Of its first operation. A `create` is a swap from null, a `miss` is a read or failed swap that found null. */
+  readonly kind: 'put' | 'create' | 'delete' | 'miss';
+  readonly lastCall: number;
+  /** If this is before `lastCall`, the block occupies the key between the two. Otherwise it fits into one instant. */
+  readonly firstReturn: number;
 }
 
 /** @returns the value after it; undefined: its answer would not have been this one */
@@ -111,48 +72,143 @@ function narrow(operations: readonly Operation[]): Operation[] {
   });
 }
 
-/** @returns a head, behind which all moments stand in the order of their times; calls first where those are equal */
-function listOf(operations: readonly Operation[]): Moment {
-  const moments = operations.flatMap((operation, index) => {
-    const end: Moment = { operation, index, before: undefined, after: undefined };
-    const call: Moment = { operation, index, end, before: undefined, after: undefined };
-    return [
-      { at: operation.call_ns, moment: call },
-      { at: operation.return_ns ?? Infinity, moment: end },
-    ];
-  });
-  const order = (moment: Moment): number => (moment.end === undefined ? 1 : 0);
-  moments.sort((a, b) => (a.at === b.at ? order(a.moment) - order(b.moment) : a.at < b.at ? -1 : 1));
-  const head: Moment = { operation: operations[0]!, index: -1, before: undefined, after: undefined };
-  let last = head;
-  for (const { moment } of moments) {
-    last.after = moment;
-    moment.before = last;
-    last = moment;
+const returnOf = ({ return_ns }: Operation): number => return_ns ?? Number.MAX_VALUE;
+const isRead = ({ op, output }: Operation): boolean => op === 'get' || (op === 'txn-cas' && output?.ok === false);
+/** Where a block goes in the order, unless it is needed earlier. */
+const deadlineOf = ({ lastCall, firstReturn }: Block): number => Math.max(lastCall, firstReturn);
+
+function kindOf(head: Operation): Block['kind'] {
+  if (head.op === 'put' || head.op === 'delete') return head.op;
+  return isRead(head) ? 'miss' : 'create';
+}
+
+/**
+ * Follows the values from `head` on, and removes them from `observers`.
+ * @returns undefined: the answers or times within the block contradict each other
+ */
+function blockFrom(head: Operation, observers: Map<string | null, Operation[]>): Block | undefined {
+  const chain = [head];
+  let value: string | null | undefined = null;
+  let lastCall = -Infinity;
+  let firstReturn = Infinity;
+  for (const operation of chain) {
+    value = apply(operation, value);
+    lastCall = Math.max(lastCall, operation.call_ns);
+    firstReturn = Math.min(firstReturn, returnOf(operation));
+    if (value === undefined || returnOf(operation) < lastCall) return undefined;
+    for (const observer of observers.get(value) ?? []) chain.push(observer);
+    observers.delete(value);
   }
-  return head;
+  return { kind: kindOf(head), lastCall, firstReturn };
 }
 
-function take(moment: Moment): void {
-  moment.before!.after = moment.after;
-  if (moment.after !== undefined) moment.after.before = moment.before;
+/**
+ * @param history narrowed, with its reads in order of return
+ * @returns undefined: a block contradicts itself, or a value was seen but never written
+ */
+function blocksOf(history: readonly Operation[]): Block[] | undefined {
+  const heads: Operation[] = [];
+  const observers = new Map<string | null, Operation[]>();
+  // The reads of a value come before the swap that replaces it.
+  for (const operation of history.filter(isRead).concat(history.filter((each) => !isRead(each)))) {
+    const value = seenBy(operation);
+    if (value === null) heads.push(operation);
+    else if (observers.has(value)) observers.get(value)!.push(operation);
+    else observers.set(value, [operation]);
+  }
+  const blocks = heads.map((head) => blockFrom(head, observers));
+  return observers.size === 0 && blocks.every((block) => block !== undefined) ? blocks : undefined;
 }
 
-/** The one that was taken last has to come back first: then its neighbours are still those that it knows. */
-function putBack(moment: Moment): void {
-  moment.before!.after = moment;
-  if (moment.after !== undefined) moment.after.before = moment;
+/**
+ * @returns a function that adds a block of this kind to `placed` ahead of its deadline, if one has been called by `now`.
+ * All have the same effect, so it picks the most urgent. `now` must not decrease.
+ */
+function supplyOf(kind: Block['kind'], blocks: readonly Block[], placed: Set<Block>): (now: number) => boolean {
+  // Both lists have their next block at the end.
+  const future = blocks.filter((block) => block.kind === kind).sort((a, b) => b.lastCall - a.lastCall);
+  const called: Block[] = [];
+  return (now) => {
+    while ((future.at(-1)?.lastCall ?? Infinity) <= now) {
+      const block = future.pop()!;
+      if (placed.has(block)) continue;
+      called.splice(called.findLastIndex((other) => other.firstReturn >= block.firstReturn) + 1, 0, block);
+    }
+    for (let block = called.pop(); block !== undefined; block = called.pop()) {
+      if (placed.has(block)) continue;
+      placed.add(block);
+      return true;
+    }
+    return false;
+  };
 }
 
-function flip(placed: Uint16Array, index: number): void {
-  placed[index >> 4]! ^= 1 << (index & 15);
-}
-
-function isNew(tried: Set<string>, placed: Uint16Array, index: number, value: string | null): boolean {
-  flip(placed, index);
-  const state = `${String.fromCharCode(...placed)}${value === null ? '' : `=${value}`}`;
-  flip(placed, index);
-  if (tried.has(state)) return false;
-  tried.add(state);
+/**
+ * Whether the blocks have an order in which every miss and create finds the key absent. Only deletes can run short, so
+ * each is spent as late as possible, and each absence lasts as long as possible.
+ */
+function canSchedule(unsorted: readonly Block[]): boolean {
+  const blocks = unsorted.toSorted((a, b) => deadlineOf(a) - deadlineOf(b) || a.firstReturn - b.firstReturn);
+  // A block starts no later than the first return in it or in any block after it.
+  const starts = blocks.map(({ firstReturn }) => firstReturn);
+  for (let i = starts.length - 2; i >= 0; i--) starts[i] = Math.min(starts[i]!, starts[i + 1]!);
+  const placed = new Set<Block>();
+  const deleteEarly = supplyOf('delete', blocks, placed);
+  const createEarly = supplyOf('create', blocks, placed);
+  let absent = true;
+  let lastAbsent = -Infinity;
+  let lastDelete = -Infinity;
+  for (const [i, block] of blocks.entries()) {
+    const { kind, lastCall } = block;
+    const now = starts[i]!;
+    // It can go neither before nor after a block that occupies the key.
+    if (lastCall > (starts[i + 1] ?? Infinity)) return false;
+    if (placed.has(block)) continue;
+    placed.add(block);
+    // These fit into the past without changing it: the put just before that delete, the miss into that absence.
+    if ((kind === 'put' && lastCall <= lastDelete) || (kind === 'miss' && lastCall <= lastAbsent)) continue;
+    const needsAbsence = kind === 'miss' || kind === 'create';
+    if (needsAbsence && !absent) {
+      if (!deleteEarly(now)) return false;
+      lastDelete = now;
+    }
+    // The key is about to be overwritten anyway, so a create can use this absence for free.
+    if (absent && !needsAbsence) createEarly(now);
+    if (absent || needsAbsence) lastAbsent = now;
+    if (kind === 'delete') lastDelete = now;
+    absent = kind === 'delete' || kind === 'miss';
+  }
   return true;
+}
+
+/** Whether some order explains the first `count` answers. Writes that return later may or may not have been done. */
+function explains(byReturn: readonly Operation[], count: number): boolean {
+  if (count === 0) return true;
+  const end = returnOf(byReturn[count - 1]!);
+  const answered = byReturn.slice(0, count);
+  const open = byReturn
+    .slice(count)
+    .filter((operation) => operation.call_ns <= end && !isRead(operation))
+    .map((operation): Operation => ({ ...operation, return_ns: null, output: null }));
+  const blocks = blocksOf(open.length === 0 ? answered : narrow(answered.concat(open)));
+  return blocks !== undefined && canSchedule(blocks);
+}
+
+/**
+ * Checks the history of one key, which is absent at first. Equal times count as concurrent. No two writes may have the
+ * same value: a correct history could be rejected.
+ */
+export function checkKey(operations: readonly Operation[], tries = triesMax): Verdict {
+  const byReturn = narrow(operations).sort((a, b) => returnOf(a) - returnOf(b));
+  const count = Math.min(byReturn.length, tries);
+  if (explains(byReturn, count)) return { kind: count === byReturn.length ? 'linearizable' : 'undecided' };
+  // More answers never repair a history, so bisection finds the first that has no explanation.
+  let good = 0;
+  let bad = count;
+  while (bad - good > 1) {
+    const middle = Math.floor((good + bad) / 2);
+    if (explains(byReturn, middle)) good = middle;
+    else bad = middle;
+  }
+  return { kind: 'not-linearizable', stuck: byReturn[good]! };
 }
