@@ -155,7 +155,7 @@ Every change is safe to repeat. One that would lose the quorum is refused with e
 ${permission}
 
 can-stop exits with 0 if the other voters that respond and have caught up are a majority of all voters.
-It reserves nothing, and any client may call it.`,
+If NAME leads, they must also reach each other. It reserves nothing, and any client may call it.`,
     optionHelp: { wait: 'repeat can-stop for this long, until it passes (default: check once)' },
     examples: ['coterie members', 'coterie members add d wss://d.example.internal:7001', 'coterie members remove a'],
     defaultSubcommand: 'list',
