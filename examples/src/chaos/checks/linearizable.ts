@@ -1,6 +1,6 @@
-// Just-in-time linearization (Lowe, Testing for linearizability, 2017): an operation takes effect only when a return
-// forces it to. The values of a key are unique, so an answer names the write that it saw. That leaves one best choice
-// at each return, and the search never backtracks.
+// The values of a key are unique, so an answer names the write that it saw. That groups the operations into blocks,
+// which are scheduled greedily, without backtracking. As in just-in-time linearization (Lowe, Testing for
+// linearizability, 2017), a block takes effect only when a return forces it to.
 import type { Operation } from '../operation.js';
 
 /** What a search for an order has found. */

@@ -15,7 +15,7 @@ export function acknowledge(s: CoreState, to: NodeId, index: Index): void {
   });
 }
 
-/** Rejects the append after `index`. The response waits for the disk, so it overtakes no earlier acknowledgement. */
+/** Rejects the append after `index` (Raft §5.3). It waits for the disk, so it overtakes no earlier acknowledgement. */
 export function rejectAppend(s: CoreState, to: NodeId, index: Index, hint: LogPoint): void {
   s.sendAfterDurable({
     type: 'appendResponse',

@@ -58,7 +58,8 @@ export function applyConfChange(s: CoreState, change: ConfChange, at: Index): Co
   traceConf(s, change, next.conf, at);
   if (s.role !== 'leader') return members.conf;
   if (members.isVoter(s.id)) leadNewQuorum(s);
-  // The change is committed, so the remaining voters can go on without this leader (thesis §4.2.2).
+  // The change is committed, so the remaining voters can go on without this leader (thesis §4.2.2). Without the
+  // option it leads until it is deposed, and commits with their acknowledgements alone.
   else if (s.config.stepDownOnRemoval) stepDown(s);
   return members.conf;
 }

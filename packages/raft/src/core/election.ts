@@ -136,7 +136,7 @@ export function onVoteRequest(s: CoreState, request: VoteRequest): void {
 
 /**
  * The configuration plays no part: a change that this member has not seen may have made it or the candidate a voter
- * (thesis §4.1).
+ * (thesis §4.1). Refusing could leave the cluster without a leader forever.
  */
 function objectsTo(s: CoreState, request: VoteRequest): boolean {
   // The candidate could lack a committed entry (Raft §5.4.1).

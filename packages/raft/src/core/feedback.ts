@@ -33,6 +33,7 @@ function moveAhead(s: CoreState, member: Member, index: Index): void {
   const { state } = member.flow;
   // A probe asks where the logs meet, so "still at match" answers it. In the other states that is a duplicate.
   const lowestUseful = state === 'probe' ? member.match : member.match + 1;
+  // A member that acknowledges more than this log holds has a different log, and must not count.
   if (index < lowestUseful || index > log.lastIndex) return;
   member.recordMatch(index);
   // Once the log can continue from match, it does not matter whether the snapshot brought the member there.
@@ -52,6 +53,7 @@ function moveAhead(s: CoreState, member: Member, index: Index): void {
 function backUp(s: CoreState, member: Member, rejection: AppendResponse): void {
   const { match, next, flow } = member;
   const answersProbe = flow.state === 'probe' && rejection.index === next - 1;
+  // A member that rejects what it has acknowledged has lost it. Probing again would loop at network speed.
   if (rejection.index <= match || !(answersProbe || flow.state === 'replicate')) return;
   const prevIndex = answersProbe ? Math.max(match, hintedMatch(s.log, rejection)) : match;
   member.restart(probing({ paused: false }), prevIndex + 1);

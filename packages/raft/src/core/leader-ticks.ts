@@ -18,7 +18,8 @@ export function onLeaderTick(s: CoreState): void {
 
 /**
  * Decides whether to go on leading. A leader without an active quorum can commit nothing, and would keep its clients
- * from looking for one that can (thesis §6.2).
+ * from looking for one that can (thesis §6.2). Its heartbeats could also keep a member that still reaches both sides
+ * from helping to elect another (openraft #2080).
  */
 function reviewLeadership(s: CoreState): void {
   // Chosen first, because only an active member qualifies, and the quorum check erases who was.
@@ -30,6 +31,7 @@ function reviewLeadership(s: CoreState): void {
     }
     for (const member of s.members.all) if (member.id !== s.id) member.active = false;
   }
+  // A transfer may have blocked it earlier.
   maybeProposeLeave(s);
   if (successor !== 0) transferToPreferred(s, successor);
 }

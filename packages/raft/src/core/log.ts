@@ -207,7 +207,7 @@ export class RaftLog {
     this.sharedFrom = 0;
   }
 
-  /** A lower index, as from a late message, has no effect: what is committed stays committed. */
+  /** A lower index, as from a late message, has no effect: what is committed stays committed (Raft §5.3). */
   raiseCommit(index: Index): void {
     if (index <= this.commit) return;
     invariant(index <= this.lastIndex, 'only entries of the log are committed', { index, last: this.lastIndex });

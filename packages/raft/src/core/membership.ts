@@ -38,6 +38,7 @@ const roleAfter = { addVoter: 'voter', addLearner: 'learner', remove: 'absent' }
 
 /** The configuration that `change` makes of `conf`. */
 export function nextConf(conf: ConfState, { transition, steps }: ConfChange): ConfResult {
+  // The old quorum is lost, and the cluster's new identity keeps out any of its members that return.
   if (transition === 'forced') return confOf(rolesAfter(emptyConf, steps));
   const roles = rolesAfter(conf, steps);
   if (steps.length === 0) return isJoint(conf) ? confOf(roles) : invalid('nothingToLeave');
@@ -55,6 +56,7 @@ function rolesAfter(conf: ConfState, steps: readonly ConfChangeStep[]): Roles {
   const roles = new Map<NodeId, MemberRole>();
   for (const id of conf.voters) roles.set(id, 'voter');
   for (const id of [...conf.learners, ...conf.learnersNext]) roles.set(id, 'learner');
+  // Id 0 is a placeholder that was not resolved.
   for (const { op, id } of steps) if (id !== 0) roles.set(id, roleAfter[op]);
   return roles;
 }

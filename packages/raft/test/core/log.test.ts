@@ -150,7 +150,7 @@ describe('the log', () => {
     expect(new RaftLog({ index: 4, term: 3 }, [], 4, 4).lastPossibleMatch(4, 1)).toEqual({ index: 3, term: 0 });
   });
 
-  test('isUpToDate compares the last term first, then the length', () => {
+  test('isAheadOf compares the last term first, then the length', () => {
     const log = new RaftLog(origin, logOf(1, 2, 2), 0, 0);
     expect(!log.isAheadOf(1, 3)).toBe(true);
     expect(!log.isAheadOf(3, 2)).toBe(true);

@@ -32,7 +32,7 @@ function majorityVote(granted: number, rejected: number, total: number): string 
   return members.voteResult();
 }
 
-describe('majorityIndex', () => {
+describe('the index of a majority', () => {
   test('is what the definition says, for any voters', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(6), { maxLength: 9 }), (matches) => {
@@ -45,7 +45,7 @@ describe('majorityIndex', () => {
   test('looks at no more than it is told to', () => expect(majorityIndex([3, 1, 2, 99, 99, 99], 3)).toBe(2));
 });
 
-describe('majorityVote', () => {
+describe('the vote of a majority', () => {
   test.each([
     { granted: 0, rejected: 0, total: 0, result: 'won' },
     { granted: 1, rejected: 0, total: 1, result: 'won' },
