@@ -47,6 +47,8 @@ export class RandomCluster implements MemberListener {
   fetchedPages = 0;
   /** A member that receives nothing. */
   deaf: NodeId = 0;
+  /** A member whose snapshots the test delivers and reports itself. */
+  servedByHand: NodeId = 0;
 
   constructor(private readonly options: ClusterOptions) {
     this.random = new SeededRandom(options.seed);
@@ -71,6 +73,7 @@ export class RandomCluster implements MemberListener {
   }
 
   snapshotWanted(from: NodeId, to: NodeId): void {
+    if (to === this.servedByHand) return;
     const member = this.member(from);
     this.network.push({ from, to, state: member.snapshot() });
   }

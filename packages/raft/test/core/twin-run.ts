@@ -3,6 +3,7 @@ import type { RaftCore } from '../../src/core/core.js';
 import type { Message } from '../../src/core/messages.js';
 import type { CoreConfig } from '../../src/core/ready.js';
 import { SeededRandom } from '../../src/testing/seeded-random.js';
+import type { ClusterMember } from './cluster-member.js';
 import { RandomCluster } from './random-cluster.js';
 import { Difference, twinCore } from './twin-core.js';
 
@@ -90,6 +91,47 @@ function leaveBehind(cluster: RandomCluster, id: number, random: SeededRandom): 
   cluster.deaf = 0;
 }
 
+/** A disk read fails for a member that has been silent, often since before the last quorum check. */
+function failReadForSilent(cluster: RandomCluster, id: number): void {
+  const leader = cluster.leader();
+  if (leader === undefined) return;
+  cluster.deaf = id;
+  for (let round = 0; round < 6; round++) {
+    cluster.proposeOn(leader);
+    cluster.calm(1, 3);
+  }
+  leader.core.reportUnreachable(id);
+  cluster.proposeOn(leader);
+  while (leader.hasFetches) leader.finishFetch(0);
+  cluster.deaf = 0;
+}
+
+/** The leader goes on compacting before a snapshot is opened and while it is sent. The report of its end comes last. */
+function sendSnapshotSlowly(cluster: RandomCluster, to: ClusterMember, random: SeededRandom): void {
+  const leader = cluster.leader();
+  if (leader === undefined) return;
+  const compact = (rounds: number) => {
+    for (let round = 0; round < rounds; round++) {
+      cluster.proposeOn(leader);
+      cluster.calm(1, 4);
+      leader.takeCheckpoint();
+    }
+  };
+  cluster.servedByHand = to.id;
+  cluster.deaf = to.id;
+  compact(2);
+  cluster.deaf = 0;
+  compact(1 + random.nextInt(3));
+  if (leader.core.status().progress.some(({ id, state }) => id === to.id && state === 'snapshot')) {
+    const snapshot = leader.snapshot();
+    compact(random.nextInt(4));
+    to.receiveSnapshot(snapshot, leader.id);
+    cluster.calm(1, 4);
+  }
+  for (const { core } of cluster.members.values()) core.reportSnapshot(to.id, random.chance(0.7));
+  cluster.servedByHand = 0;
+}
+
 /** Unchecked changes, which may be invalid for the configuration. They end a seed, as no cluster survives them. */
 function applyAnyChanges(core: RaftCore, random: SeededRandom): void {
   const step = () => ({ op: random.pick(['addVoter', 'addLearner', 'remove'] as const), id: random.nextInt(5) });
@@ -97,6 +139,8 @@ function applyAnyChanges(core: RaftCore, random: SeededRandom): void {
     const transition = random.pick(['auto', 'auto', 'auto', 'implicit', 'explicit', 'forced'] as const);
     core.applyConfChange({ transition, steps: Array.from({ length: random.nextInt(4) }, step) }, 1e6 + n);
     core.tick();
+    // The next change may shrink the quorum that this read waits for.
+    core.readIndex(1e6 + n);
     core.ready();
   }
 }
@@ -129,6 +173,8 @@ export function runTwins(Released: typeof RaftCore, seed: number): number {
       else if (dice < 0.07 && isFaulty) faultyInput(mostlyLeader(), anyCore().id, random);
       else if (dice > 0.998) cluster.calm(cluster.leader() === undefined ? 12 : 1, 4);
       else if (dice > 0.996) leaveBehind(cluster, anyCore().id, random);
+      else if (dice > 0.995) sendSnapshotSlowly(cluster, random.pick(members), random);
+      else if (dice > 0.994) failReadForSilent(cluster, anyCore().id);
       else cluster.step();
     }
     for (const { core } of members) applyAnyChanges(core, random);
