@@ -40,6 +40,8 @@ export class RandomCluster implements MemberListener {
   private readonly leaders = new Map<number, NodeId>();
   /** What was committed first at each index, anywhere. */
   private readonly committed: Entry[] = [{ index: 1, term: 1, kind: 'empty', data: new Uint8Array(0) }];
+  /** The term in which each of them was committed. */
+  private readonly commitTerms: number[] = [1];
   private readonly reads = new Map<string, number>();
   private proposals = 0;
   private tokens = 0;
@@ -257,10 +259,13 @@ export class RandomCluster implements MemberListener {
     member.drain();
   }
 
-  /** Leader completeness: a new leader's log holds everything that was ever committed. */
+  /**
+   * Leader completeness (Raft, Figure 3): a new leader's log holds everything that was committed up to its term. Late
+   * votes may elect it when a later term has already committed more.
+   */
   private checkCompleteness({ core }: ClusterMember): void {
     for (const entry of this.committed) {
-      if (entry.index < core.firstIndex) continue;
+      if (entry.index < core.firstIndex || this.commitTerms[entry.index - 1]! > core.term) continue;
       this.check(
         core.termAt(entry.index) === entry.term,
         `leader ${core.id} of term ${core.term} lacks ${entry.index}`,
@@ -273,6 +278,7 @@ export class RandomCluster implements MemberListener {
       const entry = core['state'].log.entryAt(index);
       if (entry === undefined) throw new Error(`seed ${this.options.seed}: nobody saw ${index} committed`);
       this.committed.push(entry);
+      this.commitTerms.push(core.term);
       this.checkDurable(core.conf, entry);
     }
     for (let index = core.commit; index >= core.firstIndex && index > core.commit - 10; index--) {
