@@ -39,13 +39,30 @@ async function visit() {
   };
 }
 
+/** The servers are inside applications, as with Fastify, so they listen until they have drained. */
 async function scene(count: number, timeoutMs = 10_000) {
   const visits = await Promise.all(Array.from({ length: count }, visit));
   const servers = visits.map(({ server }) => server);
-  const list = new CloseInOrder(servers, loggerFor(false), timeoutMs);
+  const applications = servers.map((server) => ({ server, close: (done: () => void) => server.close(done) }));
+  const list = new CloseInOrder(applications, loggerFor(false), timeoutMs);
   const listening = (): number => servers.filter((server) => server.listening).length;
   return { visits, first: visits[0]!, listening, close: () => void list.run(new Map()) };
 }
+
+test.each(['sends a request', 'is silent'])(
+  'a plain server stops listening at once, if its client %s',
+  async (client) => {
+    const { server, request, headers } = await visit();
+    const list = new CloseInOrder([server], loggerFor(false), 10_000);
+    await request();
+    void list.run(new Map());
+    expect(server.listening).toBe(false);
+    await vi.advanceTimersByTimeAsync(400);
+    if (client === 'sends a request') await request();
+    await vi.advanceTimersByTimeAsync(200);
+    expect(await headers).toEqual(client === 'is silent' ? ['keep-alive'] : ['keep-alive', 'close']);
+  },
+);
 
 test.each([1, 3])('%i servers answer the next request of a connection, and then close', async (count) => {
   const { visits, listening, close } = await scene(count);

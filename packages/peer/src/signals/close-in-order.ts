@@ -61,14 +61,18 @@ export class CloseInOrder {
     const drainUntilMs = performance.now() + Math.min(drainMsMax, this.timeoutMs * drainShareMax);
     for (const { tracker } of this.#things) tracker?.drain.start();
     for (const { thing, name, tracker } of this.#things) {
-      // The server keeps listening meanwhile, because its `close` ends all idle connections.
-      while (tracker?.drain.isDone === false && performance.now() < drainUntilMs)
-        await new Promise((resolve) => setTimeout(resolve, pollMs));
+      const isDraining = tracker?.drain.isDone === false;
+      const isServer = serverOf(thing) === thing;
+      // A framework that is closing would fail the last requests, as Fastify does with 503.
+      if (isDraining && !isServer) await untilDrained(tracker, drainUntilMs);
+      const restore = isDraining && isServer ? tracker.spareIdle() : undefined;
       this.#reach.get(thing)?.();
       const barrier = tracker === undefined ? barriers.get(thing) : undefined;
       const done = this.#close(thing, name, barrier, () => open.add(name)).then(() => void open.delete(name));
+      restore?.();
       closing.push(done);
       if (tracker === undefined) alone.push(done);
+      if (isDraining) await untilDrained(tracker, drainUntilMs);
       await this.#until(done, tracker);
     }
     await this.#until(Promise.all(alone));
@@ -108,4 +112,8 @@ export class CloseInOrder {
       void done.then(settle);
     });
   }
+}
+
+async function untilDrained({ drain }: SocketTracker, untilMs: number): Promise<void> {
+  while (!drain.isDone && performance.now() < untilMs) await new Promise((resolve) => setTimeout(resolve, pollMs));
 }

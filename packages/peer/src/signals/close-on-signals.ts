@@ -41,7 +41,7 @@ const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder
  * left does not delay the next item, so a peer and its server can be listed in either order. Remaining sockets are
  * closed last. After 80 % of the timeout, everything still open is closed regardless of order.
  *
- * From the signal on, HTTP servers answer with `Connection: close`. They stay open for up to 500 ms in all, while a
+ * From the signal on, HTTP servers answer with `Connection: close`. They wait for up to 500 ms in all, while a
  * kept-alive connection remains that had a request in the last second.
  *
  * Calls with the same signals close their lists side by side, each with its own timeout. An item of several lists,

@@ -57,6 +57,17 @@ export class SocketTracker {
     return !this.#server.listening && this.#responses.isEmpty && this.#server.closeIdleConnections !== undefined;
   }
 
+  /**
+   * Makes `close` only stop listening. Node has no option for that, but `close` calls the server's own method.
+   *
+   * @returns a function that undoes it
+   */
+  spareIdle(): () => void {
+    const closeIdleConnections: unknown = Reflect.get(this.#server, 'closeIdleConnections');
+    this.#server.closeIdleConnections = () => undefined;
+    return () => void Object.assign(this.#server, { closeIdleConnections });
+  }
+
   /** Closes idle connections once the server has stopped listening. */
   endIdle(): void {
     if (this.#server.listening) return;
