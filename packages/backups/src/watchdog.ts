@@ -54,7 +54,7 @@ export class Watchdog {
 /** Has no `cause`, and no URL's password or query: the errors of HTTP clients carry tokens and signed requests. */
 function storageFailure(what: string, error: unknown): CoterieError {
   // A refused connection to a name with several addresses has no message of its own.
-  const reason = describeThrown(error instanceof AggregateError ? error.errors[0] : error);
+  const reason = describeThrown(error instanceof AggregateError ? error.errors[0] : error, 0);
   const text = reason.replace(/:\/\/(?:\S*@)?([^\s?]*)\S*/g, '://$1');
   return new CoterieError('ERR_STORAGE', { message: `${what} failed: ${text}` });
 }

@@ -73,12 +73,9 @@ const leak = 'PUT https://ann:hunter2@host/f?sig=hunter2 gave 503';
 
 test.each([
   ['an object with a message', { message: leak, headers: { authorization: 'hunter2' } }, 'https://host/f gave 503'],
-  ['an error with a cause', new Error('fetch failed', { cause: new Error(leak) }), 'https://host/f gave 503'],
-  [
-    'an error that repeats the URL of its cause',
-    new Error(leak, { cause: new Error(leak) }),
-    'https://host/f gave 503',
-  ],
+  ['an error with a cause', new Error(leak, { cause: new Error('az --key hunter2') }), 'https://host/f gave 503'],
+  ['an object with a cause', { message: 'refused', cause: 'host/f?sig=hunter2' }, 'refused'],
+  ['an error with two URLs', new Error(`${leak}, and then ${leak}`), 'https://host/f gave 503'],
   ['an aggregate', new AggregateError([{ message: leak }]), 'https://host/f gave 503'],
   ['an object without a prototype', Object.create(null), 'failed'],
   ['a response', { status: 503, authorization: 'hunter2' }, 'failed'],

@@ -8,20 +8,18 @@ const plainFields = ['name', 'code', 'status', 'statusCode', 'error', 'reason', 
  * `String` does for an object without a prototype.
  *
  * An error's other properties are left out. Those of HTTP clients, for example, contain credentials.
+ *
+ * @param depth how many levels of causes to include
  */
-export function describeThrown(thrown: unknown): string {
-  return describe(thrown, 0);
-}
-
-function describe(thrown: unknown, depth: number): string {
+export function describeThrown(thrown: unknown, depth: number = causesMax): string {
   try {
     if (typeof thrown !== 'object' || thrown === null) return String(thrown);
     const { name = 'Error', message, code, cause, errors } = thrown as Partial<AggregateError & { code: unknown }>;
     if (typeof message !== 'string') return describeData(thrown);
     const own = `${name}: ${message}${typeof code === 'string' ? ` (${code})` : ''}`;
-    if (depth === causesMax) return own;
+    if (depth === 0) return own;
     const causes = [cause, ...(Array.isArray(errors) ? (errors.slice(0, causesMax) as unknown[]) : [])];
-    const texts = causes.filter((each) => each !== undefined).map((each) => describe(each, depth + 1));
+    const texts = causes.filter((each) => each !== undefined).map((each) => describeThrown(each, depth - 1));
     return [own, ...texts].join('; caused by ');
   } catch {
     return 'the handler threw a value that cannot be read';
