@@ -27,6 +27,8 @@ export async function unlessClosing(kv: AnyKv, clock: RecipeClock, answer: Promi
 
 /** The share of the grace for which a closing store's hooks wait for a write. They lose it in an outage. */
 const answerWaitShare = 0.35;
+/** The wait is split, so that a busy event loop has as many iterations to receive the answer. */
+const answerWaitSteps = 10;
 
 /** For each closing store, aborts when an answer is overdue. */
 const overdueAnswers = new WeakMap<object, AbortController>();
@@ -38,10 +40,13 @@ const overdueAnswers = new WeakMap<object, AbortController>();
 export async function briefly(kv: AnyKv, clock: RecipeClock, answer: Promise<unknown>): Promise<void> {
   const { store } = placeIn(kv);
   const overdue = overdueAnswers.get(store) ?? new AbortController();
-  if (!isClosing(kv) || overdue.signal.aborted) return;
+  if (!isClosing(kv)) return;
   overdueAnswers.set(store, overdue);
-  const limits = { signal: overdue.signal, timeoutMs: graceMsOf(kv) * answerWaitShare };
-  await within(Promise.allSettled([answer]), limits, clock).catch(() => overdue.abort());
+  const limits = { signal: overdue.signal, timeoutMs: (graceMsOf(kv) * answerWaitShare) / answerWaitSteps };
+  const answered = Promise.allSettled([answer]);
+  for (let step = 0; step < answerWaitSteps && !overdue.signal.aborted; step++)
+    if (await within(answered, limits, clock).catch(() => false)) return;
+  overdue.abort();
 }
 
 /** For each closing store, the end of the grace that its running jobs have. */

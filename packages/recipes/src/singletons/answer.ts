@@ -1,4 +1,4 @@
-import { CoterieError, invalidWrite } from '@coterie/errors';
+import { CoterieError, describeThrown, invalidWrite } from '@coterie/errors';
 import { jsonText } from '@coterie/kv';
 import { checkText } from '../kernel/arguments.js';
 import { overLimit } from '../kernel/errors.js';
@@ -64,7 +64,7 @@ export async function answerOf(run: (() => unknown) | undefined): Promise<Answer
 function thrownOf(error: unknown): Thrown {
   try {
     if (typeof error !== 'object' || error === null) return { name: 'Error', message: short(error) };
-    const { name = 'Error', message = '', code } = error as Partial<Record<keyof Thrown, unknown>>;
+    const { name = 'Error', message = describeThrown(error), code } = error as Partial<Record<keyof Thrown, unknown>>;
     const thrown = { name: short(name), message: short(message) };
     if (typeof code === 'number' && Number.isFinite(code)) return { ...thrown, code };
     return typeof code === 'string' ? { ...thrown, code: short(code) } : thrown;

@@ -52,6 +52,8 @@ export class Server<T extends AnyKv> {
   readonly #work = new Set<Promise<unknown>>();
   /** The part of the work that is the application's code. */
   readonly #answering = new Set<Promise<unknown>>();
+  /** Called and cleared when a method begins. */
+  #onMethod: (() => void) | undefined;
   #watching = new AbortController();
   #progress: (() => void) | undefined;
 
@@ -74,13 +76,20 @@ export class Server<T extends AnyKv> {
     });
     unlisten();
     // The hooks of a closing store wait for this, so writes that find no quorum are left behind.
-    do {
-      await unlessClosing(kv, loop.clock, Promise.allSettled(this.#work));
-      await Promise.allSettled(this.#answering);
-      await briefly(kv, loop.clock, Promise.allSettled(this.#work));
-    } while (this.#answering.size > 0);
+    await this.#untilRecorded();
     // A call whose claim is answered later must be handed back before the session ends.
     if (isClosing(kv)) new TaskScope(() => Promise.allSettled(this.#work)).closeWith(kv, 'resources');
+  }
+
+  /** A call that is claimed meanwhile interrupts the brief wait, because its method's time is not the store's. */
+  async #untilRecorded(): Promise<void> {
+    const { kv, sessions } = this.#service;
+    do {
+      await unlessClosing(kv, sessions.clock, Promise.allSettled(this.#work));
+      while (this.#answering.size > 0) await Promise.allSettled(this.#answering);
+      const begun = new Promise<void>((resolve) => (this.#onMethod = resolve));
+      await briefly(kv, sessions.clock, Promise.race([Promise.allSettled(this.#work), begun]));
+    } while (this.#onMethod === undefined);
   }
 
   #onChange({ isWhole, events, revision }: Change<CallRecord>): void {
@@ -228,6 +237,8 @@ export class Server<T extends AnyKv> {
     const traced = invoke && callChannel.hasSubscribers ? () => this.#traced(method, parent, invoke) : invoke;
     const answer = inside.run(this, () => answerOf(traced)).finally(unlisten);
     this.#answering.add(answer);
+    this.#onMethod?.();
+    this.#onMethod = undefined;
     return answer.finally(() => this.#answering.delete(answer));
   }
 
