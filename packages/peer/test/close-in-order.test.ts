@@ -110,3 +110,21 @@ test('of the requests in progress, the last one ends the connection', async () =
   await vi.advanceTimersByTimeAsync(100);
   expect(await first.headers).toEqual(['keep-alive', 'close']);
 });
+
+test.each(['before it', 'after it', 'in another list'])(
+  'a store %s stays open while a server drains',
+  async (place) => {
+    const { server, request, headers } = await visit();
+    const store = { close: vi.fn() };
+    const orders = { 'before it': [[store, server]], 'after it': [[server, store]] }[place] ?? [[store], [server]];
+    const lists = orders.map((things) => new CloseInOrder(things, loggerFor(false), 10_000));
+    await request();
+    for (const list of lists) void list.run(CloseInOrder.barriers(lists), lists);
+    await vi.advanceTimersByTimeAsync(400);
+    expect(store.close).not.toHaveBeenCalled();
+    await request();
+    expect(await headers).toEqual(['keep-alive', 'close']);
+    await vi.advanceTimersByTimeAsync(200);
+    expect(store.close).toHaveBeenCalledOnce();
+  },
+);

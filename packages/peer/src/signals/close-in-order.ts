@@ -53,26 +53,29 @@ export class CloseInOrder {
    * Starts closing each resource when the previous one has closed. A server counts as closed once it has answered all
    * requests, because its remaining sockets may belong to a peer later in the list. Resolves when all are closed.
    * A resource other than a server also waits for its barrier.
+   *
+   * @param lists all that close side by side
    */
-  async run(barriers: ReadonlyMap<Closing, Promise<unknown>>): Promise<void> {
+  async run(barriers: ReadonlyMap<Closing, Promise<unknown>>, lists: readonly CloseInOrder[] = [this]): Promise<void> {
     const open = new Set<string>();
     const closing: Promise<void>[] = [];
     const alone: Promise<void>[] = [];
     const drainUntilMs = performance.now() + Math.min(drainMsMax, this.timeoutMs * drainShareMax);
-    for (const { tracker } of this.#things) tracker?.drain.start();
+    const drains = lists.flatMap((list) => list.#things.flatMap(({ tracker }) => tracker?.drain ?? []));
+    const isDraining = (): boolean => performance.now() < drainUntilMs && drains.some((drain) => !drain.isDone);
+    for (const drain of drains) drain.start();
     for (const { thing, name, tracker } of this.#things) {
-      const isDraining = tracker?.drain.isDone === false;
-      const isServer = serverOf(thing) === thing;
-      // A framework that is closing would fail the last requests, as Fastify does with 503.
-      if (isDraining && !isServer) await untilDrained(tracker, drainUntilMs);
-      const restore = isDraining && isServer ? tracker.spareIdle() : undefined;
+      // Only a plain server can stop listening and still answer. The last requests may need anything else, and a
+      // framework that is closing would fail them, as Fastify does with 503.
+      if (serverOf(thing) !== thing) while (isDraining()) await nextPoll();
+      const restore = isDraining() ? tracker?.spareIdle() : undefined;
       this.#reach.get(thing)?.();
       const barrier = tracker === undefined ? barriers.get(thing) : undefined;
       const done = this.#close(thing, name, barrier, () => open.add(name)).then(() => void open.delete(name));
       restore?.();
       closing.push(done);
       if (tracker === undefined) alone.push(done);
-      if (isDraining) await untilDrained(tracker, drainUntilMs);
+      while (tracker?.drain.isDone === false && isDraining()) await nextPoll();
       await this.#until(done, tracker);
     }
     await this.#until(Promise.all(alone));
@@ -114,6 +117,4 @@ export class CloseInOrder {
   }
 }
 
-async function untilDrained({ drain }: SocketTracker, untilMs: number): Promise<void> {
-  while (!drain.isDone && performance.now() < untilMs) await new Promise((resolve) => setTimeout(resolve, pollMs));
-}
+const nextPoll = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, pollMs));

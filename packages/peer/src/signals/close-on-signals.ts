@@ -93,7 +93,7 @@ export function closeOnSignals(things: readonly Closing[], opts: OrSilent<CloseO
     const run = async (list: CloseInOrder): Promise<void> => {
       const timers = [after(list.timeoutMs * inOrderShare, () => list.hurry())];
       const late = new Promise<void>((resolve) => timers.push(after(list.timeoutMs, resolve)));
-      await Promise.race([list.run(barriers).then(() => open.delete(list)), late]);
+      await Promise.race([list.run(barriers, lists).then(() => open.delete(list)), late]);
       for (const timer of timers) clearTimeout(timer);
     };
     void Promise.all(lists.map(run)).then(async () => {
