@@ -27,7 +27,7 @@ export async function unlessClosing(kv: AnyKv, clock: RecipeClock, answer: Promi
 
 /** The share of the grace for which a closing store's hooks wait for a write. They lose it in an outage. */
 const answerWaitShare = 0.35;
-/** The wait is split, so that a busy event loop has as many iterations to receive the answer. */
+/** The wait is split, so that a busy event loop has as many iterations to receive the answer, within the grace. */
 const answerWaitSteps = 10;
 
 /** For each closing store, aborts when an answer is overdue. */
@@ -44,7 +44,8 @@ export async function briefly(kv: AnyKv, clock: RecipeClock, answer: Promise<unk
   overdueAnswers.set(store, overdue);
   const limits = { signal: overdue.signal, timeoutMs: (graceMsOf(kv) * answerWaitShare) / answerWaitSteps };
   const answered = Promise.allSettled([answer]);
-  for (let step = 0; step < answerWaitSteps && !overdue.signal.aborted; step++)
+  const untilMs = clock.now() + graceMsOf(kv);
+  for (let step = 0; step < answerWaitSteps && clock.now() < untilMs && !overdue.signal.aborted; step++)
     if (await within(answered, limits, clock).catch(() => false)) return;
   overdue.abort();
 }
