@@ -15,7 +15,7 @@ Runs clusters under faults in virtual time. See docs/simulator.md.
   --world W     static (default) has a fixed member list; in membership, members join and leave;
                 in operations, an operator follows the manual's runbooks;
                 in sequences, each seed is one sequence of runbook steps, without faults;
-                in capacities, links and disks are slow, without faults
+                in capacities, links, disks and event loops are slow
   --steps N     the length of a sequence (default: 2)
   --seeds N     number of seeds (default: 20, or 1 with --seed), or "all" sequences
   --seed S      first seed (default: from the clock)

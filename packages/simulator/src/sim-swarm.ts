@@ -83,7 +83,7 @@ export interface SimOptions extends Partial<
   readonly membership?: Partial<MembershipParameters>;
   /** Runs the operations world, in which an operator follows the runbooks. Omitted fields are drawn from the seed. */
   readonly operations?: Partial<OperationsParameters>;
-  /** Runs the capacities world: slow links and disks, without faults. No other option applies. */
+  /** Runs the capacities world: slow links, disks and event loops. No other option applies. */
   readonly capacities?: Partial<Capacities>;
   /** Runs this sequence of runbook steps, or the seed's sequence of this length. No other option applies. */
   readonly sequence?: Sequence | number;

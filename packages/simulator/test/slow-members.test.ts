@@ -1,3 +1,4 @@
+// With `lagBytes`, writes wait for a slow member, but not for one that fails.
 import { expect, it } from 'vitest';
 import { CapacitiesWorld } from '../src/capacities/capacities-world.js';
 import type { Capacity } from '../src/capacities/draw-capacities.js';
@@ -30,7 +31,7 @@ async function start(world: CapacitiesWorld) {
 async function simulate(test: (cluster: Cluster) => Promise<void>): Promise<void> {
   const members = [{ ...healthy }, { ...healthy }, { ...healthy }];
   const noLoad = { clients: [], writers: [], valueBytes: 0, values: 0, join: false, backup: false };
-  const world = new CapacitiesWorld(1, { members, memoryBytes: 2 ** 29, ...noLoad });
+  const world = new CapacitiesWorld(1, { members, memoryBytes: 2 ** 29, lagBytes: 256 * 1024, ...noLoad });
   let done = false;
   const result = start(world).then(test);
   void Promise.allSettled([result]).then(() => (done = true));

@@ -1,6 +1,6 @@
 import { defaultCoreConfig } from '@coterie/raft';
 import { replicatedLimits } from '@coterie/kv/commands';
-import { diskCopies, MiB, putBytes, roundMs, type Capacities, type Capacity } from './draw-capacities.js';
+import { diskCopies, MiB, msPerByte, putBytes, roundMs, type Capacities, type Capacity } from './draw-capacities.js';
 
 /** A client's window, a snapshot's, a backup's, and the space that the log prepares per sync. */
 const windows = { client: 8 * MiB, snapshot: MiB, backup: MiB, sync: MiB };
@@ -10,9 +10,23 @@ const resultBytes = 100;
 const worst = (machines: readonly Capacity[], of: keyof Capacity): number =>
   Math.max(...machines.map((machine) => machine[of]));
 
-/** A write on an idle cluster: to the leader and back, to the followers and back, and two syncs. */
-function commitMs({ members, clients }: Capacities): number {
-  return 2 * worst([...members, ...clients], 'roundTripMs') + 2 * worst(members, 'syncMs');
+/**
+ * A write on an idle cluster: to the leader and back, to the followers and back, and two syncs. A blocked process needs
+ * an iteration each to send the write and to see its commit, and is half a slice away from the first. A blocked member
+ * needs one more to pass the result to a client.
+ */
+export function commitMs({ members, clients, writers, blocked }: Capacities): number {
+  const servesClient = writers.some((at) => at >= members.length && at !== blocked?.machine);
+  const blockedMs = (servesClient ? 3.5 : 2.5) * (blocked?.sliceMs ?? 0);
+  return 2 * worst([...members, ...clients], 'roundTripMs') + 2 * worst(members, 'syncMs') + blockedMs;
+}
+
+/** A round of a steady load or of periodic batches, once the windows are measured: about one commit, and its bytes. */
+export function usualRoundMsMax(drawn: Capacities): number {
+  const bytes = drawn.writers.length * drawn.values * (drawn.valueBytes + putBytes);
+  // A sync may be in progress, and the log syncs again for each part that it prepares.
+  const syncsMs = (1 + bytes / windows.sync) * worst(drawn.members, 'syncMs');
+  return 1.5 * commitMs(drawn) + syncsMs + 2 * bytes * msPerByte(drawn) + 25;
 }
 
 /** The manual's bound for a small put beside a burst. */

@@ -3,21 +3,22 @@ import { createKv, guardedLogger, type Kv, type KvEngine } from '@coterie/kv';
 import { newestFeatureLevel } from '@coterie/kv/commands';
 import { defaultHistoryLimits } from '@coterie/mvcc';
 import { PeerEngine, PortStorage } from '@coterie/peer/parts';
-import { defaultNodeOptions, type RaftEvent } from '@coterie/raft';
+import { completeNodeOptions, type RaftEvent } from '@coterie/raft';
 import { SeededRandom, VirtualTime } from '@coterie/raft/testing';
 import { SimCounts } from '../sim-counts.js';
 import { epochMs } from '../sim-member.js';
 import { through } from '../through.js';
 import { dialMember } from './client-link.js';
-import type { Capacities } from './draw-capacities.js';
+import { votersOf, type Capacities } from './draw-capacities.js';
+import { scenarioKinds } from './draw-scenario.js';
+import { keepsUp } from './keeps-up.js';
 import { Machine } from './machine.js';
 import { ShapedTransport, type Network } from './shaped-transport.js';
 
-const votersMax = 9;
 const defaults = { requestTimeoutMs: 10_000, patient: true, logger: guardedLogger(undefined) };
 const urlOf = (at: number): string => `ws://m${at}:1`;
 
-/** Members and clients with default options, on machines of limited capacity. */
+/** Members and clients on machines of limited capacity. */
 export class CapacitiesWorld implements Network {
   readonly time: VirtualTime = new VirtualTime();
   readonly problems: string[] = [];
@@ -40,9 +41,9 @@ export class CapacitiesWorld implements Network {
   ) {
     this.#random = new SeededRandom(seed);
     this.machines = [...drawn.members, ...drawn.clients].map((capacity) => new Machine(this.time, capacity));
-    const length = Math.min(votersMax, drawn.members.length - Number(drawn.join));
+    const length = votersOf(drawn);
     this.#peers = Object.fromEntries(Array.from({ length }, (_, at) => [`m${at}`, urlOf(at)]));
-    this.counts.declare(['snapshot', 'backup', 'slow member reported']);
+    this.counts.declare(['snapshot', 'backup', 'slow member reported', 'left behind', ...scenarioKinds]);
   }
 
   report(problem: string): void {
@@ -56,7 +57,8 @@ export class CapacitiesWorld implements Network {
   /** Starts the member or client on this machine, and resolves when it is ready. */
   async start(at: number): Promise<Kv> {
     const engine = at < this.drawn.members.length ? await this.#member(at) : this.#client(at);
-    const { clock, turns } = this.machines[at]!.process;
+    const turns = this.machines[at]!.loop;
+    const { clock } = turns;
     return createKv(engine, { clock: { ...clock, wallNow: () => epochMs + clock.now() }, scheduler: turns });
   }
 
@@ -74,25 +76,26 @@ export class CapacitiesWorld implements Network {
 
   async #member(at: number): Promise<KvEngine> {
     const [machine, name, { memoryBytes }] = [this.machines[at]!, `m${at}`, this.drawn];
-    const { clock, turns } = machine.process;
+    const turns = machine.loop;
+    const { clock } = turns;
     const engine = (this.members[at] = new PeerEngine({
       ...defaults,
       name,
       clusterId: 'sim',
       url: urlOf(at),
       ...(name in this.#peers ? { peers: this.#peers } : { peers: {}, join: () => Object.values(this.#peers) }),
-      learner: at >= votersMax,
+      learner: !(name in this.#peers) && !this.drawn.join,
       ports: { clock, turns, random: this.#random, wall: { wallMs: () => epochMs + clock.now() } },
       storage: new PortStorage(machine.dataDir(memoryBytes)),
       transport: new ShapedTransport(this, machine),
-      options: defaultNodeOptions,
+      options: completeNodeOptions({ lagBytes: this.drawn.lagBytes }),
       core: { maxUnappliedBytes: (3 * memoryBytes) / 8 },
       limits: {},
       history: defaultHistoryLimits,
       featureLevel: newestFeatureLevel,
       closeTimeoutMs: 5_000,
       notices: (notice) => this.counts.add('slow member reported', Number('bytesPerSecond' in notice)),
-      observer: (event) => this.#observe(name, event),
+      observer: (event) => this.#observe(at, event),
     }));
     await engine.start();
     while (engine.status.state !== 'ready' || engine.status.featureLevel < newestFeatureLevel) await this.sleep(100);
@@ -107,7 +110,8 @@ export class CapacitiesWorld implements Network {
   }
 
   #client(at: number): KvEngine {
-    const { clock, turns } = this.machines[at]!.process;
+    const turns = this.machines[at]!.loop;
+    const { clock } = turns;
     const ports: ClientPorts = {
       clock,
       scheduler: turns,
@@ -116,7 +120,10 @@ export class CapacitiesWorld implements Network {
       dial: (url) => this.dial(at, Number(/\d+/.exec(url)![0])),
       lasting: () => undefined,
     };
-    return new RemoteEngine(ports, { ...defaults, urls: Object.values(this.#peers), idleTimeoutMs: 300_000 });
+    const urls = Object.values(this.#peers).filter(
+      (_, member) => keepsUp(this.drawn, member) || !keepsUp(this.drawn, at),
+    );
+    return new RemoteEngine(ports, { ...defaults, urls, idleTimeoutMs: 300_000 });
   }
 
   #countCommands(commands: readonly Uint8Array[]): void {
@@ -126,10 +133,13 @@ export class CapacitiesWorld implements Network {
     }
   }
 
-  #observe(name: string, event: RaftEvent): void {
+  #observe(at: number, event: RaftEvent): void {
+    const name = `m${at}`;
+    const { minority, outage } = this.drawn;
+    const isBelowMinimum = minority?.includes(at) ?? outage !== undefined;
     if (event.type === 'failed') this.report(`${name} has failed: ${event.error.message}`);
     if (event.type === 'snapshot' && event.action === 'installed') this.counts.add('snapshot');
-    if (event.type === 'role' && this.formed && event.leader === 0 && event.term > 0)
+    if (event.type === 'role' && this.formed && !isBelowMinimum && event.leader === 0 && event.term > 0)
       this.report(`election: ${name} is a ${event.role} without a leader`);
   }
 }

@@ -11,6 +11,26 @@ export interface Capacity {
   readonly syncMs: number;
 }
 
+export type ScenarioKind =
+  | 'burst'
+  | 'burst with lagBytes'
+  | 'steady load'
+  | 'periodic batches'
+  | 'blocked event loop'
+  | 'slow minority'
+  | 'outage in the quorum';
+
+/** Links or disks that are slower for a while. */
+export interface Outage {
+  readonly machines: readonly number[];
+  readonly part: 'linkRate' | 'diskRate';
+  /** 0 is a pause. */
+  readonly rate: number;
+  /** From the start of the bulk writes. */
+  readonly afterMs: number;
+  readonly forMs: number;
+}
+
 /** The machines and the load of one run. */
 export interface Capacities {
   /** Those after the ninth are learners. */
@@ -27,6 +47,26 @@ export interface Capacities {
   readonly join: boolean;
   /** Whether the first client downloads a backup during the burst. */
   readonly backup: boolean;
+  readonly kind?: ScenarioKind;
+  /** The members' option. Without it, the first member is made the leader. */
+  readonly lagBytes?: number;
+  /** How many of the last members are learners. */
+  readonly learners?: number;
+  /** How often each writer puts its values, and at which interval. Default: once. */
+  readonly rounds?: number;
+  readonly everyMs?: number;
+  /** A process that does synchronous work between all its event-loop iterations. */
+  readonly blocked?: { readonly machine: number; readonly sliceMs: number };
+  /** Slow members that no quorum needs. The run is compared with one in which they are not slow. */
+  readonly minority?: readonly number[];
+  readonly outage?: Outage | undefined;
+}
+
+export const votersMax = 9;
+
+/** The number of voters that the cluster starts with. */
+export function votersOf({ members, join, learners = 0 }: Capacities): number {
+  return Math.min(votersMax, members.length - Number(join) - learners);
 }
 
 export const MiB: number = 2 ** 20;
@@ -38,7 +78,11 @@ export const diskCopies = 4;
 const windowBytes = 256 * 1024;
 
 /** A burst lasts for several lease periods, unless its bytes or puts on all members would take too long to simulate. */
-const burstMax = { ms: 25_000, bytes: 90 * MiB, puts: 30_000 };
+export const burstMax: Readonly<Record<'ms' | 'bytes' | 'puts', number>> = {
+  ms: 25_000,
+  bytes: 90 * MiB,
+  puts: 30_000,
+};
 
 /** The time in which the slowest link or disk takes the copies of one byte. Two members count as three. */
 export function msPerByte({ members, clients }: Pick<Capacities, 'members' | 'clients'>): number {

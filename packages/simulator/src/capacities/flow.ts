@@ -1,4 +1,5 @@
 import type { VirtualTime } from '@coterie/raft/testing';
+import type { EventLoop } from './event-loop.js';
 
 /** A link's direction, or a disk. It serves one packet at a time, in order of arrival. */
 export class Resource {
@@ -6,6 +7,11 @@ export class Resource {
 
   /** @param rate in bytes per ms */
   constructor(readonly rate: () => number) {}
+
+  /** It serves nothing more until then. */
+  pause(untilMs: number): void {
+    this.#freeMs = Math.max(this.#freeMs, untilMs);
+  }
 
   /** @returns when it will have served these bytes */
   take(bytes: number, nowMs: number): number {
@@ -29,6 +35,8 @@ export class Flow {
     readonly resources: readonly Resource[],
     readonly delayMs: number,
     readonly packetBytes: number,
+    /** The event loop that handles what arrives, if any. */
+    readonly receiver?: EventLoop,
   ) {}
 
   send(bytes: number, arrived: () => void): void {
@@ -52,11 +60,12 @@ export class Flow {
     const whole = items.splice(0, count);
     if (room > 0) items[0]!.left -= room;
     const sentMs = Math.max(...this.resources.map((each) => each.take(bytes, time.now)));
+    const deliver = (): void => {
+      this.onPacket?.(bytes, count > 0);
+      for (const { arrived } of whole) arrived();
+    };
     time.schedule(sentMs - time.now, () => {
-      time.schedule(this.delayMs, () => {
-        this.onPacket?.(bytes, count > 0);
-        for (const { arrived } of whole) arrived();
-      });
+      time.schedule(this.delayMs, () => (this.receiver === undefined ? deliver() : this.receiver.io(deliver)));
       this.#sendPacket();
     });
   }

@@ -1,10 +1,11 @@
 import type { DataDirPorts } from '@coterie/mvcc';
 import { ModelOrderedStores } from '@coterie/mvcc/testing';
-import type { ProcessTime, VirtualTime } from '@coterie/raft/testing';
+import type { VirtualTime } from '@coterie/raft/testing';
 import type { OrderedStore } from '@coterie/store';
 import { InlineWalRunner, type FileSystem, type WalRunner } from '@coterie/wal';
 import { through } from '../through.js';
-import type { Capacity } from './draw-capacities.js';
+import type { Capacity, Outage } from './draw-capacities.js';
+import { EventLoop } from './event-loop.js';
 import { Flow, Resource } from './flow.js';
 import { plainDisk } from './plain-files.js';
 
@@ -14,9 +15,10 @@ const cachedMs = 0.05;
 
 /** A computer with one process, one network interface and one disk. */
 export class Machine {
-  readonly process: ProcessTime;
+  readonly loop: EventLoop;
   /** While the initial data is loaded, bytes take no time. */
   unlimited = false;
+  #dropped: Partial<Capacity> = {};
   readonly #up = this.#resource('linkRate');
   readonly #down = this.#resource('linkRate');
   readonly #disk = this.#resource('diskRate');
@@ -25,24 +27,33 @@ export class Machine {
     readonly time: VirtualTime,
     readonly capacity: Capacity,
   ) {
-    this.process = time.process(() => false);
+    this.loop = new EventLoop(time);
+  }
+
+  suffer({ part, rate, forMs }: Outage): void {
+    if (rate === 0) {
+      for (const each of part === 'diskRate' ? [this.#disk] : [this.#up, this.#down]) each.pause(this.time.now + forMs);
+      return;
+    }
+    this.#dropped = { [part]: rate };
+    this.time.schedule(forMs, () => (this.#dropped = {}));
   }
 
   /** One direction of a new connection. */
   flowTo(other: Machine): Flow {
     const delayMs = (this.capacity.roundTripMs + other.capacity.roundTripMs) / 4;
-    return new Flow(this.time, [this.#up, other.#down], delayMs, packetBytes.link);
+    return new Flow(this.time, [this.#up, other.#down], delayMs, packetBytes.link, other.loop);
   }
 
   /** An empty data directory. The log's thread, the history and LevelDB share the disk. */
   dataDir(memoryBytes: number): DataDirPorts {
-    const { time } = this;
+    const complete = (ms: number, fn: () => void): void => this.time.schedule(ms, () => this.loop.io(fn));
     const { files, background } = plainDisk({
       random: { nextInt: () => 0 },
-      schedule: (ms, fn) => time.schedule(ms, fn),
+      schedule: complete,
       latencyMs: (operation) => (operation.includes('sync') ? this.capacity.syncMs : cachedMs),
     });
-    const ordered = new ModelOrderedStores((fn) => time.schedule(cachedMs, fn));
+    const ordered = new ModelOrderedStores((fn) => complete(cachedMs, fn));
     return {
       dir: 'data',
       files,
@@ -51,13 +62,13 @@ export class Machine {
       }),
       ordered: through(ordered, { open: async (dir) => this.#slowStore(await ordered.open(dir)) }),
       newRunner: () => this.#logThread(files),
-      defer: (fn) => this.process.turns.defer(fn),
+      defer: (fn) => this.loop.defer(fn),
       storeLimits: { memoryBytes },
     };
   }
 
   #resource(rate: 'linkRate' | 'diskRate'): Resource {
-    return new Resource(() => (this.unlimited ? Infinity : this.capacity[rate]));
+    return new Resource(() => (this.unlimited ? Infinity : (this.#dropped[rate] ?? this.capacity[rate])));
   }
 
   #write(bytes: number, syncs: number, done: () => void): void {
@@ -117,7 +128,8 @@ export class Machine {
     return through<WalRunner>(runner, {
       start: (init, host) => {
         // The real thread reports right after the sync, and prepares the next segment then.
-        const completed = (batches: number): void => void work.splice(1, 0, { then: () => host.completed(batches) });
+        const completed = (batches: number): void =>
+          void work.splice(1, 0, { then: () => this.loop.io(() => host.completed(batches)) });
         runner.start(init, through(host, { completed }));
       },
     });

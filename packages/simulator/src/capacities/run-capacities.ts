@@ -2,32 +2,41 @@ import type { Kv } from '@coterie/kv';
 import { runUntil } from '../run-until.js';
 import type { SimReport } from '../sim-report.js';
 import { drawParameters } from '../sim-swarm.js';
-import { bulkMsMax, smallPutMsMax } from './bounds.js';
+import { Application, leaseTtlMs } from './application.js';
+import { bulkMsMax, commitMs, usualRoundMsMax } from './bounds.js';
 import { CapacitiesWorld } from './capacities-world.js';
-import { drawCapacities, type Capacities } from './draw-capacities.js';
+import type { Capacities } from './draw-capacities.js';
+import { drawScenario, withoutSlowMinority } from './draw-scenario.js';
+import { keepsUp } from './keeps-up.js';
 
-/** The default of the recipes' sessions. */
-const leaseTtlMs = 10_000;
 const runMsMax = 3_600_000;
+/** The time for a member that was left behind to catch up. */
+const recoveryMs = 600_000;
+/** The rounds in which windows may still grow. */
+const warmUpRounds = 2;
 
 /**
  * Runs bulk work on slow links and disks, which must only make things slower.
  *
- * Members and clients write a burst, sometimes beside a join with a snapshot or a backup. Each process holds a lease
- * and reads. A seed fails if:
+ * Members and clients write a burst, a steady load or periodic batches, sometimes beside a join with a snapshot or a
+ * backup. Each process holds a lease and reads. A seed fails if:
  *
- * - a member loses its leader, a lease is lost, or a call fails;
+ * - a member loses its leader, or a process that {@link keepsUp} loses a lease or a call;
  * - a small put or the bulk work exceeds its bound in `bounds.ts`;
- * - resends add more than a quarter to the bytes.
+ * - resends add more than a quarter to the bytes;
+ * - a slow minority slows the others;
+ * - in the end, a process cannot write, or does not see every acknowledged put. Only this is required after an outage
+ *   in the quorum.
  */
 export async function runCapacities(seed: number, choice: Partial<Capacities>): Promise<SimReport> {
-  const capacities = { ...drawCapacities(seed), ...choice };
-  const world = new CapacitiesWorld(seed, capacities);
-  const run = new CapacitiesRun(world);
-  let done = false;
-  void run.attempt('the run', run.perform()).then(() => (done = true));
-  if (!(await runUntil(world, () => done, runMsMax)) && world.problems.length === 0) world.report('the run is stuck');
-  const { acked, reads } = run;
+  const capacities = { ...drawScenario(seed, choice.kind), ...choice };
+  const run = await perform(seed, capacities);
+  const { world, applications } = run;
+  world.counts.add(capacities.kind!);
+  if (capacities.minority !== undefined && world.problems.length === 0)
+    compare(run, await perform(seed, withoutSlowMinority(capacities)));
+  const acked = applications.reduce((sum, { stored }) => sum + stored.length, 0);
+  const reads = applications.reduce((sum, each) => sum + each.reads, 0);
   const state = world.members[0]?.replica?.machine.stateHash();
   return {
     seed,
@@ -46,10 +55,31 @@ export async function runCapacities(seed: number, choice: Partial<Capacities>): 
   };
 }
 
+async function perform(seed: number, capacities: Capacities): Promise<CapacitiesRun> {
+  const world = new CapacitiesWorld(seed, capacities);
+  const run = new CapacitiesRun(world);
+  let done = false;
+  void run.attempt('the run', run.perform()).then(() => (done = true));
+  if (!(await runUntil(world, () => done, runMsMax)) && world.problems.length === 0) world.report('the run is stuck');
+  return run;
+}
+
+function compare(run: CapacitiesRun, control: CapacitiesRun): void {
+  for (const problem of control.world.problems) run.world.report(`without a slow minority, ${problem}`);
+  const allowed = (ms: number): number => 1.5 * ms + 100 + 2 * commitMs(control.world.drawn);
+  run.limit('beside a slow minority, bulk writes', run.bulkMs, allowed(control.bulkMs));
+  run.limit('beside a slow minority, small puts', run.smallPutMs, allowed(control.smallPutMs));
+}
+
+function percentile(values: readonly number[], share: number): number {
+  return values.toSorted((a, b) => a - b)[Math.floor(share * values.length)] ?? 0;
+}
+
 class CapacitiesRun {
-  acked = 0;
-  reads = 0;
-  #busy = true;
+  applications: readonly Application[] = [];
+  /** The 95th percentiles of the rounds of bulk writes, and of the small puts beside them. */
+  bulkMs = 0;
+  smallPutMs = 0;
 
   constructor(readonly world: CapacitiesWorld) {}
 
@@ -57,72 +87,102 @@ class CapacitiesRun {
     await call.catch((error: unknown) => this.world.report(`${what} failed: ${String(error)}`));
   }
 
+  limit(what: string, tookMs: number, allowedMs: number): void {
+    if (tookMs > allowedMs) this.world.report(`${what} took ${Math.round(tookMs)} of ${Math.round(allowedMs)} ms`);
+  }
+
   async perform(): Promise<void> {
     const { world } = this;
-    const { drawn, time, traffic } = world;
-    const stores = await this.#form();
-    const leader = world.members.findIndex(({ status }) => status.role === 'leader');
-    await this.#preload(stores.get(leader)!);
+    const { drawn, time, traffic, machines } = world;
+    const { blocked, outage } = drawn;
+    const leader = await this.#form();
+    await this.#preload(this.applications[leader]!.kv);
     world.formed = true;
-    const applications = [...stores].map(([at, kv]) => this.attempt(`process ${at}`, this.#application(at, kv)));
+    const running = this.applications.map((each) => this.attempt(`process ${each.at}`, each.run()));
+    if (blocked !== undefined) time.schedule(1_500, () => machines[blocked.machine]!.loop.block(blocked.sliceMs));
     await world.sleep(3_000);
 
-    const [startMs, value] = [time.now, 'v'.repeat(drawn.valueBytes)];
+    const startMs = time.now;
     traffic.first = traffic.again = 0;
-    const burst = (at: number): Promise<unknown> =>
-      Promise.all(Array.from({ length: drawn.values }, (_, n) => stores.get(at)!.put(`${at}/${n}`, value)));
+    if (outage !== undefined)
+      for (const at of outage.machines) time.schedule(outage.afterMs, () => machines[at]!.suffer(outage));
+    await this.#bulkWork(leader);
+    const endMs = time.now;
+    // A member that has fallen behind loses its lease only later.
+    await world.sleep(leaseTtlMs);
+    for (const each of this.applications) each.stop();
+    await Promise.all(running);
+    this.#measure(startMs, endMs);
+    if (outage === undefined && traffic.again > traffic.first / 4)
+      world.report(`resends added ${traffic.again} to ${traffic.first} bytes`);
+    if (drawn.join !== world.counts.of('snapshot') > 0 && keepsUp(drawn, leader))
+      world.report(drawn.join ? 'the join needed no snapshot' : 'a member needed a snapshot');
+    await this.#checkRecovery();
+  }
+
+  /** Starts all processes but the member that joins later. @returns the leader */
+  async #form(): Promise<number> {
+    const { world } = this;
+    const { machines, drawn, members } = world;
+    const present = [...machines.keys()].filter((at) => !drawn.join || at !== drawn.members.length - 1);
+    this.applications = await Promise.all(present.map(async (at) => new Application(world, at, await world.start(at))));
+    const { node } = members[0]!.replica!;
+    while (drawn.lagBytes === undefined && !node.isLeader) {
+      node.transferLeadership(node.status().id);
+      await world.sleep(1_000);
+    }
+    return members.findIndex(({ status }) => status.role === 'leader');
+  }
+
+  async #bulkWork(leader: number): Promise<void> {
+    const { world } = this;
+    const { drawn, time } = world;
+    const startMs = time.now;
+    const writers = this.applications.filter(({ at }) => drawn.writers.includes(at));
+    const writing = writers.map((each) => each.writeBulk());
     const [backup] = await Promise.all([
       drawn.backup ? this.#backup(leader) : 0,
       drawn.join && world.start(drawn.members.length - 1),
-      ...drawn.writers.map((at) => this.attempt(`the burst of process ${at}`, burst(at))),
+      ...writing.filter((_, n) => writers[n]!.keepsUp),
     ]);
-    this.acked += drawn.values * drawn.writers.length;
-    const [tookMs, allowedMs] = [time.now - startMs, bulkMsMax(drawn, leader, { join: world.snapshotBytes, backup })];
-    if (tookMs > allowedMs) world.report(`bulk work took ${Math.round(tookMs)} of ${Math.round(allowedMs)} ms`);
-    // A member that has fallen behind loses its lease only later.
-    await world.sleep(leaseTtlMs);
-    this.#busy = false;
-    await Promise.all(applications);
-    if (traffic.again > traffic.first / 4) world.report(`resends added ${traffic.again} to ${traffic.first} bytes`);
-    if (drawn.join && world.counts.of('snapshot') === 0) world.report('the join needed no snapshot');
+    if (drawn.rounds === undefined)
+      this.limit('bulk work', time.now - startMs, bulkMsMax(drawn, leader, { join: world.snapshotBytes, backup }));
+    await Promise.all(writing);
   }
 
-  /** Starts all processes but the member that joins later. */
-  async #form(): Promise<ReadonlyMap<number, Kv>> {
-    const { machines, drawn } = this.world;
-    const present = [...machines.keys()].filter((at) => !drawn.join || at !== drawn.members.length - 1);
-    return new Map(await Promise.all(present.map(async (at) => [at, await this.world.start(at)] as const)));
+  #measure(startMs: number, endMs: number): void {
+    const judged = this.applications.filter((each) => each.keepsUp);
+    const puts = judged.flatMap((each) => each.smallPuts).filter((put) => put.endMs > startMs && put.startMs < endMs);
+    const putsMs = puts.map((put) => put.endMs - put.startMs);
+    const roundsMs = judged.flatMap((each) => each.roundsMs);
+    const warmMs = judged.flatMap((each) => each.roundsMs.slice(warmUpRounds));
+    this.smallPutMs = percentile(putsMs, 0.95);
+    this.bulkMs = percentile(roundsMs, 0.95);
+    this.limit('the median round', percentile(warmMs, 0.5), usualRoundMsMax(this.world.drawn));
+  }
+
+  async #checkRecovery(): Promise<void> {
+    const stored = this.applications.flatMap((each) => each.stored);
+    const check = async ({ at, kv }: Application): Promise<void> => {
+      await kv.put(`last/${at}`, 'v', { timeoutMs: recoveryMs });
+      if (at >= this.world.drawn.members.length) return;
+      const { entries } = await kv.range({ all: true }, { keysOnly: true, limit: 100_000, timeoutMs: recoveryMs });
+      const missing = new Set(stored);
+      for (const { key } of entries) missing.delete(key);
+      if (missing.size > 0) this.world.report(`member ${at} lacks ${missing.size} acknowledged keys`);
+    };
+    await Promise.all(this.applications.map(check));
   }
 
   /** Stores what a backup or a snapshot copies. For a snapshot, the leader must also release the start of its log. */
   async #preload(kv: Kv): Promise<void> {
     const { drawn, machines } = this.world;
-    const value = 'v'.repeat(1_000_000);
+    // Below the narrowest window, or the members would remember a speed that their machines do not have.
+    const value = 'v'.repeat(125_000);
     for (const machine of machines) machine.unlimited = true;
-    for (let n = 0; n < (drawn.join ? 37 : drawn.backup ? 4 : 0); n++) await kv.put(`old/${n % 4}`, value);
+    for (let n = 0; n < 8 * (drawn.join ? 37 : drawn.backup ? 4 : 0); n++) await kv.put(`old/${n % 32}`, value);
     await this.world.sleep(3_000);
     for (const machine of machines) machine.unlimited = false;
-  }
-
-  /** Each process holds a lease and reads. One that does not write the burst also makes small puts. */
-  async #application(at: number, kv: Kv): Promise<void> {
-    const { world } = this;
-    const { time, drawn } = world;
-    await world.sleep(100 * at);
-    const lease = await kv.lease({ ttlMs: leaseTtlMs });
-    lease.signal.addEventListener('abort', () => world.report(`process ${at} has lost its lease`));
-    const repeat = async (call: () => Promise<unknown>): Promise<void> => {
-      while (this.#busy) await Promise.all([call(), world.sleep(150 * world.machines.length)]);
-    };
-    const put = async (): Promise<void> => {
-      const startMs = time.now;
-      await kv.put(`small/${at}`, 'v');
-      this.acked++;
-      const [tookMs, allowedMs] = [Math.round(time.now - startMs), Math.round(smallPutMsMax(drawn))];
-      if (tookMs > allowedMs) world.report(`a small put of process ${at} took ${tookMs} of ${allowedMs} ms`);
-    };
-    const get = (): Promise<unknown> => kv.get(`small/${at}`).then(() => this.reads++);
-    await Promise.all([repeat(get), !drawn.writers.includes(at) && repeat(put)]);
   }
 
   /** @returns its size */

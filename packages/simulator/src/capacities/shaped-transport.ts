@@ -133,7 +133,7 @@ export class ShapedTransport implements Transport {
     const flow = this.#flows.get(other) ?? this.#connect(other);
     const fits = flow.backlogBytes <= limits.highWaterBytes;
     if (fits) flow.send(bytes, () => deliver(other.#handler));
-    else this.machine.process.turns.defer(() => this.#handler.onUnreachable(to, 'overflow'));
+    else this.machine.loop.defer(() => this.#handler.onUnreachable(to, 'overflow'));
     return fits;
   }
 
