@@ -13,6 +13,7 @@ interface Corner {
   /** Each host's bandwidth in each direction, in Mbit/s. */
   readonly mbit: number;
   readonly mbitOfC?: number;
+  readonly limits?: { readonly lagBytes: number };
   readonly roundTripMs: number;
   readonly members?: number;
   /** The hosts that share the burst. One that is not a member is a remote client. */
@@ -33,7 +34,13 @@ const corners: Record<string, Corner> = {
   'the largest values': { ...usual, mbit: 40, writers: ['a', 'b'], values: 22, valueBytes: 1008 * 1024 },
   'round trips of 150 ms': { ...usual, roundTripMs: 150, writers: ['b'], values: 90 },
   'five members': { ...usual, members: 5, writers: ['a', 'b', 'd', 'e'], values: 60 },
-  'only the lock holder has a slow link': { ...usual, mbit: 200, mbitOfC: 5, values: 75 },
+  'only the lock holder has a slow link': {
+    ...usual,
+    mbit: 200,
+    mbitOfC: 5,
+    values: 75,
+    limits: { lagBytes: 256 << 10 },
+  },
   'six remote clients': { ...usual, writers: ['u', 'v', 'w', 'x', 'y', 'z'], values: 120 },
   'a join with a snapshot': { ...usual, values: 50, transfer: 'join' },
   'a backup': { ...usual, writers: ['b'], values: 70, transfer: 'backup' },
@@ -100,7 +107,7 @@ test.for(Object.entries(corners))('a slow link only slows: %s', { timeout: 180_0
   const { mbit, mbitOfC = mbit, members: size = 3, transfer } = corner;
   const network = new ShapedNetwork(corner.roundTripMs, (host) => (host === 'c' ? mbitOfC : mbit));
   const names = ['a', 'b', 'c', 'd', 'e'].slice(0, size);
-  const members = await openCluster(network, names, transfer === 'join' ? shortLog : {});
+  const members = await openCluster(network, names, transfer === 'join' ? shortLog : { limits: corner.limits });
   const [leader, holder, all] = [members['a']!, members['c']!, Object.values(members)];
   const writers: Kv[] = [];
   for (const name of corner.writers) writers.push(members[name] ?? (await openClient(network, name)));
