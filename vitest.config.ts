@@ -40,7 +40,7 @@ const exhaustive = [
   'packages/etcd-gateway/test/http2.test.ts',
   'packages/backups/test/{faults,schedule}.test.ts',
   'packages/state-machine/test/{generated,member,open}.test.ts',
-  'packages/simulator/test/slow-members.test.ts',
+  'packages/simulator/test/{ordinary-loads,slow-members}.test.ts',
   'packages/recipes/test/cron/cron.test.ts',
   'packages/raft/test/node/{lease-reads,log-time}.test.ts',
   'packages/mvcc/test/maintenance/auto-compaction.test.ts',

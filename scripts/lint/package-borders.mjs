@@ -30,7 +30,7 @@ const borders = {
     types: ours('raft'),
     external: ['classic-level', 'sorted-btree'],
   },
-  session: { values: ours('errors', 'kv'), types: ours('raft'), external: [] },
+  session: { values: ours('errors', 'system', 'kv'), types: ours('raft'), external: [] },
   mvcc: { values: belowMvcc, types: ours('raft'), external: [] },
   'transport-ws': {
     values: ours('errors', 'system'),

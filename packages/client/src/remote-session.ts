@@ -92,7 +92,8 @@ export class RemoteSession implements SessionReplica, SessionLookup {
 
   /** Adds the cause to the error of a write that timed out, if the client knows one. */
   why(error: unknown): unknown {
-    if (!(error instanceof CoterieError) || !['ERR_NO_LEADER', 'ERR_TIMEOUT'].includes(error.code)) return error;
+    if (!(error instanceof CoterieError) || !['ERR_NO_LEADER', 'ERR_TIMEOUT'].includes(error.code))
+      return withCause(error, this.#pool);
     const known = { cause: error, outcome: error.outcome ?? 'unknown' };
     const refusal = this.#shutOut ?? this.#pool.refusal;
     if (refusal !== undefined) return new CoterieError(refusal.code, { ...known, message: refusal.message });

@@ -1,5 +1,6 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
+import { describeLag } from '@coterie/system';
 import type { MemberPool } from './member-pool.js';
 import { hasStopped } from './member-reports.js';
 
@@ -22,8 +23,13 @@ function troubleOf({ outage, report }: MemberPool): string | undefined {
 
 /** Adds the cause to the error of a call that timed out. Any other error is returned as it is. */
 export function withCause(error: unknown, pool: MemberPool): unknown {
-  if (!hasCode(error, 'ERR_TIMEOUT') && !hasCode(error, 'ERR_NO_LEADER')) return error;
-  const [trouble, problems] = [troubleOf(pool) ?? pool.report?.noSpace, pool.current && pool.report?.problems];
+  const timedOut = hasCode(error, 'ERR_TIMEOUT') || hasCode(error, 'ERR_NO_LEADER');
+  if (!timedOut && !hasCode(error, 'ERR_OVERLOADED')) return error;
+  const { report } = pool;
+  // The member's own error may name its lag already.
+  const lag = report?.lags === true && !error.message.includes('lagBytes') ? describeLag(report.name) : undefined;
+  const trouble = timedOut ? (troubleOf(pool) ?? report?.noSpace ?? lag) : lag;
+  const problems = pool.current && report?.problems;
   const { code, message, outcome } = error as CoterieError;
   // The member's own error has the problems already.
   if (trouble === undefined || message.includes(trouble) || 'problems' in error) return error;

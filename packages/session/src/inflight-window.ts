@@ -9,6 +9,7 @@ import {
   replicatedLimits,
   type WriteRequest,
 } from '@coterie/kv/commands';
+import type { Flight } from '@coterie/system';
 import type { Call } from './call.js';
 import { CommandWindow } from './command-window.js';
 import { WindowPacer } from './window-pacer.js';
@@ -31,6 +32,8 @@ export interface InflightCommand {
   /** Resent instead of `bytes`. Those still count toward the limits, because a copy may be waiting at the leader. */
   substitute?: Uint8Array;
   readonly trace?: WriteTrace | undefined;
+  /** Set by `push`. */
+  flight?: Flight | undefined;
 }
 
 /**
@@ -81,8 +84,8 @@ export class InflightWindow {
 
   /** Adapts the window to the cluster's speed. Call it once per sweep. */
   pace(nowMs: number): void {
-    this.#pacer.observe(this, nowMs);
-    if (this.#pacer.isIdle(nowMs)) this.#commands = new CommandWindow();
+    this.#pacer.tick(nowMs, this.#bytes);
+    if (this.#pacer.isIdle) this.#commands = new CommandWindow();
   }
 
   /** @see CommandWindow.roundEnd */
@@ -128,6 +131,8 @@ export class InflightWindow {
     this.#commands.added(this.count);
     if (command.trace !== undefined) this.#tracedBelow = this.#next;
     this.#bytes += command.bytes.length;
+    const oldest = this.count > 1 ? this.#ring[this.#lowest % this.#ring.length] : undefined;
+    command.flight = this.#pacer.issued(this.#bytes, oldest?.flight);
   }
 
   /**
@@ -182,6 +187,12 @@ export class InflightWindow {
 
   /** Removes the lowest command, whose outcome is known. */
   shift(): InflightCommand {
+    const command = this.#removeLowest();
+    this.#pacer.settled(command.flight!, command.bytes.length, this.#bytes);
+    return command;
+  }
+
+  #removeLowest(): InflightCommand {
     const command = this.at(this.#lowest);
     this.sentBelow(this.#lowest + 1);
     this.#ring[this.#lowest % this.#ring.length] = undefined;
@@ -223,7 +234,7 @@ export class InflightWindow {
    */
   restart(): InflightCommand[] {
     const commands: InflightCommand[] = [];
-    while (this.count > 0) commands.push(this.shift());
+    while (this.count > 0) commands.push(this.#removeLowest());
     this.#lowest = 1;
     this.#unsent = 1;
     this.#next = 1;

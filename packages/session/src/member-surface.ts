@@ -22,6 +22,9 @@
 // 0.6.0:
 // - On a shared peer's local socket: `reportRecipes`.
 //
+// 0.7.0:
+// - In `news`: `lags`.
+//
 // `getMany` and `ttl` need no capability. They are the fields `keys` and `ttl` of `range`. A member that ignores them
 // omits `byKeys` or `remainingMs`, and the client falls back to other calls.
 import type { PeerTrouble, PlainError } from '@coterie/errors';
@@ -81,6 +84,8 @@ export interface MemberReport {
   readonly noSpace?: string;
   /** Why the member may have no leader. Releases up to 0.4.0 leave it out. */
   readonly problems?: readonly PeerTrouble[];
+  /** Whether it is far behind the leader. Releases up to 0.6.0 leave it out. */
+  readonly lags?: boolean;
 }
 
 /**

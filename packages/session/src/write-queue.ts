@@ -221,7 +221,7 @@ export class WriteQueue {
     const limitMs = timeoutMs ?? requestTimeoutMs;
     const patient = timeoutMs === undefined && this.#options.patient === true;
     return new Promise((resolve, reject) => {
-      const bytes = bytesOf(request);
+      const bytes = requestBytes(request);
       const sinceMs = clock.now();
       const times = { sinceMs, limitMs, patient };
       const waiting: Waiting = { request, bytes, ...times, signal, resolve, reject, unlisten: undefined };
@@ -335,12 +335,12 @@ export class WriteQueue {
 }
 
 /** The approximate memory use of a request. */
-function bytesOf(request: WriteRequest | Operation): number {
+export function requestBytes(request: WriteRequest | Operation): number {
   if (request.kind === 'put') return operationBytes + request.key.length + request.value.length;
   if (request.kind !== 'txn') return operationBytes;
   let bytes = operationBytes;
   for (const { operand } of request.compare) bytes += typeof operand === 'number' ? 8 : operand.length;
-  for (const branch of [request.success, request.failure]) for (const each of branch) bytes += bytesOf(each);
+  for (const branch of [request.success, request.failure]) for (const each of branch) bytes += requestBytes(each);
   return bytes;
 }
 

@@ -97,7 +97,7 @@ it.each(sessions)('does not queue the renewals of %s behind its first burst', as
   for (let round = 0; round < 10; round++) expect(await session.renew()).toBeLessThan(800);
 });
 
-it.each(sessions)('opens the window of %s quickly, and starts small again after a pause', async (_, options) => {
+it.each(sessions)('opens the window of %s quickly, and keeps 1 MiB of it during a pause', async (_, options) => {
   const session = new BusySession(options);
   await session.run(300);
   session.perStep = 0;
@@ -108,5 +108,8 @@ it.each(sessions)('opens the window of %s quickly, and starts small again after 
   await session.run(2000);
   session.perStep = 1;
   session.start();
+  expect(session.inFlight).toBe(105);
+  expect(await session.renew()).toBeLessThan(1_100);
+  await session.run(1000);
   expect(await session.renew()).toBeLessThan(800);
 });

@@ -6,6 +6,7 @@ const fast = { linkRate: 1_250_000, roundTripMs: 1, diskRate: 2_000_000, syncMs:
 const slowDisk = { ...fast, diskRate: 5_000, syncMs: 20 };
 const thin = { linkRate: 1_100, roundTripMs: 150, diskRate: 100_000, syncMs: 50 };
 const six = [0, 1, 3, 4, 5, 6];
+const bursts = ['burst with lagBytes', 'burst'] as const;
 
 it.each([
   ['one slow disk', [fast, fast, slowDisk], [0], 500_000, 130, 512],
@@ -16,8 +17,8 @@ it.each([
 ])('%s', { timeout: 300_000 }, async (_, members, writers, valueBytes, values, memoryMiB) => {
   const load = { writers, valueBytes, values, memoryBytes: memoryMiB * 2 ** 20, join: false, backup: false };
   const clients = Array.from({ length: 5 }, () => members[0]!);
-  const { problems } = await runSeed(1, { capacities: { members, clients, ...load } });
-  expect(problems).toEqual([]);
+  for (const kind of bursts)
+    expect((await runSeed(1, { capacities: { kind, members, clients, learners: 0, ...load } })).problems).toEqual([]);
 });
 
 it.each([
@@ -27,6 +28,7 @@ it.each([
   ["a leader's log write waits for the group before it, during a checkpoint", 710000],
   ['a group of many small batches shares the disk with a checkpoint', 711067],
   ["a distant client's window doubles in each round", 711118],
+  ["a member's own small put passes its slow checkpoint", 21],
 ])('%s', { timeout: 300_000 }, async (_, seed) => {
-  expect((await runSeed(seed, { capacities: {} })).problems).toEqual([]);
+  for (const kind of bursts) expect((await runSeed(seed, { capacities: { kind } })).problems).toEqual([]);
 });

@@ -7,6 +7,8 @@ export interface StateMachineLimits {
   snapshotEntries: number;
   /** The largest snapshot, in bytes. A member stops with `ERR_TOO_LARGE` beyond it. Default 256 MiB. */
   snapshotBytes: number;
+  /** Makes commands wait for the slowest healthy member, which may lag by so many bytes. By default, they do not. */
+  lagBytes?: number;
 }
 
 /** Options of {@link openStateMachine}. The three functions are synchronous. */

@@ -2,7 +2,7 @@ import { CoterieError, hasCode } from '@coterie/errors';
 import { directoryError, type DataDirPorts } from '@coterie/mvcc';
 import { encodeConfChange, RaftNode, type Entry, type LoadedLog, type NodeParts } from '@coterie/raft';
 import type { SnapshotMeta, SnapshotSink } from '@coterie/raft';
-import { lacksDescriptor } from '@coterie/system';
+import { describeLag, lacksDescriptor } from '@coterie/system';
 import type { Logger } from '@coterie/transport-ws';
 import { storageError, Wal } from '@coterie/wal';
 import { promisify, types } from 'node:util';
@@ -183,7 +183,9 @@ export class Member<Result> implements ReplicatedStateMachine<Result> {
       for (const [name, address] of Object.entries(cluster.peers))
         if (name !== self && !this.#current.has(name) && !this.#asking.has(name)) void this.#ask(name, address);
       if (this.#node?.isLeader) this.#replaceLost(this.#node);
-      this.#calls.sweep(requestTimeoutMs, this.#node?.termAt(this.#node.appliedIndex) ?? 0, this.status().problems);
+      const behind = this.#node?.isLeader === false ? this.#node.behind : 0;
+      const causes = [...this.status().problems, ...(behind > 0 ? [describeLag(self, behind)] : [])];
+      this.#calls.sweep(requestTimeoutMs, this.#node?.termAt(this.#node.appliedIndex) ?? 0, causes);
       this.#send();
     } catch (error) {
       this.#fail(error);

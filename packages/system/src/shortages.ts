@@ -12,3 +12,9 @@ export function describeShortage({ message }: { readonly message: string }): { b
     ? { begun: 'the process is out of file descriptors', ended: 'file descriptors are available again' }
     : { begun: 'the disk is full', ended: 'the disk has free space again' };
 }
+
+/** The cause and the remedy for a call that times out on a member that the quorum has left behind. */
+export function describeLag(member: string, entries?: number): string {
+  const lag = `'${member}' lags behind the leader${entries === undefined ? '' : ` by at least ${entries} entries`}`;
+  return `${lag}: check its link, disk and CPU, or set limits.lagBytes on all members, so that writes wait for it`;
+}

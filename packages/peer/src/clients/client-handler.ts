@@ -423,6 +423,7 @@ function reportOf(status: PeerStatus): { readonly report: MemberReport; readonly
     ...(leader === undefined ? problems && { problems } : { leader }),
     ...(doubt === undefined ? {} : { refusal: doubt }),
     ...(noSpace && { noSpace: noSpace.message }),
+    ...(status.catchingUp && leader !== name && { lags: true }),
     ...(outsiders.length === 0 ? {} : { outsiders }),
     members: members.map((member) => ({ name: member.name, url: member.url, voter: member.voter })),
   };

@@ -1,3 +1,4 @@
+import { describeLag } from '@coterie/system';
 import { hasCode } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import type { Clock, Transport } from '@coterie/raft';
@@ -76,15 +77,27 @@ export class EngineMeter {
     return { ...counted, ...transportGauges(this.#transport), ...(await this.#disk?.read()) };
   }
 
-  /** Adds the recent waits to a timeout. It is changed in place: a new error would cost every write another promise. */
+  /** Adds the recent waits and the member's lag to a timeout. */
   #explain(error: unknown, peer: Watched): void {
-    if (!hasCode(error, 'ERR_TIMEOUT') && !hasCode(error, 'ERR_NO_LEADER')) return;
-    peer.problems.waited(peer.status().name, 'loop', this.#eventLoop.lateMs);
-    peer.problems.showWaits();
-    const [{ message, stack = '' }, waits] = [error, peer.problems.describeWaits()];
-    if (message.includes(waits)) return;
-    Object.assign(error, { message: message + waits, stack: stack.replace(message, () => message + waits) });
+    const timedOut = hasCode(error, 'ERR_TIMEOUT') || hasCode(error, 'ERR_NO_LEADER');
+    // A write that times out before it is sent has the second code.
+    if (!timedOut && !hasCode(error, 'ERR_OVERLOADED')) return;
+    const { name, leader = name } = peer.status();
+    if (timedOut) {
+      peer.problems.waited(name, 'loop', this.#eventLoop.lateMs);
+      peer.problems.showWaits();
+      append(error, peer.problems.describeWaits());
+    }
+    const entries = leader === name ? 0 : (peer.behind?.() ?? 0);
+    if (entries > 0) append(error, `; ${describeLag(name, entries)}`);
   }
+}
+
+/** Changes the error in place: a new one would cost every write another promise. */
+function append(error: Error, text: string): void {
+  const { message, stack = '' } = error;
+  if (message.includes(text)) return;
+  Object.assign(error, { message: message + text, stack: stack.replace(message, () => message + text) });
 }
 
 /** Collects an engine's metrics. It never waits for other members or for a replica. */

@@ -8,7 +8,7 @@ const keepsUpBytes = 8 * 1024 * 1024;
 
 const abandoned = 'a member may need another snapshot, because it did not catch up';
 const warnings = {
-  slow: 'writes wait for the slowest member: check its link, disk and CPU, or raise limits.lagBytes',
+  slow: 'writes wait for the slowest member: check its link, disk and CPU, or remove limits.lagBytes',
   throttled:
     'writes are slowed until a member has caught up from its snapshot; a larger limits.heldLogBytes avoids this',
   logLimit: `${abandoned} before the retained log reached its limit: check the member, or raise limits.heldLogBytes`,

@@ -27,7 +27,7 @@ import {
   type TurnScheduler,
   type WallClock,
 } from '@coterie/raft';
-import { ownerOf, Proposer, WriteQueue } from '@coterie/session';
+import { ownerOf, Proposer, requestBytes, WriteQueue } from '@coterie/session';
 import type { Store } from '@coterie/store';
 import type { LogToResume } from '@coterie/wal';
 import type { Identity } from '../data-dir/identity.js';
@@ -39,6 +39,9 @@ import { LogTimeSync } from './log-time-sync.js';
 import { DamagedStore, errorForCall } from './peer-errors.js';
 import { RestartBarrier } from './restart-barrier.js';
 import { WriteTracer } from './write-tracer.js';
+
+/** Well below what a busy leader lets pass per tick, because a renewal may have to follow it. */
+const smallWriteBytes = 1024;
 
 /** Clocks, the scheduler and randomness. */
 export interface SystemPorts {
@@ -202,8 +205,9 @@ export class Replica implements MaintenanceHost {
     const paused = this.whyPaused();
     if (paused !== undefined) return errorForCall(paused, 'not-applied');
     const full = isUrgent(request) ? this.node.overloaded : isHalfFull(this, this.node.queuedBytes, queueBytes);
-    // A checkpoint on a slow disk can outlast a lease.
-    const passes = isUrgent(request) && !full && whyNoSpace(this) === undefined;
+    // A checkpoint on a slow disk can outlast a lease. The small writes of other processes pass it too.
+    const isSmall = isUrgent(request) || (this.proposer.open === 0 && requestBytes(request) <= smallWriteBytes);
+    const passes = isSmall && !full && whyNoSpace(this) === undefined;
     return (passes ? undefined : whyBehind(this, full)) ?? whyRefuseWrite(this, request);
   }
 

@@ -3,10 +3,11 @@ import type { RaftCore } from '../core/core.js';
 import type { NodeId } from '../core/messages.js';
 import type { RefusalReason } from '../core/ready.js';
 import { decodeCommandList, encodeCommandList, encodeEntryBatch } from './entry-batch.js';
-import { LagLimit } from './lag-limit.js';
+import { LagLimit, type LogWindow } from './lag-limit.js';
 import type { LogTime } from './log-time.js';
 import type { NodeParts } from './node-parts.js';
 import { ProposalQueue } from './proposals.js';
+import { SlowestMemberLimit } from './slowest-member-limit.js';
 import type { WriteThrottle } from './write-throttle.js';
 
 /**
@@ -55,7 +56,7 @@ export interface IntakeHost {
 export class CommandIntake {
   readonly #host: IntakeHost;
   readonly #queue: ProposalQueue;
-  readonly #lag: LagLimit;
+  #lag: LogWindow;
   /** Why the core refused the last proposal. */
   #refused: RefusalReason | undefined;
   #stampDue = false;
@@ -64,7 +65,7 @@ export class CommandIntake {
   constructor(host: IntakeHost) {
     this.#host = host;
     this.#queue = new ProposalQueue(host.parts.options, host.parts.options.queueBytes);
-    this.#lag = new LagLimit(host.core, host.parts);
+    this.#lag = this.#newLimit();
   }
 
   get queuedBytes(): number {
@@ -111,7 +112,7 @@ export class CommandIntake {
   tick(): void {
     this.#queue.tick();
     this.#mayPass = true;
-    this.#lag.tick(this.#queue);
+    this.#lag.tick();
   }
 
   /** Call it when a member has shown a sign of life, or the local log has advanced. */
@@ -138,6 +139,14 @@ export class CommandIntake {
   clear(): void {
     this.#drop();
     this.#refused = undefined;
+    this.#lag = this.#newLimit();
+  }
+
+  #newLimit(): LogWindow {
+    const { core, parts } = this.#host;
+    const { lagBytes, heartbeatMs } = parts.options;
+    if (lagBytes === undefined) return new LagLimit(core, heartbeatMs);
+    return new SlowestMemberLimit(core, parts, this.#queue, lagBytes);
   }
 
   /** A leader filters duplicates. A follower forwards everything, because an earlier frame may have been lost. */
@@ -175,7 +184,7 @@ export class CommandIntake {
     const { throttle, parts } = this.#host;
     const queue = this.#queue;
     if (throttle.delays(queue.waitedTicks)) return 0;
-    if (queue.length === 0 || (parts.busy?.() !== true && !this.#lag.delays(queue))) return this.#lag.entryBytes;
+    if (queue.length === 0 || (parts.busy?.() !== true && !this.#lag.delays())) return this.#lag.entryBytes;
     if (!this.#mayPass) return 0;
     this.#mayPass = false;
     return queue.preferSmall(parts.filter, passingBytes);

@@ -38,8 +38,8 @@ export interface NodeOptions {
    */
   readonly heldLogBytes: number;
   /**
-   * Bytes of log by which a healthy member may lag, beyond what it takes in a second. Further writes wait for it.
-   * Default 256 KiB. If defaults were not filled in, they never wait.
+   * Makes bulk writes wait for the slowest healthy member, which may lag by so many bytes beyond what it takes in a
+   * second. By default, they wait only for the leader's disk and the fastest quorum.
    */
   readonly lagBytes?: number;
   /**
@@ -66,7 +66,6 @@ export const defaultNodeOptions: NodeOptions = {
   trailingBytes: 16 << 20,
   logMemoryBytes: 4 << 20,
   heldLogBytes: 256 << 20,
-  lagBytes: 256 << 10,
   leaseReads: false,
   leaseDriftPercent: 10,
   leaderPriority: 0,
@@ -94,7 +93,7 @@ const ranges: Readonly<Record<string, readonly [number, number]>> = {
 export function completeNodeOptions(
   given: Partial<{ [K in keyof NodeOptions]: NodeOptions[K] | undefined }> = {},
 ): NodeOptions {
-  const names = Object.keys(defaultNodeOptions) as (keyof NodeOptions)[];
+  const names = [...Object.keys(defaultNodeOptions), 'lagBytes'] as (keyof NodeOptions)[];
   for (const name of Object.keys(given)) {
     if (!(names as string[]).includes(name)) refuse(name, `there is no option '${name}'`);
   }

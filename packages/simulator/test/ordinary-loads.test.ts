@@ -1,0 +1,31 @@
+// Ordinary programs, which must not pay for the protection of slow members.
+import { expect, it } from 'vitest';
+import type { Capacities } from '../src/capacities/draw-capacities.js';
+import { runCapacities } from '../src/capacities/run-capacities.js';
+
+const fast = { linkRate: 1_250_000, roundTripMs: 1, diskRate: 2_000_000, syncMs: 1 };
+const far = { ...fast, roundTripMs: 100 };
+const usual = { members: [fast, fast, fast], clients: [fast], learners: 0, writers: [1], memoryBytes: 2 ** 29 };
+const steady = { kind: 'slow minority', valueBytes: 75_000, values: 1, rounds: 160, everyMs: 50 } as const;
+const blocked = { kind: 'blocked event loop', blocked: { machine: 0, sliceMs: 300 } } as const;
+
+it.each<[string, Partial<Capacities>]>([
+  [
+    'a steady load beside a learner on a thin link',
+    { ...steady, members: [fast, fast, fast, { ...fast, linkRate: 625 }], learners: 1, minority: [3] },
+  ],
+  [
+    "a steady load while a follower's disk pauses",
+    { ...steady, minority: [2], outage: { machines: [2], part: 'diskRate', rate: 0, afterMs: 2_000, forMs: 3_500 } },
+  ],
+  ['an import on a solo peer with a blocked event loop', { ...blocked, members: [fast], writers: [0] }],
+  ["a client's import through that peer", { ...blocked, members: [fast] }],
+  ["a follower's import through a leader with a blocked event loop", blocked],
+  ["a client's import through that leader", { ...blocked, writers: [3] }],
+  [
+    'periodic batches between distant members',
+    { kind: 'periodic batches', members: [far, far, far], valueBytes: 50_000, values: 20, everyMs: 2_000 },
+  ],
+])('%s', async (_, choice) => {
+  expect((await runCapacities(1, { ...usual, outage: undefined, ...choice })).problems).toEqual([]);
+});
