@@ -92,9 +92,18 @@ export function msPerByte({ members, clients }: Pick<Capacities, 'members' | 'cl
   );
 }
 
-/** The time for one window of each writer. */
-export function roundMs(drawn: Omit<Capacities, 'values'>): number {
-  return drawn.writers.length * Math.max(drawn.valueBytes, windowBytes) * msPerByte(drawn);
+/** One window of each writer. */
+function roundBytes({ writers, valueBytes }: Capacities): number {
+  return writers.length * Math.max(valueBytes, windowBytes);
+}
+
+export function roundMs(drawn: Capacities): number {
+  return roundBytes(drawn) * msPerByte(drawn);
+}
+
+/** The largest round that the manual allows. A disk needs a reserve, because a round may also wait for a checkpoint. */
+export function roundBytesMax(drawn: Capacities): number {
+  return Math.min(3_000 / msPerByte(drawn), ...drawn.members.map(({ diskRate }) => 500 * diskRate));
 }
 
 /** Draws until the machines reach the manual's minimum for the load. */
@@ -102,7 +111,7 @@ export function drawCapacities(seed: number): Capacities {
   const random = new SeededRandom(Math.imul(seed, 0x9e3779b1) ^ 0xca9a);
   for (;;) {
     const drawn = draw(random);
-    if (roundMs(drawn) <= 3_000 && drawn.valueBytes * msPerByte(drawn) <= 500) return drawn;
+    if (roundBytes(drawn) <= roundBytesMax(drawn) && drawn.valueBytes * msPerByte(drawn) <= 500) return drawn;
   }
 }
 

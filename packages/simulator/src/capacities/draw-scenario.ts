@@ -5,6 +5,7 @@ import {
   MiB,
   msPerByte,
   putBytes,
+  roundBytesMax,
   votersMax,
   type Capacities,
   type Capacity,
@@ -74,7 +75,7 @@ function periodicBatches(burst: Capacities, random: SeededRandom): Capacities {
   const { members, valueBytes } = burst;
   const rounds = 7;
   const writers = burst.writers.slice(-3);
-  const allBytes = Math.min(3_000 / msPerByte(burst), burstMax.bytes / members.length / rounds);
+  const allBytes = Math.min(roundBytesMax(burst), burstMax.bytes / members.length / rounds);
   const fitting = Math.floor(Math.min(MiB, allBytes / writers.length) / (valueBytes + putBytes));
   const values = Math.max(1, Math.min(200, fitting));
   const batchMs = writers.length * values * (valueBytes + putBytes) * msPerByte(burst);
