@@ -47,4 +47,16 @@ describe('the window of open commands', () => {
     expect(window.restart()).toHaveLength(2);
     expect([window.lowest, window.unsent, window.next, window.bytes]).toEqual([1, 1, 1, 0]);
   });
+
+  test('does not widen for a command that is sent just before a slow one settles', () => {
+    const firstWindowBytes = 128 * 1024;
+    const window = new InflightWindow();
+    window.push(command(firstWindowBytes - 1));
+    for (let nowMs = 0; nowMs <= 2_000; nowMs += 25) window.pace(nowMs);
+    window.push(command(1));
+    window.shift();
+    window.shift();
+    window.push(command(firstWindowBytes));
+    expect(window.holdsBack({ kind: 'put', key: 'k', value: new Uint8Array(1), prev: false })).toBe(true);
+  });
 });
