@@ -27,7 +27,9 @@ export class WindowPacer {
   #ceilingBytes = bytesMax;
   /** The shortest round trip of the current bulk write, or else the latest one. */
   #roundTripMs = Infinity;
+  /** The time of flights, which lacks that of a blocked event loop. */
   #nowMs = 0;
+  /** By the real clock: the last tick, and the last one with writes. */
   #tickedMs = 0;
   #busyMs = 0;
 
@@ -41,7 +43,7 @@ export class WindowPacer {
   }
 
   get isIdle(): boolean {
-    return this.#nowMs - this.#busyMs >= targetMs;
+    return this.#tickedMs - this.#busyMs >= targetMs;
   }
 
   endSlowStart(): void {
@@ -52,7 +54,7 @@ export class WindowPacer {
   tick(clockMs: number, inFlightBytes: number): void {
     this.#nowMs += Math.round(Math.min(blockedMsMax, clockMs - this.#tickedMs));
     this.#tickedMs = clockMs;
-    if (inFlightBytes > 0) this.#busyMs = this.#nowMs;
+    if (inFlightBytes > 0) this.#busyMs = this.#tickedMs;
     if (!this.isIdle) return;
     this.#windowBytes = Math.min(idleBytesMax, this.#windowBytes);
     this.#roundTripMs = Infinity;
@@ -72,7 +74,7 @@ export class WindowPacer {
       this.#roundTripMs = tookMs;
       return;
     }
-    this.#busyMs = this.#nowMs;
+    this.#busyMs = this.#tickedMs;
     this.#roundTripMs = Math.min(this.#roundTripMs, tookMs);
     this.#ceilingBytes = Math.min(bytesMax, this.#ceilingBytes + (bytesMin * commandBytes) / this.#ceilingBytes);
     // A round trip above the target is likely the queue of other sessions.
