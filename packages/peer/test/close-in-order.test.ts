@@ -128,3 +128,12 @@ test.each(['before it', 'after it', 'in another list'])(
     expect(store.close).toHaveBeenCalledOnce();
   },
 );
+
+test('the lists of two copies of this package close side by side', async () => {
+  vi.resetModules();
+  const copy = await import('../src/signals/close-in-order.js');
+  const store = { close: vi.fn() };
+  const lists = [CloseInOrder, copy.CloseInOrder].map((List) => new List([store], loggerFor(false), 10_000));
+  await Promise.all(lists.map((list) => list.run(CloseInOrder.barriers(lists), lists)));
+  expect(store.close).toHaveBeenCalledTimes(2);
+});

@@ -1,5 +1,6 @@
 import type { Logger } from '@coterie/kv';
 import { closeThing, wholeOf, type Closing } from './close-thing.js';
+import type { KeepAliveDrain } from './keep-alive-drain.js';
 import { serverOf, SocketTracker } from './socket-tracker.js';
 
 /** The polling interval for a closing server. */
@@ -9,12 +10,19 @@ const drainMsMax = 500;
 /** Most of a short timeout is needed for closing. */
 const drainShareMax = 0.25;
 
+/** What lists read of each other. It is public, because one may come from another copy of this package, or release. */
+interface Neighbor {
+  readonly turns?: ReadonlyMap<Closing, Promise<void>>;
+  readonly drains?: readonly KeepAliveDrain[];
+}
+
 /** Closes resources in order, and tracks the sockets of their servers until then. */
-export class CloseInOrder {
+export class CloseInOrder implements Neighbor {
   readonly #things: readonly { readonly thing: Closing; readonly name: string; readonly tracker?: SocketTracker }[];
   readonly #logger: Logger;
   /** For each resource, a promise that resolves when its turn has come. */
-  readonly #turns = new Map<Closing, Promise<void>>();
+  readonly turns: Map<Closing, Promise<void>> = new Map();
+  readonly drains: readonly KeepAliveDrain[];
   readonly #reach = new Map<Closing, () => void>();
   #late = false;
   readonly timeoutMs: number;
@@ -27,15 +35,16 @@ export class CloseInOrder {
       const name = `${i + 1}: ${thing.constructor?.name ?? 'object'}`;
       return { thing: wholeOf(thing), name, ...(server === undefined ? {} : { tracker: new SocketTracker(server) }) };
     });
+    this.drains = this.#things.flatMap(({ tracker }) => tracker?.drain ?? []);
     for (const { thing } of this.#things)
-      this.#turns.set(thing, new Promise((resolve) => this.#reach.set(thing, resolve)));
+      this.turns.set(thing, new Promise((resolve) => this.#reach.set(thing, resolve)));
   }
 
   /** For each resource, a promise that resolves when all of `lists` that name it have reached it. */
-  static barriers(lists: readonly CloseInOrder[]): ReadonlyMap<Closing, Promise<unknown>> {
+  static barriers(lists: readonly Neighbor[]): ReadonlyMap<Closing, Promise<unknown>> {
     const all = new Map<Closing, Promise<unknown>>();
     for (const list of lists)
-      for (const [thing, turn] of list.#turns) all.set(thing, Promise.all([all.get(thing), turn]));
+      for (const [thing, turn] of list.turns ?? []) all.set(thing, Promise.all([all.get(thing), turn]));
     return all;
   }
 
@@ -56,12 +65,12 @@ export class CloseInOrder {
    *
    * @param lists all that close side by side
    */
-  async run(barriers: ReadonlyMap<Closing, Promise<unknown>>, lists: readonly CloseInOrder[] = [this]): Promise<void> {
+  async run(barriers: ReadonlyMap<Closing, Promise<unknown>>, lists: readonly Neighbor[] = [this]): Promise<void> {
     const open = new Set<string>();
     const closing: Promise<void>[] = [];
     const alone: Promise<void>[] = [];
     const drainUntilMs = performance.now() + Math.min(drainMsMax, this.timeoutMs * drainShareMax);
-    const drains = lists.flatMap((list) => list.#things.flatMap(({ tracker }) => tracker?.drain ?? []));
+    const drains = lists.flatMap((list) => list.drains ?? []);
     const isDraining = (): boolean => performance.now() < drainUntilMs && drains.some((drain) => !drain.isDone);
     for (const drain of drains) drain.start();
     for (const { thing, name, tracker } of this.#things) {
