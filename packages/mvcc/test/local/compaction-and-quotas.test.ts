@@ -80,10 +80,11 @@ it('waits for the files no longer than the call may, and says that the compactio
 });
 
 it.each(['ERR_STORAGE', 'ERR_CLOSED'] as const)('a deletion that fails with %s says so', async (code) => {
-  const { store, fail } = await heldDeletion();
+  const { open, store, fail } = await heldDeletion();
   const { revision } = await store.put('a', '1');
   const failing = store.compact(revision, { physical: true });
-  setTimeout(() => fail(new CoterieError(code, { message: 'it failed' })), 50);
+  await vi.waitUntil(() => vi.mocked(open.engine.machine).deleteCompacted.mock.calls.length > 0, { timeout: 20_000 });
+  fail(new CoterieError(code, { message: 'it failed' }));
   await expect(failing).rejects.toMatchObject({ code, outcome: 'applied' });
   await store.close();
 });
