@@ -1,6 +1,6 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
-import { describeLag } from '@coterie/system';
+import { describeLag, endedWait } from '@coterie/system';
 import type { MemberPool } from './member-pool.js';
 import { hasStopped } from './member-reports.js';
 
@@ -24,7 +24,7 @@ function troubleOf({ outage, report }: MemberPool): string | undefined {
 /** Adds the cause to the error of a call that timed out. Any other error is returned as it is. */
 export function withCause(error: unknown, pool: MemberPool): unknown {
   const timedOut = hasCode(error, 'ERR_TIMEOUT') || hasCode(error, 'ERR_NO_LEADER');
-  if (!timedOut && !hasCode(error, 'ERR_OVERLOADED')) return error;
+  if (!timedOut && !(hasCode(error, 'ERR_OVERLOADED') && endedWait(error))) return error;
   const { report } = pool;
   // The member's own error may name its lag already.
   const lag = report?.lags === true && !error.message.includes('lagBytes') ? describeLag(report.name) : undefined;

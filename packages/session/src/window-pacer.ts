@@ -1,9 +1,7 @@
-import { resizedWindow, type Flight } from '@coterie/system';
+import { allowedFlightMs, resizedWindow, type Flight } from '@coterie/system';
 
-/** The time in which the commands in flight should settle. A renewal waits for all of them. */
-const targetMs = 500;
-/** A distant or busy leader gets this many round trips instead, so that the window can double although they vary. */
-const roundTrips = 3;
+/** A session is idle after this long without writes. */
+const idleMs = 500;
 /** A blocked event loop counts for at most this long. A narrower window would not shorten that wait. */
 const blockedMsMax = 100;
 /** The first window, and the narrowest. */
@@ -14,7 +12,7 @@ const idleBytesMax = 1024 * 1024;
 const bytesMax = 8 * 1024 * 1024;
 
 /**
- * Limits a session's bytes in flight to what it delivers in `targetMs`, or in a few of its shortest recent round trips.
+ * Limits a session's bytes in flight to what it delivers in `allowedFlightMs`, by its shortest recent round trip.
  * Nothing of a session can pass a write that has a sequence. So while the cluster is slow, further writes wait in the
  * `WriteQueue`, where renewals go first.
  *
@@ -43,7 +41,7 @@ export class WindowPacer {
   }
 
   get isIdle(): boolean {
-    return this.#tickedMs - this.#busyMs >= targetMs;
+    return this.#tickedMs - this.#busyMs >= idleMs;
   }
 
   endSlowStart(): void {
@@ -77,8 +75,7 @@ export class WindowPacer {
     this.#busyMs = this.#tickedMs;
     this.#roundTripMs = Math.min(this.#roundTripMs, tookMs);
     this.#ceilingBytes = Math.min(bytesMax, this.#ceilingBytes + (bytesMin * commandBytes) / this.#ceilingBytes);
-    // A round trip above the target is likely the queue of other sessions.
-    const allowedMs = Math.max(targetMs, roundTrips * Math.min(targetMs, this.#roundTripMs));
+    const allowedMs = allowedFlightMs(this.#roundTripMs);
     this.#windowBytes = Math.min(this.#ceilingBytes, resizedWindow(this.#windowBytes, flight, this.#nowMs, allowedMs));
   }
 

@@ -5,6 +5,7 @@ import { runCapacities } from '../src/capacities/run-capacities.js';
 
 const fast = { linkRate: 1_250_000, roundTripMs: 1, diskRate: 2_000_000, syncMs: 1 };
 const far = { ...fast, roundTripMs: 100 };
+const overseas = { ...fast, roundTripMs: 700 };
 const usual = { members: [fast, fast, fast], clients: [fast], learners: 0, writers: [1], memoryBytes: 2 ** 29 };
 const steady = { kind: 'slow minority', valueBytes: 75_000, values: 1, rounds: 160, everyMs: 50 } as const;
 const blocked = { kind: 'blocked event loop', blocked: { machine: 0, sliceMs: 300 } } as const;
@@ -25,6 +26,17 @@ it.each<[string, Partial<Capacities>]>([
   [
     'periodic batches between distant members',
     { kind: 'periodic batches', members: [far, far, far], valueBytes: 50_000, values: 20, everyMs: 2_000 },
+  ],
+  [
+    'a steady load whose commits take most of a second',
+    {
+      ...steady,
+      kind: 'steady load',
+      members: [overseas, overseas, overseas],
+      writers: [0],
+      valueBytes: 150_000,
+      electionTimeoutMs: 3_000,
+    },
   ],
 ])('%s', async (_, choice) => {
   expect((await runCapacities(1, { ...usual, outage: undefined, ...choice })).problems).toEqual([]);

@@ -1,3 +1,8 @@
+/** The time in which a window's bytes should be done. A renewal waits for all of them. */
+const targetMs = 500;
+/** A distant or busy receiver gets this many round trips instead, so that a window can double although they vary. */
+const roundTrips = 3;
+
 /** The state of an ordered stream when an item entered it. Once that item is done, this gives the stream's rate. */
 export interface Flight {
   readonly startMs: number;
@@ -5,6 +10,16 @@ export interface Flight {
   readonly bytes: number;
   /** For how long the oldest of them had been in flight. */
   readonly ageMs: number;
+}
+
+/**
+ * The time that a flight may take.
+ *
+ * @param roundTripMs the shortest known. What exceeds the target is likely a queue, and does not count
+ * @param tickMs the resolution of the clock, and so the least that a round trip may appear to take
+ */
+export function allowedFlightMs(roundTripMs: number, tickMs = 0): number {
+  return Math.max(targetMs, roundTrips * Math.max(tickMs, Math.min(targetMs, roundTripMs)));
 }
 
 /**

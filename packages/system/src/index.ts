@@ -16,7 +16,7 @@
  */
 export { Backoff, backoffDelay, RetryBudget } from './backoff.js';
 export { encodingOf } from './byte-order-mark.js';
-export { resizedWindow, type Flight } from './delivery-rate.js';
+export { allowedFlightMs, resizedWindow, type Flight } from './delivery-rate.js';
 export { startInterval, timerMsMax } from './long-timers.js';
 export { paceRequests } from './paced-requests.js';
 export { Pacer } from './pacer.js';
@@ -48,4 +48,4 @@ export {
 } from './system-timers.js';
 export { coterieVersion } from './version.js';
 export { ensureWorkingDirectory } from './system-working-directory.js';
-export { describeLag, describeShortage, lacksDescriptor } from './shortages.js';
+export { describeLag, describeShortage, endedWait, lacksDescriptor } from './shortages.js';

@@ -14,7 +14,10 @@ export function describeShortage({ message }: { readonly message: string }): { b
 }
 
 /** The cause and the remedy for a call that times out on a member that the quorum has left behind. */
-export function describeLag(member: string, entries?: number): string {
-  const lag = `'${member}' lags behind the leader${entries === undefined ? '' : ` by at least ${entries} entries`}`;
-  return `${lag}: check its link, disk and CPU, or set limits.lagBytes on all members, so that writes wait for it`;
+export function describeLag(member: string, entries = 1): string {
+  const lag = `'${member}' lags behind the leader${entries === 1 ? '' : ` by at least ${entries} entries`}`;
+  return `${lag}: check its link, disk and CPU, and see limits.lagBytes, which makes writes wait for a slow member`;
 }
+
+/** Whether an `ERR_OVERLOADED` ended a wait. An immediate refusal says nothing about the member's speed. */
+export const endedWait = ({ message }: Error): boolean => /timed out|until the deadline/.test(message);

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { openSharedPeer } from '../../src/index.js';
 import { openStateMachine } from '../../src/state-machine.js';
 import { failure, temporaryFolder } from '../thread/threaded.js';
-import { cluster, eventually, openMember, urlOf } from './shaped-cluster.js';
+import { cluster, eventually, openCluster, openMember, urlOf } from './shaped-cluster.js';
 import { ShapedNetwork } from './shaped-network.js';
 
 const listed = { ...cluster, peers: { a: urlOf('a'), b: urlOf('b'), c: urlOf('c') } };
@@ -39,6 +39,13 @@ test('the errors of a member that is left behind name its lag, also through a sh
     expect(errors.map(({ code }) => code)).toEqual(['ERR_TIMEOUT', 'ERR_TIMEOUT', 'ERR_OVERLOADED']);
     for (const { message } of errors) expect(message).toMatch(namesLag);
   }
+});
+
+test('so do those after a short burst, while the news of its commit still waits behind the data', async () => {
+  const { a, c } = await openCluster(thinNetwork(), ['a', 'b', 'c']);
+  await c!.put('k', 'v');
+  await Promise.all(Array.from({ length: 18 }, (_, n) => a!.put(`doc/${n}`, value)));
+  expect((await failure(c!.get('k', { timeoutMs: 100 }))).message).toMatch(namesLag);
 });
 
 /** Resolves with `c`, and with how many of the commands it lacks once `a` has applied them. */

@@ -108,8 +108,8 @@ export async function startEngine(prepared: PreparedPeer, storage: PeerStorage):
   clients.open(engine, limits.kv);
   await engine.start();
   const stopped = engine.stopped(null, {});
-  const behind = (): number => engine.replica?.node.behind ?? 0;
-  const watched = { status: () => engine.status, behind, problems: engine.network.view.problems, stopped };
+  const lag = (): number => engine.replica?.node.lag?.() ?? 0;
+  const watched = { status: () => engine.status, lag, problems: engine.network.view.problems, stopped };
   meter.watch!(watched);
   if (prepared.warns === true) warnOfLastingTrouble(watched, logger);
   const keepAlive = (on: boolean): void => {

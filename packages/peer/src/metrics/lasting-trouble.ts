@@ -6,8 +6,8 @@ import type { PeerProblems } from '../network/peer-problems.js';
 /** What is watched. */
 export interface Watched {
   status(): PeerStatus;
-  /** The committed entries that it has yet to apply. */
-  behind?(): number;
+  /** See `RaftNode.lag`. */
+  lag?(): number;
   readonly problems: PeerProblems;
   readonly stopped: Promise<StopReason>;
 }

@@ -1,9 +1,7 @@
-import { resizedWindow, type Flight } from '@coterie/system';
+import { allowedFlightMs, resizedWindow, type Flight } from '@coterie/system';
 import type { RaftCore } from '../core/core.js';
 import type { Index, NodeId } from '../core/messages.js';
 
-/** The log may be ahead by what the quorum takes in this time. A checkpoint can make it take four times as long. */
-const lagMs = 500;
 /** A window takes this many entries, so that acknowledgements come while it is being sent. */
 export const entriesPerWindow = 4;
 /** The first window, which is added to the measured one. */
@@ -28,8 +26,8 @@ interface OpenEntry extends Flight {
 }
 
 /**
- * Keeps a leader's log within `lagMs` of its own disk and its fastest quorum. Nothing can pass an entry, so a longer
- * backlog would delay every heartbeat, renewal and small write.
+ * Keeps a leader's log within `allowedFlightMs` of its own disk and its fastest quorum. Nothing can pass an entry, so a
+ * longer backlog would delay every heartbeat, renewal and small write.
  *
  * An entry is in flight until it is committed and on the local disk. The commit index already follows the fastest
  * quorum, of both halves when joint, so no member is measured by itself.
@@ -43,6 +41,7 @@ export class LagLimit implements LogWindow {
   readonly #open: OpenEntry[] = [];
   #openBytes = 0;
   #measuredBytes = 0;
+  #shortestMs = Infinity;
   #nowMs = 0;
 
   constructor(core: RaftCore, tickMs: number) {
@@ -71,7 +70,9 @@ export class LagLimit implements LogWindow {
     while (this.#open.length > 0 && this.#open[0]!.index <= done) {
       const entry = this.#open.shift()!;
       this.#openBytes -= entry.ownBytes;
-      this.#measuredBytes = resizedWindow(this.#measuredBytes, entry, this.#nowMs, lagMs);
+      this.#shortestMs = Math.min(this.#shortestMs, this.#nowMs - entry.startMs);
+      const allowedMs = allowedFlightMs(this.#shortestMs, this.#tickMs);
+      this.#measuredBytes = resizedWindow(this.#measuredBytes, entry, this.#nowMs, allowedMs);
     }
     return delayed;
   }

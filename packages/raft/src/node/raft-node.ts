@@ -27,9 +27,13 @@ export type ChangeResult = ProposeResult | { readonly ok: false; readonly reason
  */
 export class RaftNode {
   readonly #loop: TurnLoop;
+  readonly #parts: NodeParts;
+  /** When bulk data from the leader was last arriving. */
+  #arrivingMs = -Infinity;
 
   /** @throws CoterieError ERR_CORRUPT for inconsistent durable state, ERR_INVALID_ARGUMENT */
   constructor(parts: NodeParts) {
+    this.#parts = parts;
     this.#loop = new TurnLoop(parts);
   }
 
@@ -138,6 +142,7 @@ export class RaftNode {
 
   /** Reports that bulk data from a member is arriving. Its heartbeats, or its responses to them, wait behind that. */
   arriving?(from: NodeId): void {
+    if (from === this.leader) this.#arrivingMs = this.#parts.clock.now();
     this.#loop.event(() => {
       this.#loop.core.reportArriving?.(from);
       this.#loop.intake.heard(from);
@@ -188,6 +193,13 @@ export class RaftNode {
   /** The last entry that the state machine has applied. */
   get appliedIndex(): Index {
     return this.#loop.applier.applied;
+  }
+
+  /** The least number of entries by which a follower lags. On a slow link, the commit index waits behind them. */
+  lag?(): number {
+    if (this.isLeader || this.leader === 0) return 0;
+    const { clock, options } = this.#parts;
+    return Math.max(this.behind, Number(clock.now() - this.#arrivingMs < options.electionTimeoutMs));
   }
 
   /** The number of entries that are known to be committed but not applied locally. */

@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest';
+import { LagLimit } from '../../src/node/lag-limit.js';
 import { DriverWorld, type TestMember } from './driver-world.js';
 
 const commandBytes = 64 * 1024;
@@ -58,6 +59,7 @@ it('a member that leads again starts with the first window', () => {
 
 it('an entry that is written just before a slow sync ends is not taken for speed', () => {
   const { world, followers, write } = cluster();
+  write(1, 50);
   const resume = pauseDisks(followers);
   write(3, 2_500);
   write(1, 10);
@@ -66,4 +68,19 @@ it('an entry that is written just before a slow sync ends is not taken for speed
   pauseDisks(followers);
   // Four commands in 2.5 s are less than one in the allowed 500 ms.
   expect(write(20, 300)).toBe(firstWindow + 1);
+});
+
+it('a write that crosses one long tick is not late', () => {
+  const core = { lastIndex: 0, commit: 0, durableIndex: Infinity };
+  const limit = new LagLimit(core as never, 1_000);
+  const entryBytesAfter = (bytes: number, ticks: number): number => {
+    core.lastIndex++;
+    limit.wrote(bytes);
+    for (let n = 0; n < ticks; n++) limit.tick();
+    core.commit++;
+    limit.heard();
+    return limit.entryBytes;
+  };
+  const wide = entryBytesAfter(1_000_000, 0);
+  expect(entryBytesAfter(100, 1)).toBe(wide);
 });

@@ -88,7 +88,7 @@ export class CapacitiesWorld implements Network {
       ports: { clock, turns, random: this.#random, wall: { wallMs: () => epochMs + clock.now() } },
       storage: new PortStorage(machine.dataDir(memoryBytes)),
       transport: new ShapedTransport(this, machine),
-      options: completeNodeOptions({ lagBytes: this.drawn.lagBytes }),
+      options: completeNodeOptions({ lagBytes: this.drawn.lagBytes, electionTimeoutMs: this.drawn.electionTimeoutMs }),
       core: { maxUnappliedBytes: (3 * memoryBytes) / 8 },
       limits: {},
       history: defaultHistoryLimits,

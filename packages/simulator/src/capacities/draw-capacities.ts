@@ -50,6 +50,7 @@ export interface Capacities {
   readonly kind?: ScenarioKind;
   /** The members' option. Without it, the first member is made the leader. */
   readonly lagBytes?: number;
+  readonly electionTimeoutMs?: number;
   /** How many of the last members are learners. */
   readonly learners?: number;
   /** How often each writer puts its values, and at which interval. Default: once. */
