@@ -7,7 +7,6 @@ import { bulkMsMax, commitMs, usualRoundMsMax } from './bounds.js';
 import { CapacitiesWorld } from './capacities-world.js';
 import type { Capacities } from './draw-capacities.js';
 import { drawScenario, withoutSlowMinority } from './draw-scenario.js';
-import { keepsUp } from './keeps-up.js';
 
 const runMsMax = 3_600_000;
 /** The time for a member that was left behind to catch up. */
@@ -21,7 +20,7 @@ const warmUpRounds = 2;
  * Members and clients write a burst, a steady load or periodic batches, sometimes beside a join with a snapshot or a
  * backup. Each process holds a lease and reads. A seed fails if:
  *
- * - a member loses its leader, or a process that {@link keepsUp} loses a lease or a call;
+ * - a member loses its leader, or a process that `keepsUp` loses a lease or a call;
  * - a small put or the bulk work exceeds its bound in `bounds.ts`;
  * - resends add more than a quarter to the bytes;
  * - a slow minority slows the others;
@@ -115,8 +114,9 @@ class CapacitiesRun {
     this.#measure(startMs, endMs);
     if (outage === undefined && traffic.again > traffic.first / 4)
       world.report(`resends added ${traffic.again} to ${traffic.first} bytes`);
-    if (drawn.join !== world.counts.of('snapshot') > 0 && keepsUp(drawn, leader))
-      world.report(drawn.join ? 'the join needed no snapshot' : 'a member needed a snapshot');
+    const snapshots = world.counts.of('snapshot');
+    if (drawn.join && snapshots === 0) world.report('the join needed no snapshot');
+    if (drawn.minority !== undefined && snapshots > 0) world.report('a snapshot spoils the comparison');
     await this.#checkRecovery();
   }
 
