@@ -51,7 +51,7 @@ test('a destination that looks mistyped gets a warning, which does not quote it'
     's3//ann:hunter2@b',
     's3://b/f ',
   ];
-  const ordinary = ['/my backups', "/home/o'brien/b", '\\\\nas\\backup$\\shop', 's3/b', '/mnt/s3//b', 's3://b/f'];
+  const ordinary = ['/my backups', "/srv/o'brien/b", '\\\\nas\\backup$\\shop', 's3/b', '/mnt/s3//b', 's3://b/f'];
   for (const to of [...mistyped, ...ordinary]) {
     const s3 = to.startsWith('s3:') ? { send: vi.fn() } : undefined;
     await (await scheduleBackups(peer, { to, s3, schedule: rarely })).close();

@@ -29,5 +29,7 @@ export function describeThrown(thrown: unknown, depth: number = causesMax): stri
 /** An object's own `toString` is preferred, because its author chose what to show. */
 function describeData(thrown: { toString?: () => string }): string {
   const text = Array.isArray(thrown) ? undefined : thrown.toString?.();
-  return typeof text === 'string' && !text.startsWith('[object ') ? text : `${JSON.stringify(thrown, plainFields)}`;
+  if (typeof text === 'string' && !text.startsWith('[object ')) return text;
+  // A `toJSON` may return nothing.
+  return String(JSON.stringify(thrown, plainFields));
 }

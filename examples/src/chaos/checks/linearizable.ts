@@ -121,7 +121,7 @@ function blocksOf(history: readonly Operation[]): Block[] | undefined {
 }
 
 /**
- * @returns a function that adds a block of this kind to `placed` ahead of its deadline, if one has been called by `now`.
+ * @returns a function to add a block of this kind to `placed` ahead of its deadline, if one has been called by `now`.
  * All have the same effect, so it picks the most urgent. `now` must not decrease.
  */
 function supplyOf(kind: Block['kind'], blocks: readonly Block[], placed: Set<Block>): (now: number) => boolean {
