@@ -28,7 +28,7 @@ export interface ScheduleBackupsOptions {
 /** Checked options. */
 export interface BackupPlan {
   readonly destination: Destination;
-  readonly looksMistyped: boolean;
+  readonly looksMistyped?: boolean;
   readonly schedule: string;
   /** The first scheduled time after the given one. */
   readonly next: (afterMs: number) => number | undefined;

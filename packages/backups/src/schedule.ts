@@ -95,7 +95,7 @@ class Schedule implements Backups {
   }
 
   async start(): Promise<this> {
-    if (this.#plan.looksMistyped) {
+    if (this.#plan.looksMistyped === true) {
       const message = "the backups' destination has quotes, trailing white space, a variable or s3//, taken literally";
       this.#advise(message, 'Write it as s3://BUCKET/FOLDER, or as the full path');
     }
