@@ -5,14 +5,17 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { filesBelow } from '@coterie/test-support/archive';
 import { compileFaults, programFaults } from './compile-programs.js';
 import { exportedNames, goneNames, type ExportedNames } from '@coterie/test-support/exported-names';
-import { checkout, installRelease, releases, releasesWithClients } from './released-build.mjs';
+import { checkout, installRelease, releases, releasesWithClients, releasesWithPages } from './released-build.mjs';
 
 const today = path.join(checkout, 'node_modules');
 
 const sameBuildProgram = `
-import { ClientDesk, ClientHandler, type PeerEngine, type Rights } from '@coterie/peer/parts';
+import type { RecipeMeter } from '@coterie/kv';
+import { ClientDesk, ClientHandler, HostedMember, type PeerEngine, type Rights } from '@coterie/peer/parts';
 export const serve = (engine: PeerEngine, rights?: Rights) => [new ClientDesk(engine, rights), engine.replica?.line];
 export const handle = (engine: PeerEngine, rights?: Rights) => new ClientHandler(engine, rights);
+export const host = (parts: ConstructorParameters<typeof HostedMember>[0], meter: RecipeMeter) =>
+  new HostedMember({ ...parts, meter });
 export const read = (engine: PeerEngine) =>
   engine.fresh('a get', { consistency: 'lease' }, {}, engine.fresh('a get', { consistency: 'serializable' }, {}));
 `;
@@ -54,6 +57,8 @@ describe.each(releases)('programs written for %s', (release) => {
     // These take a `PeerEngine` or a `Replica`, which have private fields: a program can only pass one of the same
     // build.
     const takeOwnClasses = ['ClientDesk new()', 'ClientHandler new()', 'PeerEngine fresh()'];
+    // So does a `RecipeMeter`, in its histograms.
+    if (releasesWithPages.includes(release)) takeOwnClasses.push('HostedMember new()');
     expect(programFaults(sameBuildProgram, today)).toEqual([]);
     const entry = '@coterie/peer/parts';
     const parts = Object.entries(was[entry] ?? {}).map(
