@@ -31,5 +31,5 @@ function describeData(thrown: { toString?: () => string }): string {
   const text = Array.isArray(thrown) ? undefined : thrown.toString?.();
   if (typeof text === 'string' && !text.startsWith('[object ')) return text;
   // A `toJSON` may return nothing.
-  return String(JSON.stringify(thrown, plainFields));
+  return JSON.stringify(thrown, plainFields) || 'undefined';
 }

@@ -42,7 +42,10 @@ function jobWithClock(offsetMs: number): Scenario {
 
       await run.sleep(2_000);
       // A closing process hands back a run that it has claimed but not started, and the record with it.
-      if (a.isClosing && started.length > before) return run.check(!isAlerting(b), 'the alert ends if the job resumes');
+      if (a.isClosing && started.length > before) {
+        run.check(!isAlerting(b), 'the alert ends if the job resumes');
+        return;
+      }
       run.check(clockWarningsOf(b).length === 1 && isAlerting(b), 'one warning, and a lasting alert');
       await job.close();
       run.check(!isAlerting(b), 'the alert ends with its job');
