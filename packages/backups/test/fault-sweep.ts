@@ -144,8 +144,10 @@ export async function sweep(root: string, kind: Kind, faults: readonly Fault[]):
 
   /** A stalled file system call keeps one of libuv's four threads, so no other call may join it. */
   async function retryOnStalledDisk(target: string): Promise<void> {
-    // No run waits for this call, so only the next one finds that it has stalled.
-    const ticks = target.startsWith('tmp close') ? setInterval(() => injector.clock.advance(3_600_000), 5) : undefined;
+    // No run waits for this call, so only the next one finds that it has stalled. Its listing must not time out.
+    using writing = vi.spyOn(peer.peer!, 'backup');
+    const tick = () => injector.clock.advance(writing.mock.calls.length > 0 ? 3_600_000 : 0);
+    const ticks = target.startsWith('tmp close') ? setInterval(tick, 5) : undefined;
     await expect(backups.run().finally(() => clearInterval(ticks))).rejects.toBeInstanceOf(CoterieError);
     await expect(backups.run()).rejects.toThrow('has not returned');
     expect(injector.calls.filter((call) => call.startsWith(target.split(' ')[0]!))).toEqual([]);
