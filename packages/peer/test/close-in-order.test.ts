@@ -119,7 +119,7 @@ test.each(['before it', 'after it', 'in another list'])(
     const orders = { 'before it': [[store, server]], 'after it': [[server, store]] }[place] ?? [[store], [server]];
     const lists = orders.map((things) => new CloseInOrder(things, loggerFor(false), 10_000));
     await request();
-    for (const list of lists) void list.run(CloseInOrder.barriers(lists), lists);
+    for (const list of lists) void list.run(CloseInOrder.barriers(lists), CloseInOrder.startDrains(lists));
     await vi.advanceTimersByTimeAsync(400);
     expect(store.close).not.toHaveBeenCalled();
     await request();
@@ -134,6 +134,6 @@ test('the lists of two copies of this package close side by side', async () => {
   const copy = await import('../src/signals/close-in-order.js');
   const store = { close: vi.fn() };
   const lists = [CloseInOrder, copy.CloseInOrder].map((List) => new List([store], loggerFor(false), 10_000));
-  await Promise.all(lists.map((list) => list.run(CloseInOrder.barriers(lists), lists)));
+  await Promise.all(lists.map((list) => list.run(CloseInOrder.barriers(lists), CloseInOrder.startDrains(lists))));
   expect(store.close).toHaveBeenCalledTimes(2);
 });

@@ -48,6 +48,13 @@ export class CloseInOrder implements Neighbor {
     return all;
   }
 
+  /** Starts to drain the servers of all lists. @returns those that have connections to wait for */
+  static startDrains(lists: readonly Neighbor[]): readonly KeepAliveDrain[] {
+    const drains = lists.flatMap((list) => list.drains ?? []);
+    for (const drain of drains) drain.start();
+    return drains.filter((drain) => !drain.isDone);
+  }
+
   /** Stops tracking the servers. */
   stop(): void {
     for (const { tracker } of this.#things) tracker?.stop();
@@ -63,16 +70,17 @@ export class CloseInOrder implements Neighbor {
    * requests, because its remaining sockets may belong to a peer later in the list. Resolves when all are closed.
    * A resource other than a server also waits for its barrier.
    *
-   * @param lists all that close side by side
+   * @param drains of all lists that close side by side
    */
-  async run(barriers: ReadonlyMap<Closing, Promise<unknown>>, lists: readonly Neighbor[] = [this]): Promise<void> {
+  async run(
+    barriers: ReadonlyMap<Closing, Promise<unknown>>,
+    drains: readonly KeepAliveDrain[] = CloseInOrder.startDrains([this]),
+  ): Promise<void> {
     const open = new Set<string>();
     const closing: Promise<void>[] = [];
     const alone: Promise<void>[] = [];
     const drainUntilMs = performance.now() + Math.min(drainMsMax, this.timeoutMs * drainShareMax);
-    const drains = lists.flatMap((list) => list.drains ?? []);
     const isDraining = (): boolean => performance.now() < drainUntilMs && drains.some((drain) => !drain.isDone);
-    for (const drain of drains) drain.start();
     for (const { thing, name, tracker } of this.#things) {
       // Only a plain server can stop listening and still answer. The last requests may need anything else, and a
       // framework that is closing would fail them, as Fastify does with 503.

@@ -89,11 +89,12 @@ export function closeOnSignals(things: readonly Closing[], opts: OrSilent<CloseO
     logger.info({ signal }, 'closing');
     const lists = [...group.lists];
     const barriers = CloseInOrder.barriers(lists);
+    const drains = CloseInOrder.startDrains(lists);
     const open = new Set(lists);
     const run = async (list: CloseInOrder): Promise<void> => {
       const timers = [after(list.timeoutMs * inOrderShare, () => list.hurry())];
       const late = new Promise<void>((resolve) => timers.push(after(list.timeoutMs, resolve)));
-      await Promise.race([list.run(barriers, lists).then(() => open.delete(list)), late]);
+      await Promise.race([list.run(barriers, drains).then(() => open.delete(list)), late]);
       for (const timer of timers) clearTimeout(timer);
     };
     void Promise.all(lists.map(run)).then(async () => {
