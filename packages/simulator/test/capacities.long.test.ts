@@ -30,6 +30,7 @@ it.each([
   ['a group of many small batches shares the disk with a checkpoint', 711067],
   ["a distant client's window doubles in each round", 711118],
   ["a member's own small put passes its slow checkpoint", 21],
+  ["a snapshot's history is not synced block by block", 9100223],
   ["several sessions' windows grow before the leader's slow disk holds them", 307],
 ])('%s', { timeout: 300_000 }, async (_, seed) => {
   for (const kind of bursts) expect((await runSeed(seed, { capacities: { kind } })).problems).toEqual([]);

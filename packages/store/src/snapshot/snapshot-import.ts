@@ -13,7 +13,7 @@ import { encodeRecord } from '../memory/record-codec.js';
 import { storedKey } from '../memory/stored-keys.js';
 import { SyncedBatches } from '../ordered/synced-batches.js';
 import type { StoreHost } from '../store.js';
-import type { StoreState } from '../types.js';
+import type { RevisionEvents, StoreState } from '../types.js';
 import { SnapshotContents } from './snapshot-contents.js';
 import {
   blockHeadBytes,
@@ -27,6 +27,9 @@ import {
   type SnapshotTotals,
 } from './snapshot-format.js';
 import { StateBlockReader } from './state-block.js';
+
+/** A sync for each block would limit a disk with syncs of 50 ms to about 1 MB/s. */
+const historyBytesPerSync = 1024 * 1024;
 
 export interface ImportTarget {
   readonly directory: string;
@@ -60,6 +63,9 @@ export class SnapshotImport implements SnapshotSink {
   #totals: SnapshotTotals | undefined;
   readonly #contents = new SnapshotContents();
   #lastKind: number = blockKinds.state;
+  /** Verified changes that wait for the next sync of the history. */
+  readonly #unwritten: RevisionEvents[] = [];
+  #unwrittenBytes = 0;
   #history: HistoryManifest = emptyManifest;
   #checkpoint: StoredCheckpoint | undefined;
   #fault: Error | undefined;
@@ -122,6 +128,7 @@ export class SnapshotImport implements SnapshotSink {
         await nextTurn(this.target.defer);
         if (this.#fault !== undefined) throw this.#fault;
       }
+      await this.#writeHistory();
       await this.#writer.close();
       this.#checkpoint = await writeFirstCheckpoint(this.#batches, { state, history: this.#history });
     });
@@ -209,12 +216,21 @@ export class SnapshotImport implements SnapshotSink {
   }
 
   async #takeEvents(content: Uint8Array): Promise<void> {
-    const { used } = this.#assembler.take(content, Number.POSITIVE_INFINITY);
+    // Copied, because the events' values are views, which outlive the transport's frame.
+    const { used } = this.#assembler.take(new Uint8Array(content), Number.POSITIVE_INFINITY);
     if (used !== content.length) throw corruptSnapshot('a block ends inside an event');
-    const changes = this.#assembler.changes.splice(0);
-    for (const change of changes) this.#contents.takeChange(change);
-    if (changes.length === 0) return;
-    const run = new ListedRun(changes);
+    for (const change of this.#assembler.changes.splice(0)) {
+      this.#contents.takeChange(change);
+      this.#unwritten.push(change);
+    }
+    this.#unwrittenBytes += content.length;
+    if (this.#unwrittenBytes >= historyBytesPerSync) await this.#writeHistory();
+  }
+
+  async #writeHistory(): Promise<void> {
+    if (this.#unwritten.length === 0) return;
+    const run = new ListedRun(this.#unwritten.splice(0));
+    this.#unwrittenBytes = 0;
     this.#history = await this.#writer.append([{ run, from: 0, to: run.length }], 0);
   }
 
