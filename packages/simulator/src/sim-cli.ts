@@ -63,7 +63,7 @@ const batchHours: Readonly<Record<string, number>> = {
   membership: 4,
   operations: 2,
   sequences: Infinity,
-  capacities: 1,
+  capacities: 3,
 };
 const print = (text: string): void => void process.stdout.write(`${text}\n`);
 const isStatic = values.world === 'static';

@@ -1,3 +1,4 @@
+import { CoterieError } from '@coterie/errors';
 import type { Kv } from '@coterie/kv';
 import { smallPutMsMax } from './bounds.js';
 import type { CapacitiesWorld } from './capacities-world.js';
@@ -73,7 +74,10 @@ export class Application {
   }
 
   async #attempt(call: Promise<unknown>): Promise<void> {
-    await call.catch((error: unknown) => this.#suffers(`had a call that failed: ${String(error)}`));
+    await call.catch((error: unknown) => {
+      if (error instanceof CoterieError && error.outcome === 'unknown') this.world.unknown++;
+      this.#suffers(`had a call that failed: ${String(error)}`);
+    });
   }
 
   #suffers(what: string): void {

@@ -26,6 +26,9 @@ export class CapacitiesWorld implements Network {
   readonly listeners: Network['listeners'] = new Map();
   readonly traffic: Network['traffic'] = { first: 0, again: 0 };
   snapshotBytes = 0;
+  leaderChanges = 0;
+  /** Writes that failed with the outcome `unknown`. */
+  unknown = 0;
   /** Those of the members, and then of the clients. */
   readonly machines: readonly Machine[];
   readonly members: PeerEngine[] = [];
@@ -139,6 +142,7 @@ export class CapacitiesWorld implements Network {
     const isBelowMinimum = minority?.includes(at) ?? outage !== undefined;
     if (event.type === 'failed') this.report(`${name} has failed: ${event.error.message}`);
     if (event.type === 'snapshot' && event.action === 'installed') this.counts.add('snapshot');
+    if (event.type === 'role' && this.formed && event.role === 'leader') this.leaderChanges++;
     if (event.type === 'role' && this.formed && !isBelowMinimum && event.leader === 0 && event.term > 0)
       this.report(`election: ${name} is a ${event.role} without a leader`);
   }

@@ -46,9 +46,9 @@ export async function runCapacities(seed: number, choice: Partial<Capacities>): 
     simulatedMs: world.time.now,
     operations: acked + reads,
     acked,
-    unknown: 0,
+    unknown: world.unknown,
     reads,
-    leaderChanges: 0,
+    leaderChanges: world.leaderChanges,
     entries: state?.index ?? 0,
     counts: world.counts.all,
   };
