@@ -59,8 +59,6 @@ export function bulkMsMax(drawn: Capacities, leader: number, copied: { join: num
     Math.max(each / windows.client, values / replicatedLimits.openOperations) * latencyMs,
     (copied.backup / windows.backup) * tripMs,
   );
-  // The leader writes a snapshot to a file before it sends any of it.
-  const exportMs = copied.join / members[leader]!.diskRate;
   // A join takes a request, a change of the members, and the polls between them.
-  return 2 * (leastMs + exportMs) + 6 * (latencyMs + 25) + (drawn.join ? 2_000 + 6 * latencyMs : 0);
+  return 2 * leastMs + 6 * (latencyMs + 25) + (drawn.join ? 2_000 + 6 * latencyMs : 0);
 }
