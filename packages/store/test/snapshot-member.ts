@@ -95,7 +95,10 @@ export async function send(
 ): Promise<void> {
   for (let at = from; at < end;) {
     const size = 1 + to.world.random.nextInt(1_500);
-    await to.run(sink.write(content.subarray(at, Math.min(end, at + size))));
+    const chunk = new Uint8Array(content.subarray(at, Math.min(end, at + size)));
+    await to.run(sink.write(chunk));
+    // A transport may reuse its frame.
+    chunk.fill(0xaa);
     at += size;
   }
 }
