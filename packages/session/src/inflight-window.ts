@@ -13,6 +13,7 @@ import type { Flight } from '@coterie/system';
 import type { Call } from './call.js';
 import { CommandWindow } from './command-window.js';
 import { WindowPacer } from './window-pacer.js';
+import { requestBytes } from './write-queue.js';
 
 /** The limits of one `submit` batch. The first command always fits. */
 const submitBytes = 1024 * 1024;
@@ -110,7 +111,7 @@ export class InflightWindow {
   /** Whether a request should wait because the commands in flight settle slowly. Urgent ones never do. */
   holdsBack(request: WriteRequest | undefined): boolean {
     if (request === undefined || isUrgent(request)) return false;
-    if (this.#bytes >= this.#pacer.limitBytes) return true;
+    if (!this.#pacer.admits(this.#bytes, requestBytes(request))) return true;
     // An unconditional write removes what it reads, so a burst of them is rarely slow, and only its bytes count.
     const mayBeSlow = request.kind === 'txn' || 'ifRevision' in request || this.roundEnd < Infinity;
     return mayBeSlow && this.count >= this.#commands.size;

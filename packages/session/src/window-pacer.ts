@@ -44,6 +44,11 @@ export class WindowPacer {
     return this.#tickedMs - this.#busyMs >= idleMs;
   }
 
+  /** Beyond the narrowest window, half of a write must fit. A window of just over one large value would take two. */
+  admits(inFlightBytes: number, nextBytes: number): boolean {
+    return inFlightBytes + (inFlightBytes < bytesMin ? 0 : nextBytes / 2) < this.limitBytes;
+  }
+
   endSlowStart(): void {
     this.#windowBytes = Infinity;
   }

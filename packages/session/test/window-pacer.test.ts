@@ -59,3 +59,11 @@ test('after a loss it is halved, and widens slowly', () => {
   pacer.lost(pacer.limitBytes);
   expect(rounds(3, 100)).toEqual([2176, 2304, 2432]);
 });
+
+test('half of a write must fit, unless little is in flight', () => {
+  const { pacer, round } = session();
+  expect(round(100)).toBe(256);
+  expect(pacer.admits(200 * KiB, 100 * KiB)).toBe(true);
+  expect(pacer.admits(200 * KiB, 200 * KiB)).toBe(false);
+  expect(pacer.admits(KiB, 1000 * KiB)).toBe(true);
+});

@@ -4,7 +4,6 @@ import { runSeed } from '../src/sim-run.js';
 
 const fast = { linkRate: 1_250_000, roundTripMs: 1, diskRate: 2_000_000, syncMs: 1 };
 const slowDisk = { ...fast, diskRate: 5_000, syncMs: 20 };
-const leastDisk = { ...slowDisk, diskRate: 7_440 };
 const thin = { linkRate: 1_100, roundTripMs: 150, diskRate: 100_000, syncMs: 50 };
 const six = [0, 1, 3, 4, 5, 6];
 const bursts = ['burst with lagBytes', 'burst'] as const;
@@ -12,7 +11,7 @@ const bursts = ['burst with lagBytes', 'burst'] as const;
 it.each([
   ['one slow disk', [fast, fast, slowDisk], [0], 500_000, 130, 512],
   ['slow disks through a large checkpoint', [slowDisk, slowDisk, slowDisk], [0, 1, 3], 500_000, 60, 512],
-  ['the minimum disk for six writers', [leastDisk, leastDisk, leastDisk], six, 620_000, 12, 64],
+  ['the slowest disk for six writers', [slowDisk, slowDisk, slowDisk], six, 620_000, 12, 64],
   ['the minimum link for six writers', [thin, thin, thin], six, 260_000, 8, 64],
   ["writers that fill the leader's queue", [fast, fast, { ...fast, linkRate: 40_000 }], six, 1_000_000, 33, 64],
 ])('%s', { timeout: 300_000 }, async (_, members, writers, valueBytes, values, memoryMiB) => {
