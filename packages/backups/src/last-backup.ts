@@ -16,7 +16,7 @@ const headStartMs = 5_000;
 export class LastBackup {
   readonly #next: BackupPlan['next'];
   readonly #clock: RecipeClock;
-  /** Before the first backup, the start of this schedule stands in. */
+  /** Before the first backup, this is the time at which the schedule started. */
   #lastMs = wallNow();
   #seenMs: number;
 
