@@ -62,6 +62,7 @@ export interface SharedContext {
 export class KvView implements Placed {
   readonly #core: SharedContext;
   readonly #codec: ViewCodec;
+  #place: Place | undefined;
   #op: Ops<unknown, unknown> | undefined;
   #cmp: Compares<unknown, unknown> | undefined;
 
@@ -71,10 +72,9 @@ export class KvView implements Placed {
   }
 
   get [placeSymbol](): Place {
-    const { store, namespace } = this.#codec;
-    return {
-      store,
-      namespace,
+    return (this.#place ??= {
+      store: this.#codec.store,
+      namespace: this.#codec.namespace,
       member: this.#core.member,
       sharedName: this.#core.sharedName,
       clock: this.#core.recipeClock,
@@ -83,7 +83,7 @@ export class KvView implements Placed {
       lifecycle: this.#core.lifecycle,
       logger: this.#core.logger,
       answeredWrites: this.#core.answeredWrites,
-    };
+    });
   }
 
   [storedKeysSymbol](): KvView {
@@ -154,9 +154,8 @@ export class KvView implements Placed {
     let plan: TxnPlan | undefined;
     const done = await this.#write(() => {
       options(opts, 'txn', this.#codec.logger);
-      const planned = new TxnCompiler(this.#codec).compile(txnParts(spec));
-      plan = planned.plan;
-      return planned.operation;
+      plan = new TxnCompiler(this.#codec).compile(txnParts(spec));
+      return plan.operation;
     }, opts);
     invariant(done.kind === 'txn' && plan !== undefined, 'the engine answers the txn that it was given', {
       got: done.kind,

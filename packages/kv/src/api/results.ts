@@ -106,11 +106,13 @@ export async function txnResult(
     results: result.results.length,
   });
   const results: unknown[] = [];
-  for (const [i, each] of branch.entries()) results.push(await operationResult(each, result.results[i]!, pacer));
+  // The microtask that each result takes lets this process's watches receive the change before the call returns.
+  for (let i = 0; i < branch.length; i++) results.push(await operationResult(branch[i]!, result.results[i]!, pacer));
   return { succeeded, revision, results };
 }
 
-async function operationResult(plan: ResultPlan, result: OperationResult, pacer: Pacer): Promise<unknown> {
+/** @returns a promise if the result may be large */
+function operationResult(plan: ResultPlan, result: OperationResult, pacer: Pacer): unknown {
   if (!('view' in plan)) {
     invariant(result.kind === 'txn', 'an inner txn has the result of one', { got: result.kind });
     return txnResult(plan, result, pacer);
@@ -127,7 +129,7 @@ async function operationResult(plan: ResultPlan, result: OperationResult, pacer:
     case 'delete':
       return result.prev === undefined
         ? { deleted: result.deleted }
-        : { deleted: result.deleted, prev: await entriesOf(result.prev, (raw) => view.entry(raw), pacer) };
+        : entriesOf(result.prev, (raw) => view.entry(raw), pacer).then((prev) => ({ deleted: result.deleted, prev }));
     case 'add':
       return sumOf(result);
   }

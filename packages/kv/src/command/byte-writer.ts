@@ -48,7 +48,7 @@ export class ByteWriter {
 
   /** A safe, not negative integer as a varint. */
   uint(value: number): void {
-    this.#reserve(value < 0x80 ? 1 : 8);
+    this.#reserve(uintSize(value));
     const bytes = this.#bytes;
     let at = this.#at;
     let rest = value;

@@ -63,15 +63,14 @@ export function checkRequest(request: WriteRequest, limits: MvccLimits = default
   check.size();
 }
 
-/** What a branch, or an operation of it, writes. */
-interface Effects {
-  readonly puts: Set<BinaryKey>;
-  readonly deletes: KeyRange[];
-}
+/** What a transaction puts or deletes. A key stands for a put. */
+type Effect = BinaryKey | KeyRange;
 
 class RequestCheck {
   readonly #limits: MvccLimits;
   #bytes = 0;
+  /** Of all operations so far, in order. Those of one branch, or of one nested transaction, are adjacent. */
+  readonly #effects: Effect[] = [];
 
   constructor(limits: MvccLimits) {
     this.#limits = limits;
@@ -131,7 +130,7 @@ class RequestCheck {
    * @param depth how deep it lies as far as its author is charged
    * @param level how deep it really lies
    */
-  txn(txn: TxnOperation, budget: number, depth: number, level: number): Effects {
+  txn(txn: TxnOperation, budget: number, depth: number, level: number): void {
     const { compare, success, failure } = txn;
     if (depth > this.#limits.txnDepth) throw tooManyOps('transactions are nested too deeply', this.#limits.txnDepth);
     if (level > nestingMax) throw tooManyOps('transactions are nested too deeply', nestingMax);
@@ -144,24 +143,25 @@ class RequestCheck {
     for (const comparison of compare) this.#comparison(comparison);
     const left = wraps ? budget : budget - used;
     const below = wraps ? depth : depth + 1;
-    const taken = this.#branch(success, left, below, level + 1);
-    return joined(taken, this.#branch(failure, left, below, level + 1));
+    this.#branch(success, left, below, level + 1);
+    this.#branch(failure, left, below, level + 1);
   }
 
-  #branch(operations: readonly Operation[], budget: number, depth: number, level: number): Effects {
-    const all: Effects = { puts: new Set(), deletes: [] };
+  #branch(operations: readonly Operation[], budget: number, depth: number, level: number): void {
+    const effects = this.#effects;
+    let earlier: Written | undefined;
     for (const operation of operations) {
-      let effects: Effects;
-      if (operation.kind === 'txn') {
-        effects = this.txn(operation, budget, depth, level);
-      } else {
-        this.operation(operation);
-        effects = effectsOf(operation);
-      }
-      if (clash(all, effects)) throw duplicateKey();
-      joined(all, effects);
+      const from = effects.length;
+      if (operation.kind === 'txn') this.txn(operation, budget, depth, level);
+      else this.operation(operation);
+      if (operation.kind === 'put' || operation.kind === 'add') effects.push(operation.key);
+      if (operation.kind === 'delete') effects.push(operation.range);
+      if (operations.length === 1 || effects.length === from) continue;
+      earlier ??= new Written();
+      // All are checked before any is added, because the two branches of a nested transaction exclude each other.
+      for (let at = from; at < effects.length; at++) if (earlier.meets(effects[at]!)) throw duplicateKey();
+      for (let at = from; at < effects.length; at++) earlier.add(effects[at]!);
     }
-    return all;
   }
 
   #comparison(comparison: Comparison): void {
@@ -178,12 +178,15 @@ class RequestCheck {
   }
 
   #range(range: KeyRange): void {
+    this.#bound(range.start);
+    if (range.end !== undefined) this.#bound(range.end);
+  }
+
+  #bound(bound: BinaryKey): void {
     // The bound behind the longest key is that key and a zero byte.
     const limit = this.#limits.keyBytes + 1;
-    for (const bound of range.end === undefined ? [range.start] : [range.start, range.end]) {
-      if (bound.length > limit) throw tooLarge(`a bound of a range has ${bound.length} bytes`, limit);
-      this.#bytes += bound.length;
-    }
+    if (bound.length > limit) throw tooLarge(`a bound of a range has ${bound.length} bytes`, limit);
+    this.#bytes += bound.length;
   }
 
   #value(value: Uint8Array): void {
@@ -193,30 +196,23 @@ class RequestCheck {
   }
 }
 
-function effectsOf(operation: Exclude<Operation, TxnOperation>): Effects {
-  if (operation.kind === 'put' || operation.kind === 'add') return { puts: new Set([operation.key]), deletes: [] };
-  return { puts: new Set(), deletes: operation.kind === 'delete' ? [operation.range] : [] };
-}
+/** The effects of a branch's earlier operations. Their number is bounded by that of the operations. */
+class Written {
+  readonly #puts = new Set<BinaryKey>();
+  readonly #deletes: KeyRange[] = [];
 
-/** A put of the one meets a put or a delete of the other. Deletes may overlap. */
-function clash(a: Effects, b: Effects): boolean {
-  for (const key of b.puts) if (a.puts.has(key)) return true;
-  return meets(a.puts, b.deletes) || meets(b.puts, a.deletes);
-}
+  /** A put meets a put or a delete of its key. Deletes may overlap. */
+  meets(effect: Effect): boolean {
+    if (typeof effect === 'string')
+      return this.#puts.has(effect) || this.#deletes.some((range) => inRange(effect, range));
+    for (const key of this.#puts) if (inRange(key, effect)) return true;
+    return false;
+  }
 
-function meets(puts: ReadonlySet<BinaryKey>, deletes: readonly KeyRange[]): boolean {
-  if (deletes.length === 0) return false;
-  for (const key of puts) if (deletes.some((range) => inRange(key, range))) return true;
-  return false;
-}
-
-/**
- * Adds b to a. Ranges that lie within one another are not merged: their number is bounded by that of the operations.
- */
-function joined(a: Effects, b: Effects): Effects {
-  for (const key of b.puts) a.puts.add(key);
-  a.deletes.push(...b.deletes);
-  return a;
+  add(effect: Effect): void {
+    if (typeof effect === 'string') this.#puts.add(effect);
+    else this.#deletes.push(effect);
+  }
 }
 
 function checkClaim(range: KeyRange, { limit, lease }: JobClaim): void {

@@ -1,12 +1,12 @@
 import { ByteWriter, putU48, uintSize } from './byte-writer.js';
 import { commandFormat, commandTag, sequencedHeadBytes } from './command.js';
 import { writeHandles } from './lease-codec.js';
-import type { LeaseHandle, PutOperation, WriteRequest } from './operation.js';
+import type { LeaseHandle, Operation, PutOperation, WriteRequest } from './operation.js';
 import { flag, operationTag, writeRequest } from './request-codec.js';
 
 const smallCommandBytes = 256;
-/** Tag and flags of a put, and what it may say of a lease. */
-const putHeadBytes = 10;
+/** The tag and the flags of a put. */
+const putHeadBytes = 2;
 
 /** @param nonce 16 characters, one byte each, drawn at random */
 export function encodeOpenSession(nonce: string): Uint8Array {
@@ -115,10 +115,17 @@ function begin(tag: number, sizeHint: number): ByteWriter {
   return out;
 }
 
+/** Exact for a put, so that its command needs no second view. */
 function bodySizeHint(request: WriteRequest): number {
   if (request.kind === 'renewLeases') return 16 + request.leases.length * 16;
+  if (request.kind === 'txn') return request.success.reduce(withPutBytes, smallCommandBytes);
   if (request.kind !== 'put') return smallCommandBytes;
-  const { key, value } = request;
-  const condition = request.ifRevision === undefined ? 0 : uintSize(request.ifRevision);
-  return putHeadBytes + condition + uintSize(key.length) + key.length + uintSize(value.length) + value.length;
+  const { key, value, ifRevision, ttlMs, lease } = request;
+  const numbers = numberSize(ifRevision) + numberSize(ttlMs ?? lease);
+  return putHeadBytes + numbers + uintSize(key.length) + key.length + uintSize(value.length) + value.length;
 }
+
+const numberSize = (value: unknown): number => (typeof value === 'number' ? uintSize(value) : 0);
+
+const withPutBytes = (bytes: number, operation: Operation): number =>
+  operation.kind === 'put' ? bytes + bodySizeHint(operation) : bytes;

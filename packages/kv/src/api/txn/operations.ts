@@ -163,9 +163,10 @@ function addSpec(view: ViewCodec | undefined, key: unknown, n: number, given?: O
 
 /** Longer lists are rejected without being read. `checkRequest` applies the exact limit later. */
 const listMax = 65_536;
+const none: readonly unknown[] = [];
 
 function listOf(list: unknown, argument: string): readonly unknown[] {
-  if (list === undefined) return [];
+  if (list === undefined) return none;
   if (!Array.isArray(list)) throw invalid(argument, `must be an array, not ${kindOf(list)}`);
   if (list.length > listMax) {
     const message = `${argument} has ${list.length} operations, more than a transaction allows`;
@@ -177,8 +178,10 @@ function listOf(list: unknown, argument: string): readonly unknown[] {
 /** Reads the parts of a txn once. */
 export function txnParts(spec: unknown): TxnParts {
   if (!isPlainObject(spec)) throw invalid('spec', `must be a plain object, not ${kindOf(spec)}`);
-  const { compare, success, failure, ...unknown } = spec;
-  for (const name of Object.keys(unknown)) throw invalid(`spec.${name}`, 'is not a property of a transaction');
+  const { compare, success, failure } = spec;
+  for (const name of Object.keys(spec))
+    if (name !== 'compare' && name !== 'success' && name !== 'failure')
+      throw invalid(`spec.${name}`, 'is not a property of a transaction');
   return {
     compare: listOf(compare, 'compare'),
     success: listOf(success, 'success'),

@@ -1,8 +1,9 @@
 import { CoterieError, hasCode, invalid } from '@coterie/errors';
-import type { Comparison, Operation, TxnOperation } from '../../command/operation.js';
+import type { Comparison, TxnOperation } from '../../command/operation.js';
 import { nestingMax } from '../../command/request-codec.js';
 import { kindOf } from '../options/arguments.js';
-import { isCompare, isOp, type LeafOperation, type OpSpec, type TxnOpSpec, type TxnParts } from './operations.js';
+import { isCompare, isOp } from './operations.js';
+import type { LeafOperation, OpSpec, Spec, TxnOpSpec, TxnParts } from './operations.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
 import { brand } from './transaction.js';
 
@@ -13,13 +14,14 @@ export interface LeafPlan {
   readonly operation: LeafOperation;
 }
 export interface TxnPlan {
+  readonly operation: TxnOperation;
   readonly success: readonly ResultPlan[];
   readonly failure: readonly ResultPlan[];
 }
-export interface PlannedTxn {
-  readonly operation: TxnOperation;
-  readonly plan: TxnPlan;
-}
+
+/** Where an operation or compare is, for errors. The text is built only for one. */
+type List = 'compare' | 'success' | 'failure';
+const placeOf = (path: string, list: List, index: number): string => `${path}${list}[${index}]`;
 
 /** Adds the operation's path to an error, such as `success[2].key`. */
 function at(place: string, error: unknown): unknown {
@@ -47,19 +49,15 @@ export class TxnCompiler {
   }
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT with the operation's path, ERR_TOO_MANY_OPS, ERR_TOO_LARGE */
-  compile(parts: TxnParts, place = '', depth = 1): PlannedTxn {
+  compile(parts: TxnParts, path = '', depth = 1): TxnPlan {
     if (depth > nestingMax) throw tooManyOps(`the txn is nested more than ${nestingMax} deep`, nestingMax);
-    const compare = parts.compare.map((each, i) => this.#comparison(each, `${place}compare[${i}]`));
-    const success = parts.success.map((each, i) => this.#operation(each, `${place}success[${i}]`, depth));
-    const failure = parts.failure.map((each, i) => this.#operation(each, `${place}failure[${i}]`, depth));
+    const compare = parts.compare.map((each, i) => this.#comparison(each, path, i));
+    const success = parts.success.map((each, i) => this.#operation(each, path, 'success', i, depth));
+    const failure = parts.failure.map((each, i) => this.#operation(each, path, 'failure', i, depth));
     return {
-      operation: {
-        kind: 'txn',
-        compare,
-        success: success.map((each) => each.operation),
-        failure: failure.map((each) => each.operation),
-      },
-      plan: { success: success.map((each) => each.plan), failure: failure.map((each) => each.plan) },
+      operation: { kind: 'txn', compare, success: success.map(operationOf), failure: failure.map(operationOf) },
+      success,
+      failure,
     };
   }
 
@@ -70,35 +68,38 @@ export class TxnCompiler {
     }
   }
 
-  #comparison(each: unknown, place: string): Comparison {
-    if (!isCompare(each)) throw invalid(place, `must be made by cmp, not ${kindOf(each)}`);
+  #comparison(each: unknown, path: string, index: number): Comparison {
+    if (!isCompare(each)) throw invalid(placeOf(path, 'compare', index), `must be made by cmp, not ${kindOf(each)}`);
     this.#charge();
-    return this.#bound(each, place).value;
+    return this.#compiled(each, path, 'compare', index);
   }
 
-  #operation(each: unknown, place: string, depth: number): { operation: Operation; plan: ResultPlan } {
-    if (!isOp(each)) throw invalid(place, `must be made by op, not ${kindOf(each)}`);
+  #operation(each: unknown, path: string, list: List, index: number, depth: number): ResultPlan {
+    if (!isOp(each)) throw invalid(placeOf(path, list, index), `must be made by op, not ${kindOf(each)}`);
     this.#charge();
-    if (each[brand] === 'txn') {
-      const { parts, check } = each as TxnOpSpec;
-      if (check !== undefined) this.#bound(check, place);
-      if (parts instanceof CoterieError) throw at(place, parts);
-      return this.compile(parts as TxnParts, `${place}.`, depth + 1);
+    if (each[brand] !== 'txn') {
+      const spec = each as OpSpec;
+      return { view: spec.view ?? this.#view, operation: this.#compiled(spec, path, list, index) };
     }
-    const { value, view } = this.#bound(each as OpSpec, place);
-    return { operation: value, plan: { view, operation: value } };
+    const { parts, check } = each as TxnOpSpec;
+    if (check !== undefined) this.#compiled(check, path, list, index);
+    if (parts instanceof CoterieError) throw at(placeOf(path, list, index), parts);
+    return this.compile(parts as TxnParts, `${placeOf(path, list, index)}.`, depth + 1);
   }
 
-  #bound<T>(spec: { view?: ViewCodec; compile(view: ViewCodec): T }, place: string): { value: T; view: ViewCodec } {
+  #compiled<T>(spec: Pick<Spec<T>, 'view' | 'compile'>, path: string, list: List, index: number): T {
     const view = spec.view ?? this.#view;
-    if (view.store !== this.#view.store) throw invalid(place, 'belongs to a view of another store');
+    if (view.store !== this.#view.store)
+      throw invalid(placeOf(path, list, index), 'belongs to a view of another store');
     try {
-      return { value: spec.compile(view), view };
+      return spec.compile(view);
     } catch (error) {
-      throw at(place, error);
+      throw at(placeOf(path, list, index), error);
     }
   }
 }
+
+const operationOf = ({ operation }: ResultPlan): ResultPlan['operation'] => operation;
 
 function tooManyOps(what: string, limit: number): CoterieError<'ERR_TOO_MANY_OPS'> {
   return new CoterieError('ERR_TOO_MANY_OPS', { message: `${what}; ${limit} are allowed`, limit });

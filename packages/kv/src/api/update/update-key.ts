@@ -63,7 +63,7 @@ export function updateKey(context: UpdateContext, call: UpdateCall, own?: WriteS
     pause: (ms) => pacer.sleep(ms, control.signal),
     random,
   };
-  const turn = { ...control, store: codec.store, key, clock: pacer.clock };
+  const turn = { store: codec.store, key, clock: pacer.clock, ...control };
   return inSharingTurn(turn, get, (shared, number) => {
     const read = async (): Promise<Seen> => {
       // Without a request between them, the waiting updates would all decode and run in one event-loop iteration.
@@ -79,7 +79,11 @@ export function updateKey(context: UpdateContext, call: UpdateCall, own?: WriteS
       shared.last = undefined;
       return steps.put(value, ifRevision);
     };
-    return updateLoop({ ...steps, read, put }, call.fn, call.attempts);
+    return updateLoop(
+      { read, put, pause: (ms) => steps.pause(ms), random: () => steps.random() },
+      call.fn,
+      call.attempts,
+    );
   });
 }
 

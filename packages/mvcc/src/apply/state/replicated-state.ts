@@ -42,7 +42,7 @@ export class ReplicatedState implements TxnState {
   lookupBytes = 0;
   #lookupBytesMax = Infinity;
   /** The unchanged records that this entry has looked up. Each counts once, and is read once whatever is cached. */
-  #lookedUp: Map<BinaryKey, KeyRecord> | undefined;
+  #lookedUp: Map<BinaryKey, KeyRecord | undefined> | undefined;
   readonly #prepared = new WeakMap<StoreState, LeaseTable>();
   readonly #store: Store;
   readonly #hashEvery: number;
@@ -285,7 +285,8 @@ export class ReplicatedState implements TxnState {
     this.#quotas.add(growth);
     for (const event of change.events) {
       const { key, after } = event;
-      this.#lookedUp?.delete(key);
+      // Deleting it would make the Map shrink and grow for each command.
+      if (event.before !== undefined) this.#lookedUp?.set(key, undefined);
       this.#content.change(event);
       // A record's checksum covers its key. A delete has no checksum, so its key is mixed in.
       if (after !== undefined) this.#chain.mix(after.crc32c);
