@@ -10,21 +10,26 @@ const sweepMs = 10;
  * burst of calls, it allocates all later ones in the old generation. There each keeps its call's closures and promises
  * alive until a full collection, which halves the rate of reads for the life of the process.
  */
-class Waiting {
+class Waiting<T = never> {
   previous: Waiting | undefined;
   next: Waiting | undefined;
+  deadlineMs = Infinity;
+  settled = false;
+  unlisten: (() => void) | undefined;
+  giveUp: (() => void) | undefined;
 
   constructor(
-    readonly deadlineMs: number,
     readonly what: string,
     readonly timeoutMs: number,
-    readonly end: (error: CoterieError) => void,
+    readonly resolve: (value: T) => void,
+    readonly reject: (error: Error) => void,
   ) {}
 }
 
 /**
  * Enforces the timeouts and abort signals of waiting calls. A timer per call would cost more than most calls, so one
- * timer serves all of them. It runs only while a call waits.
+ * timer serves all of them. It stops at the first sweep that finds no call, so that a loop of calls does
+ * not create one each time.
  */
 export class Deadlines {
   readonly #clock: Clock;
@@ -59,30 +64,15 @@ export class Deadlines {
       }
       const timeoutMs = control.timeoutMs ?? defaultTimeoutMs;
       invariant(timeoutMs >= 0, 'a timeout is not negative, which would wait forever');
-      let settled = false;
-      let unlisten: (() => void) | undefined;
-      let giveUp: (() => void) | undefined = undefined;
-      const finish = (): boolean => {
-        if (settled) return false;
-        settled = true;
-        if (waiting !== undefined) this.#remove(waiting);
-        unlisten?.();
-        return true;
-      };
-      const end = (error: CoterieError): void => {
-        if (!finish()) return;
-        giveUp?.();
-        reject(error);
-      };
-      const waiting = timeoutMs > 0 ? new Waiting(this.#clock.now() + timeoutMs, what, timeoutMs, end) : undefined;
-      if (waiting !== undefined) this.#add(waiting);
-      if (signal !== undefined) unlisten = onceAborted(signal, () => end(this.#aborted(what, signal)));
-      giveUp = begin(
+      const waiting = new Waiting(what, timeoutMs, resolve, reject);
+      if (timeoutMs > 0) this.#add(waiting);
+      if (signal !== undefined) waiting.unlisten = this.#endOnAbort(waiting, signal);
+      waiting.giveUp = begin(
         (value) => {
-          if (finish()) resolve(value);
+          if (this.#finish(waiting)) waiting.resolve(value);
         },
         (error) => {
-          if (finish()) reject(error);
+          if (this.#finish(waiting)) waiting.reject(error);
         },
       );
     });
@@ -127,7 +117,27 @@ export class Deadlines {
 
   /** Rejects every waiting call that has a timeout. */
   close(error: CoterieError): void {
-    for (const waiting of this.#all()) waiting.end(error);
+    for (const waiting of this.#all()) this.#end(waiting, error);
+    this.#stopIfIdle();
+  }
+
+  #endOnAbort(waiting: Waiting, signal: AbortSignal): () => void {
+    return onceAborted(signal, () => this.#end(waiting, this.#aborted(waiting.what, signal)));
+  }
+
+  /** @returns false if it had settled already */
+  #finish(waiting: Waiting): boolean {
+    if (waiting.settled) return false;
+    waiting.settled = true;
+    if (waiting.timeoutMs > 0) this.#remove(waiting);
+    waiting.unlisten?.();
+    return true;
+  }
+
+  #end(waiting: Waiting, error: CoterieError): void {
+    if (!this.#finish(waiting)) return;
+    waiting.giveUp?.();
+    waiting.reject(error);
   }
 
   /** A closed connection aborts thousands of calls for one reason. A stack trace for each would stall the loop. */
@@ -138,6 +148,7 @@ export class Deadlines {
   }
 
   #add(waiting: Waiting): void {
+    waiting.deadlineMs = this.#clock.now() + waiting.timeoutMs;
     waiting.previous = this.#last;
     if (this.#last === undefined) this.#first = waiting;
     else this.#last.next = waiting;
@@ -153,6 +164,9 @@ export class Deadlines {
     if (next === undefined) this.#last = previous;
     else next.previous = previous;
     waiting.previous = waiting.next = undefined;
+  }
+
+  #stopIfIdle(): void {
     if (this.#first !== undefined || this.#timer === undefined) return;
     this.#clock.clearInterval(this.#timer);
     this.#timer = undefined;
@@ -166,11 +180,12 @@ export class Deadlines {
   }
 
   #sweep(): void {
+    this.#stopIfIdle();
     const now = this.#clock.now();
     if (now < this.#earliestMs) return;
     this.#earliestMs = Infinity;
     for (const waiting of this.#all()) {
-      if (waiting.deadlineMs <= now) waiting.end(timedOut(waiting.what, waiting.timeoutMs));
+      if (waiting.deadlineMs <= now) this.#end(waiting, timedOut(waiting.what, waiting.timeoutMs));
       else this.#earliestMs = Math.min(this.#earliestMs, waiting.deadlineMs);
     }
   }

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { CoterieError } from '@coterie/errors';
 import { Deadlines } from '../src/deadlines.js';
 
 it('creates one error for calls of one kind that are aborted for the same reason', async () => {
@@ -13,4 +14,22 @@ it('creates one error for calls of one kind that are aborted for the same reason
   expect(await abort('a get', closed)).toBe(await abort('a get', closed));
   expect(await abort('a range', closed)).toMatchObject({ code: 'ERR_ABORTED', message: 'a range was aborted' });
   expect(await abort('a range', other)).toMatchObject({ cause: other });
+});
+
+it('keeps one timer for a loop of calls, until a sweep finds none or it closes', async () => {
+  const timers = new Set<() => void>();
+  let created = 0;
+  const deadlines = new Deadlines({
+    now: () => 0,
+    setInterval: (fn) => (created++, timers.add(fn), fn),
+    clearInterval: (fn) => void timers.delete(fn as () => void),
+  });
+  const call = () => deadlines.race('a get', {}, 1_000, () => Promise.resolve());
+  for (let calls = 0; calls < 3; calls++) await call();
+  expect([created, timers.size]).toEqual([1, 1]);
+  for (const sweep of timers) sweep();
+  expect(timers.size).toBe(0);
+  await call();
+  deadlines.close(new CoterieError('ERR_CLOSED', { message: 'closed' }));
+  expect([created, timers.size]).toEqual([2, 0]);
 });
