@@ -165,7 +165,9 @@ export class PeerEngine implements Engine {
     const begunMs = this.#begin(control);
     const replica = await this.fresh('a get', request, control);
     if (request.handover === true) return handoverAnswer(replica, request.key);
-    return this.#readWithin('a get', control, begunMs, () => replica.machine.get(request.key, request.revision), turn);
+    const read = () => replica.machine.get(request.key, request.revision);
+    // Returning the promise itself would take two more microtasks.
+    return await this.#readWithin('a get', control, begunMs, read, turn);
   }
 
   async range(
@@ -177,7 +179,7 @@ export class PeerEngine implements Engine {
     const begunMs = this.#begin(control);
     const replica = await this.fresh('a range', request, control);
     let ended = false;
-    const scan = { ...request, abandoned: () => ended };
+    const scan = Object.assign({}, request, { abandoned: () => ended });
     const read = this.#readWithin('a range', control, begunMs, () => replica.machine.range(scan), turn);
     return read.finally(() => (ended = true));
   }
@@ -377,7 +379,13 @@ export class PeerEngine implements Engine {
     try {
       const replica = this.replica ?? (await (next ?? this.#awaitReplica(what, control)));
       if (this.#refusal !== undefined) throw errorForCall(this.#refusal, undefined);
-      await this.#explainNoLeader(this.#reads.pass(what, replica, request, control), control);
+      try {
+        await this.#reads.pass(what, replica, request, control);
+        const catchingUp = this.#reads.reach(replica, request, control);
+        if (catchingUp !== undefined) await catchingUp;
+      } catch (error) {
+        throw this.#explained(error, control);
+      }
       // Damage may have been found during the wait.
       if (this.#refusal !== undefined) throw errorForCall(this.#refusal, undefined);
       return replica;
@@ -405,29 +413,30 @@ export class PeerEngine implements Engine {
     );
   }
 
+  /** @param outcome the outcome of a write that has not started if `work` fails */
+  #explainNoLeader<T>(work: Promise<T>, control: CallControl, outcome?: 'not-applied'): Promise<T> {
+    return work.catch((error: unknown) => {
+      throw this.#explained(error, control, outcome);
+    });
+  }
+
   /**
    * Turns a timeout without a known leader into ERR_NO_LEADER with the cause, for reads and writes alike. A write that
    * was sent to a former leader keeps ERR_TIMEOUT.
-   *
-   * @param outcome the outcome of a write that has not started if `work` fails
    */
-  async #explainNoLeader<T>(work: Promise<T>, { timeoutMs }: CallControl, outcome?: 'not-applied'): Promise<T> {
-    try {
-      return await work;
-    } catch (error) {
-      if (!(error instanceof CoterieError) || error.outcome === 'unknown') throw error;
-      const { replica } = this;
-      const leaderless = replica === undefined || replica.node.leader === 0;
-      // Without a replica, ERR_NO_LEADER comes from the join and already has more detail.
-      if (leaderless && (error.code === 'ERR_TIMEOUT' || (error.code === 'ERR_NO_LEADER' && replica !== undefined)))
-        throw noLeaderError(
-          this.#lifecycle.view.problems,
-          error,
-          timeoutMs ?? this.#parts.requestTimeoutMs,
-          outcome,
-          replica !== undefined || (this.#parts.join ?? this.#parts.discovery) !== undefined,
-        );
-      throw outcome === undefined || error.outcome !== undefined ? error : errorForCall(error, outcome);
-    }
+  #explained(error: unknown, { timeoutMs }: CallControl, outcome?: 'not-applied'): unknown {
+    if (!(error instanceof CoterieError) || error.outcome === 'unknown') return error;
+    const { replica } = this;
+    const leaderless = replica === undefined || replica.node.leader === 0;
+    // Without a replica, ERR_NO_LEADER comes from the join and already has more detail.
+    if (leaderless && (error.code === 'ERR_TIMEOUT' || (error.code === 'ERR_NO_LEADER' && replica !== undefined)))
+      return noLeaderError(
+        this.#lifecycle.view.problems,
+        error,
+        timeoutMs ?? this.#parts.requestTimeoutMs,
+        outcome,
+        replica !== undefined || (this.#parts.join ?? this.#parts.discovery) !== undefined,
+      );
+    return outcome === undefined || error.outcome !== undefined ? error : errorForCall(error, outcome);
   }
 }

@@ -44,23 +44,31 @@ export class ReadGate {
     this.#leaderDueMs = this.#clock.now() + ms;
   }
 
-  /** @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED, ERR_OVERLOADED */
-  async pass(what: string, replica: Replica, wanted: Freshness, control: CallControl): Promise<void> {
-    const { consistency } = wanted;
+  /**
+   * The first step of a read. {@link reach} is the second.
+   *
+   * @returns a promise if the read has to wait. It rejects with ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED or ERR_OVERLOADED
+   */
+  pass(what: string, replica: Replica, { consistency }: Freshness, control: CallControl): Promise<void> | undefined {
     if (consistency === 'any')
       return this.#until(what, replica, control, { key: 'replayed', holds: () => hasReplayed(replica) });
-    if (consistency !== 'serializable') {
-      // Without a valid leader lease, a lease read falls back to a read index.
-      await this.confirm(what, replica, control, consistency === 'lease' ? 'lease' : 'index');
-    } else if (!this.isOpen(replica)) {
-      await this.#awaitRestartBarrier(what, replica, control);
-      await this.#until(what, replica, control, { key: 'joined', holds: () => this.hasJoined(replica) });
-      invariant(hasReplayed(replica), 'a read sees all that the log stores as committed');
-    }
+    if (consistency === 'serializable') return this.isOpen(replica) ? undefined : this.#open(what, replica, control);
+    // Without a valid leader lease, a lease read falls back to a read index.
+    return this.confirm(what, replica, control, consistency === 'lease' ? 'lease' : 'index');
+  }
+
+  /** @returns a promise if the replica has not applied the revision that the read must see */
+  reach({ machine }: Replica, wanted: Freshness, control: CallControl): Promise<unknown> | undefined {
     const minRevision = Math.max(wanted.minRevision ?? 0, this.#lifecycle.shownRevision);
-    if (replica.machine.revision >= minRevision) return;
+    if (wanted.consistency === 'any' || machine.revision >= minRevision) return undefined;
     const timeoutMs = control.timeoutMs ?? this.#requestTimeoutMs;
-    await replica.machine.waitForRevision(minRevision, { ...control, timeoutMs });
+    return machine.waitForRevision(minRevision, { ...control, timeoutMs });
+  }
+
+  async #open(what: string, replica: Replica, control: CallControl): Promise<void> {
+    await this.#awaitRestartBarrier(what, replica, control);
+    await this.#until(what, replica, control, { key: 'joined', holds: () => this.hasJoined(replica) });
+    invariant(hasReplayed(replica), 'a read sees all that the log stores as committed');
   }
 
   /** Whether a serializable read would pass at once. */

@@ -105,7 +105,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   ): Promise<{ readonly revision: number } & RawRange> {
     checkCall('range', request, this.#rights);
     // Pages are sent as they are read, so that the member never holds a whole large range.
-    const paged = { ...request, part: control.part };
+    const paged = Object.assign({}, request, { part: control.part });
     const kind = request.keys === undefined ? 'scan' : request.keys.length > 1 ? 'keys' : 'get';
     return this.#engine.range(paged, control, this.#reads.turns[kind]);
   }

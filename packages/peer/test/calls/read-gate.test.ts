@@ -26,11 +26,11 @@ it('shows no earlier state than this process has shown, when the state was built
       },
     }) as unknown as Replica;
   const local = { consistency: 'serializable' } as const;
-  await gate.pass('get', replica(770), local, {});
+  await gate.reach(replica(770), local, {});
   life.shownRevision = 771;
-  await gate.pass('get', replica(770), local, {});
-  await gate.pass('get', replica(770), { ...local, minRevision: 900 }, {});
-  await gate.pass('get', replica(771), local, {});
+  await gate.reach(replica(770), local, {});
+  await gate.reach(replica(770), { ...local, minRevision: 900 }, {});
+  await gate.reach(replica(771), local, {});
   expect(asked).toEqual([771, 900]);
 });
 
@@ -63,7 +63,7 @@ it('polls once for all reads that wait for a join, and only while one waits', as
     machine: { revision: 0, applied: () => ({ index: 1, term: 1 }) },
   } as unknown as Replica;
   const read = (timeoutMs: number): Promise<void> =>
-    gate.pass('watch', replica, { consistency: 'serializable' }, { timeoutMs });
+    gate.pass('watch', replica, { consistency: 'serializable' }, { timeoutMs })!;
   const checksWithin100Ms = async (): Promise<number> => {
     await run(0);
     checks.mockClear();
