@@ -28,7 +28,7 @@ import { lastingFault, MemberDialler } from '@coterie/transport-ws';
 import { FollowPolicy } from './follow-policy.js';
 import type { PoolOptions } from './member-pool.js';
 import { checkClientOptions, type ClientOptions } from './options.js';
-import type { ClientPorts } from './ports.js';
+import type { ClientPorts, MemberLink } from './ports.js';
 import { remoteBackup, type RemoteBackupOptions } from './remote-backup.js';
 import { RemoteEngine } from './remote-engine.js';
 import { checkMs, troubleCheck } from './trouble.js';
@@ -234,6 +234,9 @@ function portsOf(parts: ClientParts, clock: SystemClock, members: () => readonly
         },
         get backlogBytes() {
           return port.backlogBytes;
+        },
+        get hosted() {
+          return port.offered as MemberLink['hosted'];
         },
         close: () => connection.close(),
       };

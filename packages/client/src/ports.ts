@@ -1,5 +1,5 @@
 import type { CoterieError } from '@coterie/errors';
-import type { KvClock, KvScheduler, Logger } from '@coterie/kv';
+import type { KvClock, KvEngine, KvScheduler, Logger } from '@coterie/kv';
 import type { MemberEngine, MemberReport } from '@coterie/session';
 
 /** A connection to one member. */
@@ -14,6 +14,8 @@ export interface MemberLink {
   readonly bytesRead?: number;
   /** Bytes that wait to be sent. Default 0. */
   readonly backlogBytes?: number;
+  /** The member's own engine, if it runs in this thread and no message is in transit. */
+  readonly hosted?: Pick<KvEngine, 'get'> | undefined;
   close(): void;
 }
 

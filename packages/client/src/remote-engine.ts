@@ -31,23 +31,21 @@ import {
   type MemberEngine,
   type WriteQueueOptions,
 } from '@coterie/session';
-import { backoffDelay, RetryBudget } from '@coterie/system';
-import { closedError, isGone, outdatedError, timeoutError } from './call-errors.js';
+import { closedError, isGone, outdatedError } from './call-errors.js';
 import { currentRevision, readAll, readVersions, requireCapability } from './member-reports.js';
 import { isHistoryBound, replacedText } from './cluster-history.js';
+import { HostedGets } from './hosted-gets.js';
 import { MemberPool, type PoolOptions, type Use } from './member-pool.js';
 import { openWatch } from './open-watch.js';
 import { ResumingIterate, type StreamHost } from './resuming-streams.js';
 import type { ClientPorts } from './ports.js';
 import { RemoteManagement } from './remote-management.js';
+import { RemoteReads, type Ask, type AskHost } from './remote-reads.js';
 import { RemoteSession, sentBytesMax } from './remote-session.js';
 import { ReopenQueue } from './reopen-queue.js';
 import { withCause } from './trouble.js';
 import { WatchFeeds } from './watch-feeds.js';
 
-/** The wait before a call is sent again: at random up to a bound that doubles from the first to the longest. */
-const firstPauseMs = 10;
-const longestPauseMs = 500;
 /** How often a new stream is sent to members that have no capacity for it. */
 const overloadedTries = 10;
 /** The most open watches and iterations. The rest of a connection's streams is kept for the session and the status. */
@@ -63,8 +61,8 @@ export class RemoteEngine implements KvEngine {
   readonly #ports: ClientPorts;
   readonly #requestTimeoutMs: number;
   readonly #deadlines: Deadlines;
-  /** A fifth of all calls may be repeated after a member had no capacity for them. */
-  readonly #budget = new RetryBudget(0.2, 1_000, 10_000);
+  readonly #reads: RemoteReads;
+  readonly #hosted: HostedGets;
   readonly #feeds = new WatchFeeds();
   readonly #session: RemoteSession;
   readonly #proposer: Proposer;
@@ -88,7 +86,9 @@ export class RemoteEngine implements KvEngine {
     this.#requestTimeoutMs = options.requestTimeoutMs;
     this.#deadlines = new Deadlines(clock);
     this.pool = new MemberPool(ports, options, this.#deadlines);
-    this.management = new RemoteManagement((...call) => this.#read(...call), this.pool.history);
+    this.#reads = new RemoteReads(this.pool, ports, this.#deadlines, options.requestTimeoutMs, (at) => this.#shown(at));
+    this.#hosted = new HostedGets(ports);
+    this.management = new RemoteManagement((...call) => this.#reads.read(...call), this.pool.history);
     const session = (this.#session = new RemoteSession(this.pool, ports, (ask) => this.#recall(ask)));
     const { requestTimeoutMs, patient } = options;
     const common = { clock, requestTimeoutMs, patient, leaderKnown: () => this.#leaderKnown };
@@ -108,12 +108,12 @@ export class RemoteEngine implements KvEngine {
       turns: scheduler,
       featureLevel: () => this.pool.report?.featureLevel ?? featureLevels.base,
       // Every client may make this linearizable read, because no lease has the id 0.
-      catchUp: () => this.#read('a write', {}, (engine, left) => engine.lease({ id: 0 }, left)),
+      catchUp: () => this.#reads.read('a write', {}, (engine, left) => engine.lease({ id: 0 }, left)),
       whyRefuse: (request) => this.#whyOutdated(request) ?? this.pool.refusal ?? this.#proposer.whyFull(request),
       take: (request, control) => this.#proposer.write(request, control),
     });
     const writes = () => ({ issued: this.#writesIssued, settled: this.#writesIssued - this.#writes });
-    this.#reopening = new ReopenQueue(this.pool, this.#deadlines, () => this.#pause(0, undefined), writes);
+    this.#reopening = new ReopenQueue(this.pool, this.#deadlines, () => this.#reads.pause(0, undefined), writes);
     this.pool.history.onReplaced(() => this.#replaced());
   }
 
@@ -145,7 +145,14 @@ export class RemoteEngine implements KvEngine {
   }
 
   get(request: GetRequest, control: CallControl): Promise<{ readonly revision: number; readonly entry?: RawEntry }> {
-    return this.#state('a get', request, control, (engine, left) => engine.get(this.#after(request), left));
+    return this.#state(
+      'a get',
+      request,
+      control,
+      (engine, left) => engine.get(this.#after(request), left),
+      // It must not return a write's value before that write has returned.
+      (link, left) => (this.#writes > 0 ? undefined : this.#hosted.get(link, this.#after(request), control, left)),
+    );
   }
 
   range(request: RangeRequest, control: CallControl): Promise<{ readonly revision: number } & RawRange> {
@@ -185,7 +192,7 @@ export class RemoteEngine implements KvEngine {
   }
 
   lease(request: { readonly id: number }, control: CallControl): ReturnType<KvEngine['lease']> {
-    return this.#read('a lease', control, (engine, left) => this.#noted(engine, engine.lease(request, left)));
+    return this.#reads.read('a lease', control, (engine, left) => this.#noted(engine, engine.lease(request, left)));
   }
 
   leases(request: LeasesRequest | null): EngineStream<RawLease> {
@@ -197,7 +204,7 @@ export class RemoteEngine implements KvEngine {
         if (asked || closed.signal.aborted) return undefined;
         asked = true;
         // All at once: a list of two members would have leases twice, or not at all.
-        const read = this.#read('leases', control, async (engine, { timeoutMs = 0 }) =>
+        const read = this.#reads.read('leases', control, async (engine, { timeoutMs = 0 }) =>
           this.#noted(engine, readAll(engine.leases({ timeoutMs }))),
         );
         return read.catch((error: unknown) => {
@@ -211,7 +218,7 @@ export class RemoteEngine implements KvEngine {
 
   /** What the member at the other end says of itself. */
   status(control: CallControl): Promise<Readonly<Record<string, unknown>>> {
-    return this.#read('a status', control, (engine, left) => engine.status(null, left));
+    return this.#reads.read('a status', control, (engine, left) => engine.status(null, left));
   }
 
   /** Ends the session behind the last write, within this time, and leaves every member. */
@@ -237,7 +244,7 @@ export class RemoteEngine implements KvEngine {
 
   async #deleted(revision: number, control: CallControl): Promise<void> {
     try {
-      await this.#read('the deletion', control, (engine, left) => engine.deleteCompacted({ revision }, left));
+      await this.#reads.read('the deletion', control, (engine, left) => engine.deleteCompacted({ revision }, left));
     } catch (error) {
       if (!(error instanceof CoterieError)) throw error;
       throw new CoterieError(error.code, { message: error.message, cause: error, outcome: 'applied' });
@@ -266,7 +273,7 @@ export class RemoteEngine implements KvEngine {
   /** Only the history that applied a write can reconstruct its result. */
   #recall(ask: (engine: MemberEngine, control: CallControl) => Promise<WriteResult>): Promise<WriteResult> {
     const { epoch } = this.pool.history;
-    return this.#read('a result', {}, (engine, control) =>
+    return this.#reads.read('a result', {}, (engine, control) =>
       epoch === this.pool.history.epoch
         ? ask(engine, control)
         : Promise.reject(new CoterieError('ERR_RESULT_GONE', { message: replacedText })),
@@ -279,69 +286,15 @@ export class RemoteEngine implements KvEngine {
     what: string,
     { consistency, revision }: ReadRequest,
     control: CallControl,
-    ask: (engine: MemberEngine, control: CallControl) => Promise<T>,
+    ask: Ask<T>,
+    askHost?: AskHost<T>,
   ): Promise<T> {
     const before = this.#revision;
-    const answer = await this.#read(what, control, ask);
+    const answer = await this.#reads.read(what, control, ask, askHost);
     // The cluster was started anew without its data. What was seen before is no measure of what comes.
     if (consistency === 'linearizable' && revision === undefined && answer.revision < before)
       this.#revision = answer.revision;
     return answer;
-  }
-
-  async #read<T extends { readonly revision?: number } | undefined | object | null>(
-    what: string,
-    control: CallControl,
-    ask: (engine: MemberEngine, control: CallControl) => Promise<T>,
-  ): Promise<T> {
-    const { clock } = this.#ports;
-    const timeoutMs = control.timeoutMs ?? this.#requestTimeoutMs;
-    const untilMs = timeoutMs === 0 ? Infinity : clock.now() + timeoutMs;
-    const left = (): CallControl => ({
-      signal: control.signal,
-      timeoutMs: timeoutMs === 0 ? 0 : Math.max(1, Math.ceil(untilMs - clock.now())),
-    });
-    this.#budget.called();
-    this.pool.enter('call');
-    try {
-      for (let attempt = 0; ; attempt++) {
-        const link = await this.pool.link(what, left());
-        const end = this.pool.awaiting(link);
-        const rest = left();
-        try {
-          const answer = await this.#deadlines.race(what, rest, timeoutMs, () => ask(link.engine, rest));
-          if (answer !== null && answer !== undefined && 'revision' in answer) this.#shown(answer.revision);
-          return answer;
-        } catch (error) {
-          if (hasCode(error, 'ERR_TIMEOUT') && timeoutMs > 0) throw timeoutError(what, timeoutMs, error);
-          // A member's ERR_CLOSED must not reach the caller, who would take it to mean that this client is closed.
-          const lost = isGone(error) && !this.pool.closed;
-          if (clock.now() >= untilMs) throw lost ? timeoutError(what, timeoutMs, error) : error;
-          if (!lost && (control.signal?.aborted === true || !this.#passes(error))) throw error;
-          if (isGone(error)) this.pool.distrust(link);
-          await this.#pause(attempt, control.signal, untilMs - clock.now());
-        } finally {
-          end();
-        }
-      }
-    } catch (error) {
-      throw withCause(error, this.pool);
-    } finally {
-      this.pool.leave('call');
-    }
-  }
-
-  /** Whether another try may do better. */
-  #passes(error: unknown): boolean {
-    if (this.pool.closed || !(error instanceof CoterieError)) return false;
-    // The pool leaves a member that is lost, has failed or is rebuilding, so these retries need no budget.
-    if (isGone(error) || error.code === 'ERR_STORAGE' || (error.retryable && error.code === 'ERR_CORRUPT')) return true;
-    return error.retryable && error.code === 'ERR_OVERLOADED' && this.#budget.retry();
-  }
-
-  #pause(attempt: number, signal: AbortSignal | undefined, msMax = Infinity): Promise<void> {
-    const ms = this.#ports.random() * backoffDelay(firstPauseMs, longestPauseMs, attempt);
-    return this.#deadlines.pause(Math.max(1, Math.min(ms, msMax)), signal);
   }
 
   /** A member that is behind waits until it has applied what this client has seen. */
@@ -393,14 +346,14 @@ export class RemoteEngine implements KvEngine {
         if (this.pool.closed || !(error instanceof CoterieError)) throw error;
         // How a member of a release up to 0.2.0 shows that the cluster was bootstrapped again.
         if (!history.known && error.code === 'ERR_FUTURE_REVISION') this.#revision = 0;
-        if (isGone(error)) return timeoutMs === 0 ? this.#reopening.wait(signal) : this.#pause(0, signal);
+        if (isGone(error)) return timeoutMs === 0 ? this.#reopening.wait(signal) : this.#reads.pause(0, signal);
         if (refusals++ === 0) refusedSinceMs = clock.now();
         const refusedMs = clock.now() - refusedSinceMs;
         // A member without capacity may refuse a new watch, as a peer does, but must not end one that moves to it.
         const full = error.code === 'ERR_OVERLOADED' && (established || refusals < overloadedTries);
         const passes = full || unfitCodes.includes(error.code) || outageCodes.includes(error.code);
         if (!passes || (timeoutMs > 0 && refusedMs >= timeoutMs)) throw error;
-        return this.#pause(refusals, signal);
+        return this.#reads.pause(refusals, signal);
       },
       shown: (revision) => {
         refusals = 0;

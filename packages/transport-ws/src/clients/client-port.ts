@@ -7,6 +7,10 @@ export interface ClientPort {
   postMessage(message: unknown): void;
   /** Returns a promise while so much is unsent that no further response should be prepared. */
   room?(): Promise<void> | undefined;
+  /** Lets a remote end in this thread use `engine` without messages. */
+  offer?(engine: object): void;
+  /** What the remote end has offered, while no message is in transit in either direction. */
+  readonly offered?: object | undefined;
   /** Closes the port after sending the messages already posted. */
   close(): void;
   ref(): void;

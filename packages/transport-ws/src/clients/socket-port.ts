@@ -62,6 +62,7 @@ export class SocketPort implements ClientPort {
   #outbox: (Buffer | CopiedMessage)[] = [];
   /** The other end, if it is in this thread. */
   #twin: SocketPort | undefined;
+  #offer: object | undefined;
   /** The bytes from the twin, the bytes that it has not handled yet, and when it will have. */
   readonly #direct = { read: 0, backlog: 0, handled: Promise.resolve() };
   readonly #paced = new Set<() => void>();
@@ -109,6 +110,16 @@ export class SocketPort implements ClientPort {
    */
   pair(twin: SocketPort): void {
     [this.#twin, twin.#twin] = [twin, this];
+  }
+
+  offer(engine: object): void {
+    this.#offer = engine;
+  }
+
+  get offered(): object | undefined {
+    const twin = this.#twin;
+    if (twin === undefined || !this.#connection.open || !twin.#connection.open) return undefined;
+    return this.#unsent + twin.#unsent === 0 ? twin.#offer : undefined;
   }
 
   /** Undefined while it is open. */

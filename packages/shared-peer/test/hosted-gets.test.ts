@@ -1,0 +1,145 @@
+import { afterEach, expect, it, vi } from 'vitest';
+import { openSharedPeer, type SharedPeer } from 'coterie';
+import { SocketPort } from '../../transport-ws/src/clients/socket-port.js';
+import { hostOptions } from './hosts.js';
+
+const consistencies = ['linearizable', 'serializable', 'lease'] as const;
+const seed = Number(process.env['SIM_SEED'] ?? 1);
+
+afterEach(() => void vi.restoreAllMocks());
+
+async function openHost(): Promise<SharedPeer> {
+  const kv = await openSharedPeer({ ...(await hostOptions(1))[0]!, logger: false });
+  await kv.put('k', '0');
+  await idle();
+  return kv;
+}
+
+const turn = () => new Promise((resolve) => setImmediate(resolve));
+async function idle(): Promise<void> {
+  for (let turns = 0; turns < 5; turns++) await turn();
+}
+
+/** Returns a function that counts the gets that were sent as messages. */
+function sentGets(): () => number {
+  const post = vi.spyOn(SocketPort.prototype, 'postMessage');
+  return () => post.mock.calls.filter(([message]) => (message as { method?: string }).method === 'get').length;
+}
+
+it.each(consistencies)('a loop of %s gets sends no messages, and yields after each', async (consistency) => {
+  await using kv = await openHost();
+  const sent = sentGets();
+  for (let round = 0; round < 200; round++) {
+    let yielded = false;
+    setImmediate(() => (yielded = true));
+    expect((await kv.get('k', { consistency }))?.value).toBe('0');
+    expect(yielded).toBe(true);
+  }
+  // The client's own periodic requests may cross a few.
+  expect(sent()).toBeLessThan(20);
+});
+
+it('a failing get yields, and has the error of a message', async () => {
+  await using kv = await openHost();
+  const failure = (opts: object) => kv.get('k', { revision: 1_000, ...opts }).catch((error: Error) => error);
+  const sent = sentGets();
+  const byMessage = await failure({ timeoutMs: Infinity });
+  expect(sent()).toBe(1);
+  expect(byMessage).toMatchObject({ code: 'ERR_FUTURE_REVISION' });
+  await idle();
+  expect(await failure({})).toEqual(byMessage);
+});
+
+it('timeouts and signals end a get that waits', async () => {
+  await using kv = await openHost();
+  await expect(kv.get('k', { minRevision: 1_000, timeoutMs: 30 })).rejects.toMatchObject({ code: 'ERR_TIMEOUT' });
+  const signal = AbortSignal.timeout(30);
+  await expect(kv.get('k', { minRevision: 1_000, signal })).rejects.toMatchObject({ code: 'ERR_ABORTED' });
+});
+
+it(`no get overtakes an earlier get, write or watch (seed ${seed})`, async () => {
+  await using kv = await openHost();
+  let state = seed;
+  const below = (n: number): number => (state = (state * 48_271) % 2_147_483_647) % n;
+  const pending: Promise<unknown>[] = [];
+  const faults: string[] = [];
+  let [called, returned, puts, acknowledged] = [0, 0, 0, 0];
+  const get = async (): Promise<void> => {
+    const [number, floor] = [++called, acknowledged];
+    const value = Number((await kv.get('k'))!.value);
+    if (number !== ++returned) faults.push(`get ${number} returned as number ${returned}`);
+    if (value < floor) faults.push(`get ${number} read ${value} after put ${floor}`);
+    if (value > acknowledged && value <= putsBefore[number]!) faults.push(`get ${number} passed put ${value}`);
+  };
+  const putsBefore: number[] = [];
+  const steps = [
+    () => ((putsBefore[called + 1] = puts), get()),
+    () => Promise.all(Array.from({ length: below(400) }, () => steps[0]!())),
+    () => kv.put('k', String(++puts)).then(() => acknowledged++),
+    async () => {
+      const key = `watched/${below(1e9)}`;
+      await using watch = kv.watch(key);
+      await steps[0]!();
+      // The peer's own handle does not wait behind the connection.
+      const { revision } = await kv.peer!.put(key, '');
+      expect((await watch.next()).value).toMatchObject({ revision });
+    },
+  ] as (() => Promise<unknown>)[];
+  const sent = sentGets();
+  for (let step = 0; step < 400; step++) {
+    pending.push(steps[[0, 0, 0, 0, 0, 1, 2, 3][below(8)]!]!());
+    if (below(6) === 0) await Promise.all(pending.splice(0));
+    for (let turns = below(4); turns > 0; turns--) await turn();
+  }
+  await Promise.all(pending);
+  expect(faults.slice(0, 5)).toEqual([]);
+  expect(sent()).toBeGreaterThan(0);
+  expect(sent()).toBeLessThan(called);
+});
+
+it('a burst is paced', async () => {
+  await using kv = await openHost();
+  let returned = 0;
+  const burst = Promise.all(Array.from({ length: 5_000 }, () => kv.get('k').then(() => returned++)));
+  await turn();
+  await turn();
+  expect(returned).toBeLessThan(1_000);
+  await burst;
+});
+
+it.each(consistencies)('%s gets continue while the peer is closed and hosted again', async (consistency) => {
+  await using kv = await openHost();
+  const first = kv.peer!;
+  const waiting = kv.get('k', { consistency, minRevision: (await kv.get('k'))!.modRevision + 1 });
+  const loop = async (): Promise<void> => {
+    while (kv.peer === first || kv.peer === undefined) expect((await kv.get('k', { consistency }))?.value).toBe('0');
+  };
+  await Promise.all([loop(), loop(), first.close()]);
+  await kv.put('k', '1');
+  expect((await waiting)?.value).toBe('1');
+});
+
+it('a waiting get is repeated when its connection is lost', async () => {
+  await using kv = await openHost();
+  const offered = vi.spyOn(SocketPort.prototype, 'offered', 'get');
+  const get = vi.spyOn(await engineOf(kv, offered), 'get').mockReturnValueOnce(new Promise(() => undefined));
+  await idle();
+  const waiting = kv.get('k');
+  await vi.waitFor(() => expect(get).toHaveBeenCalledOnce());
+  (offered.mock.contexts.at(-1) as SocketPort).terminate('the test has cut it');
+  expect((await waiting)?.value).toBe('0');
+});
+
+async function engineOf(kv: SharedPeer, offered: { mock: { results: { value: unknown }[] } }) {
+  while (offered.mock.results.at(-1)?.value === undefined) await kv.get('k');
+  return offered.mock.results.at(-1)!.value as { get(): Promise<unknown> };
+}
+
+it('closing ends the gets that wait', async () => {
+  const kv = await openHost();
+  const waiting = kv.get('k', { minRevision: 1_000 }).catch((error: unknown) => error);
+  await idle();
+  await kv.close();
+  expect(await waiting).toMatchObject({ code: 'ERR_CLOSED' });
+  await expect(kv.get('k')).rejects.toMatchObject({ code: 'ERR_CLOSED' });
+});
