@@ -41,7 +41,7 @@ const exhaustive = [
   'packages/backups/test/{faults,schedule}.test.ts',
   'packages/state-machine/test/{generated,member,open}.test.ts',
   'packages/simulator/test/{ordinary-loads,slow-members}.test.ts',
-  'packages/recipes/test/cron/cron.test.ts',
+  'packages/recipes/test/{cron/cron,topics/trim}.test.ts',
   'packages/raft/test/node/{lease-reads,log-time}.test.ts',
   'packages/mvcc/test/maintenance/auto-compaction.test.ts',
   'packages/session/test/slow-leader.test.ts',

@@ -73,7 +73,9 @@ function topicAt<T>(place: TopicPlace, publisher: Publisher, random: () => numbe
     publishOp,
     async publish(data, opts) {
       const call = new Call(callOptions(opts), place.clock);
-      const { revision } = await place.kv.txn({ success: [publishOp(data)] }, opts);
+      const text = jsonText(data, 'data');
+      const options = { ttlMs: place.retention.ms, signal: opts?.signal, timeoutMs: opts?.timeoutMs };
+      const { revision } = await place.kv.put(publisher.keyFor(place, text), text, options);
       // The message is stored, so a timeout or an abort only ends this wait.
       await call.wait(publisher.keepUp(place)).catch(() => undefined);
       return { revision };

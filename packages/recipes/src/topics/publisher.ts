@@ -6,8 +6,9 @@ import { storeIsClosed } from '../kernel/errors.js';
 import { sortable } from '../kernel/numbers.js';
 import { warn } from '../kernel/report.js';
 import { TaskScope } from '../kernel/task-scope.js';
-import { listPositions, messageKeyAt, messagesOf, trimmedOf } from './positions.js';
+import { messagesOf } from './positions.js';
 import type { TopicPlace } from './topic-options.js';
+import { trim, type Retained } from './trim.js';
 
 /** A topic that has new messages since it was last trimmed. */
 interface Untrimmed {
@@ -15,13 +16,14 @@ interface Untrimmed {
   readonly timer: unknown;
   readonly scope: TaskScope;
   messages: number;
+  /** What the previous trim has left. Only a topic with a steady flow of messages keeps that in memory. */
+  retained?: Retained | undefined;
 }
 
 const messageBytesMax = 256 * 1024;
 /** A topic is trimmed this long after a message, or when it has grown by a tenth. */
 const trimDelayMs = 5_000;
 const trimMessagesMin = 16;
-const deletesPerTxn = 120;
 
 /** Builds the writes of messages, and enforces `retention.count` on the topics that it wrote to. */
 export class Publisher {
@@ -41,16 +43,26 @@ export class Publisher {
    * @throws CoterieError ERR_TOO_LARGE, ERR_CLOSED
    */
   operation(place: TopicPlace, text: string): AnyOp {
+    const { kv, retention } = place;
+    const key = this.keyFor(place, text);
+    const success = [kv.op.put(key, text, { ttlMs: retention.ms })];
+    return op.txn({ compare: [kv.cmp.version(key, '==', 0)], success });
+  }
+
+  /**
+   * Counts a message that is about to be written, and returns its key.
+   *
+   * @throws CoterieError ERR_TOO_LARGE, ERR_CLOSED
+   */
+  keyFor(place: TopicPlace, text: string): string {
     const bytes = Buffer.byteLength(text);
     if (bytes > messageBytesMax) {
       const message = `a message of the topic '${place.name}' has ${bytes} bytes; the limit is ${messageBytesMax}`;
       throw new CoterieError('ERR_TOO_LARGE', { message, outcome: 'not-applied' });
     }
-    const { kv, retention } = place;
     const key = `${messagesOf(place)}${this.#unique}-${sortable(this.#sequence++)}`;
     this.#count(place);
-    const success = [kv.op.put(key, text, { ttlMs: retention.ms })];
-    return op.txn({ compare: [kv.cmp.version(key, '==', 0)], success });
+    return key;
   }
 
   /** Resolves when the topic is not far above its limit, so that publishing cannot outrun trimming. */
@@ -95,7 +107,13 @@ export class Publisher {
     const { place, timer, scope } = topic;
     this.#untrimmed.delete(prefix);
     place.clock.clearInterval(timer);
-    const trimming = inRootContext(() => trim(place))
+    // A trim for the timer or the store's closing lists everything, and so corrects what updates have missed.
+    const isBusy = topic.messages >= stepOf(place);
+    const trimming = inRootContext(() => trim(place, isBusy ? topic.retained : undefined))
+      .then((retained) => {
+        const next = this.#untrimmed.get(prefix);
+        if (isBusy && next !== undefined) next.retained = retained;
+      })
       .catch((error: unknown) => {
         if (!storeIsClosed(error)) warn(place.logger, { topic: place.name, error: String(error) }, 'trimming failed');
       })
@@ -109,23 +127,3 @@ export class Publisher {
 }
 
 const stepOf = ({ retention }: TopicPlace): number => Math.max(trimMessagesMin, retention.count / 10);
-
-/** Deletes the oldest messages beyond `retention.count`. Several processes may do so at once. */
-async function trim(place: TopicPlace): Promise<void> {
-  const { kv, retention } = place;
-  const { count } = await kv.range({ prefix: messagesOf(place) }, { countOnly: true });
-  if (count <= retention.count) return;
-  const excess = (await listPositions(place, {})).positions.slice(0, -retention.count);
-  const key = trimmedOf(place);
-  const deletions: Promise<unknown>[] = [];
-  for (let at = 0; at < excess.length; at += deletesPerTxn) {
-    const positions = excess.slice(at, at + deletesPerTxn);
-    const last = positions.at(-1)!;
-    const record = op.txn({
-      compare: [kv.cmp.value(key, '>=', last)],
-      failure: [kv.op.put(key, last, { ttlMs: retention.ms })],
-    });
-    deletions.push(kv.txn({ success: [record, ...positions.map((each) => kv.op.delete(messageKeyAt(place, each)))] }));
-  }
-  await Promise.all(deletions);
-}
