@@ -176,7 +176,8 @@ async function enterWith(wanted: Wanted, session: Session, call: Call, ifFree: b
   const id = session.nextId();
   const keys = queues.map(({ prefix }) => prefix + id);
   const requestedAt = Math.floor(wallTime(sessions.clock));
-  const value: Ticket = { ...ticket, member: sessions.member, at: requestedAt };
+  // Not a spread: V8 creates a new hidden class whenever a literal adds to a leading one.
+  const value: Ticket = Object.assign({}, ticket, { member: sessions.member, at: requestedAt });
   const first = queues.map(({ prefix }) => kv.op.range({ prefix }, { limit: 1 }));
   const limits = onEntered === undefined ? [] : queues.map((queue) => kv.op.get(limitKey(queue)));
   const puts = keys.map((key) => kv.op.put(key, value, { lease: session.lease }));

@@ -28,7 +28,7 @@ export class Call {
    * @throws CoterieError ERR_TIMEOUT
    */
   rest(): CallOptions {
-    const leftMs = this.#untilMs - this.#clock.now();
+    const leftMs = this.#untilMs === Infinity ? Infinity : this.#untilMs - this.#clock.now();
     if (leftMs <= 0) throw timedOut(this.#timeoutMs!);
     // Rounded, because the store's errors quote it.
     return { signal: this.signal, timeoutMs: Math.ceil(leftMs) };

@@ -183,12 +183,13 @@ export class Holding implements Hold, SessionDependent {
       return false;
     }
     this.#end('it was released');
-    const removals = this.#removals();
+    const { keys } = this.entries;
     try {
-      const { results } = await this.#kv.txn({ success: removals }, opts);
+      if (keys.length === 1) return (await this.#kv.delete(keys[0]!, opts)).deleted > 0;
+      const { results } = await this.#kv.txn({ success: this.#removals() }, opts);
       return results.every(({ deleted }) => deleted > 0);
     } catch (error) {
-      this.session.remove(...removals);
+      this.session.remove(...this.#removals());
       if (storeIsClosed(error)) return false;
       throw error;
     }

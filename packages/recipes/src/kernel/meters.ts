@@ -8,7 +8,8 @@ export function meterOf(kv: AnyKv): RecipeMeter {
 
 /** The meter for a key or prefix of a queue. Queues that are not locks or elections, such as barriers, have none. */
 export function lockMeterOf(kv: AnyKv, key: string): LockMeter | undefined {
-  const kind = key.split('/', 2)[1]!;
+  const from = key.indexOf('/') + 1;
+  const kind = key.slice(from, key.indexOf('/', from));
   const meters: Readonly<Record<string, LockMeter | undefined>> = meterOf(kv).locks;
   return meters[kind === 'singleton' ? 'election' : kind];
 }

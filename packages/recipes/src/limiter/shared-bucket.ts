@@ -70,7 +70,7 @@ export class SharedBucket extends Bucket {
   /** Reads the local replica. A stale result is harmless, because `commit` compares revisions. */
   async read(call: Call, consistency: 'serializable' | 'linearizable' = 'serializable'): Promise<void> {
     const sentMs = this.#settings.clock.now();
-    const entry = await this.#kv.get(this.#key, { ...call.rest(), consistency });
+    const entry = await this.#kv.get(this.#key, { consistency, ...call.rest() });
     if (entry === undefined || entry.modRevision > this.#modRevision) this.#observe(entry);
     else this.seenAtMs = this.#settings.clock.now();
     this.readMs = this.seenAtMs - sentMs;
@@ -106,9 +106,11 @@ export class SharedBucket extends Bucket {
   async commit(permits: number, call: Call): Promise<number | undefined> {
     const { clock, prefix, burst, permitsPerMs } = this.#settings;
     const { op, cmp } = this.#kv;
-    const notes = this.#kv.withEncoding<number>({ value: 'json' }).op;
+    // A note is JSON too.
+    const notes = (this.#kv as unknown as Kv<string, number>).op;
     const noteKey = `${prefix}waiting/${this.#id}`;
-    const note = notes.put(noteKey, Math.min(yieldMsMax, Math.ceil(3 * this.#roundTripMs) + 1), { ttlMs: lingerMs });
+    const yieldMs = Math.min(yieldMsMax, Math.ceil(3 * this.#roundTripMs) + 1);
+    const note = this.#losses > 0 ? [notes.put(noteKey, yieldMs, { ttlMs: lingerMs })] : [];
     const record = { taken: this.#taken + permits, level: this.level - permits };
     const ttlMs = Math.ceil((burst - record.level) / permitsPerMs) + lingerMs;
     const sentMs = clock.now();
@@ -116,7 +118,7 @@ export class SharedBucket extends Bucket {
       {
         compare: [cmp.modRevision(this.#key, '==', this.#modRevision)],
         success: [op.put(this.#key, record, { ttlMs }), notes.delete(noteKey, { prev: true })],
-        failure: this.#losses > 0 ? [op.get(this.#key), note] : [op.get(this.#key)],
+        failure: [op.get(this.#key), ...note],
       },
       call.rest(),
     );
