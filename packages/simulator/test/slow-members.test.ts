@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { CapacitiesWorld } from '../src/capacities/capacities-world.js';
 import type { Capacity } from '../src/capacities/draw-capacities.js';
+import { runCapacities } from '../src/capacities/run-capacities.js';
 import { runUntil } from '../src/run-until.js';
 
 const healthy = { linkRate: 2_500, roundTripMs: 10, diskRate: 100_000, syncMs: 1 };
@@ -131,3 +132,20 @@ it('does not resend bulk writes on a link that stays slow', () =>
     expect(await second.burst(2)).toBeGreaterThan(3_500);
     expect(world.traffic.again).toBeLessThan(value.length);
   }));
+
+// Seed 270101163. The followers seem too slow at first, because a backup shares the leader's link.
+it('keeps within the window of the quorum if it has left all members behind', async () => {
+  const thin = { linkRate: 1_360, roundTripMs: 2, diskRate: 15_900, syncMs: 2 };
+  const { problems } = await runCapacities(270_101_163, {
+    ...{ kind: 'burst with lagBytes', members: [thin, thin, thin], clients: [thin, thin, thin] },
+    ...{
+      writers: [0, 1, 2, 3, 4, 5],
+      valueBytes: 250_000,
+      values: 12,
+      memoryBytes: 2 ** 26,
+      join: false,
+      backup: true,
+    },
+  });
+  expect(problems).toEqual([]);
+});

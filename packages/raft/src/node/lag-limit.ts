@@ -37,6 +37,7 @@ interface OpenEntry extends Flight {
 export class LagLimit implements LogWindow {
   readonly #core: RaftCore;
   readonly #tickMs: number;
+  readonly #firstBytes: number;
   /** In the order of the log. Their own sizes add up to `#openBytes`. */
   readonly #open: OpenEntry[] = [];
   #openBytes = 0;
@@ -44,17 +45,19 @@ export class LagLimit implements LogWindow {
   #shortestMs = Infinity;
   #nowMs = 0;
 
-  constructor(core: RaftCore, tickMs: number) {
+  /** @param lagBytes widens the first window */
+  constructor(core: RaftCore, tickMs: number, lagBytes = 0) {
     this.#core = core;
+    this.#firstBytes = Math.max(bytesMin, lagBytes);
     this.#tickMs = tickMs;
   }
 
   get entryBytes(): number {
-    return (bytesMin + this.#measuredBytes) / entriesPerWindow;
+    return (this.#firstBytes + this.#measuredBytes) / entriesPerWindow;
   }
 
   delays(): boolean {
-    return this.#openBytes >= bytesMin + this.#measuredBytes;
+    return this.#openBytes >= this.#firstBytes + this.#measuredBytes;
   }
 
   wrote(ownBytes: number): void {

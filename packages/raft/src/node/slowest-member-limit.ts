@@ -1,6 +1,6 @@
 import type { RaftCore } from '../core/core.js';
 import type { Index, NodeId } from '../core/messages.js';
-import { entriesPerWindow, type LogWindow } from './lag-limit.js';
+import { entriesPerWindow, LagLimit, type LogWindow } from './lag-limit.js';
 import type { NodeParts } from './node-parts.js';
 import { electionTicks } from './options.js';
 
@@ -44,7 +44,7 @@ interface Member {
 }
 
 /**
- * Replaces `LagLimit` if `lagBytes` is set. It keeps a leader's log within `lagBytes` plus `lagMs` of its slowest
+ * Adds to `LagLimit` if `lagBytes` is set. It keeps a leader's log within `lagBytes` plus `lagMs` of its slowest
  * healthy member, which may be the leader's own disk.
  *
  * A member's calls return only when its own replica has applied them. If a faster majority ran ahead, the application
@@ -52,16 +52,17 @@ interface Member {
  * window, which thus doubles per round trip.
  *
  * A minority must still not be able to stop the cluster. A member that is silent, stalled or too slow is left behind
- * until it has caught up.
+ * until it has caught up. That can happen to all members, so the quorum's window still applies.
  */
 export class SlowestMemberLimit implements LogWindow {
-  entryBytes = Infinity;
+  readonly #quorum: LagLimit;
   readonly #core: RaftCore;
   readonly #parts: Parts;
   readonly #queue: Queue;
   readonly #lagBytes: number;
   #members = new Map<NodeId, Member>();
   #roomBytes = 0;
+  #entryBytes = Infinity;
   #tick = 0;
 
   constructor(core: RaftCore, parts: Parts, queue: Queue, lagBytes: number) {
@@ -69,26 +70,33 @@ export class SlowestMemberLimit implements LogWindow {
     this.#parts = parts;
     this.#queue = queue;
     this.#lagBytes = lagBytes;
+    this.#quorum = new LagLimit(core, parts.options.heartbeatMs, lagBytes);
+  }
+
+  get entryBytes(): number {
+    return Math.min(this.#entryBytes, this.#quorum.entryBytes);
   }
 
   delays(): boolean {
     if (this.#roomBytes <= 0) this.#measure();
-    return this.#roomBytes <= 0;
+    return this.#roomBytes <= 0 || this.#quorum.delays();
   }
 
   wrote(bytes: number): void {
     this.#roomBytes -= bytes;
+    this.#quorum.wrote(bytes);
   }
 
   heard(id: NodeId, call: boolean): boolean {
     const member = this.#members.get(id);
     if (member !== undefined) member.heardTick = this.#tick;
     if (member !== undefined && call) member.usedMs = this.#parts.clock.now();
-    return this.#roomBytes <= 0;
+    return this.#quorum.heard() || this.#roomBytes <= 0;
   }
 
   tick(): void {
     this.#tick++;
+    this.#quorum.tick();
     this.heard(this.#core.id, false);
     this.#measure();
     for (const [peer, member] of this.#members) {
@@ -108,7 +116,7 @@ export class SlowestMemberLimit implements LogWindow {
     const known = this.#members;
     const nowMs = this.#parts.clock.now();
     this.#members = new Map();
-    this.#roomBytes = this.entryBytes = Infinity;
+    this.#roomBytes = this.#entryBytes = Infinity;
     this.#core.visitProgress((id, state, match) => {
       if (state !== 'replicate') return;
       const times = { spanMs: lagMs, advancedMs: nowMs, idleMs: nowMs, slowedMs: 0, usedMs: nowMs };
@@ -132,7 +140,7 @@ export class SlowestMemberLimit implements LogWindow {
     member.slows = member.awaited && backlog >= window && core.bytesBetween(match, core.commit) > backlog / 2;
     if (!member.awaited) return;
     this.#roomBytes = Math.min(this.#roomBytes, window - backlog);
-    this.entryBytes = Math.min(this.entryBytes, window / entriesPerWindow);
+    this.#entryBytes = Math.min(this.#entryBytes, window / entriesPerWindow);
   }
 
   /** @param excessBytes its backlog beyond its window */
