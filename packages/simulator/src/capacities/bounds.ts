@@ -45,13 +45,15 @@ export function bulkMsMax(drawn: Capacities, leader: number, copied: { join: num
   const all = each * writers.length;
   const results = values * resultBytes * writers.filter((at) => at >= members.length).length;
   const joined = (at: number): number => (at === members.length - 1 ? copied.join : 0);
+  // The leader writes the snapshot to a file too.
+  const exported = (at: number): number => (at === leader ? copied.join : 0);
   const tripMs = worst(machines, 'roundTripMs');
   const leastMs = Math.max(
     (all * (members.length - 1) + results + copied.join + copied.backup) / members[leader]!.linkRate,
     ...members.map(({ linkRate }, at) => (all + joined(at)) / linkRate),
     ...members.map(
       ({ diskRate, syncMs }, at) =>
-        (diskCopies * all + 2 * joined(at)) / diskRate + ((all + joined(at)) / windows.sync) * syncMs,
+        (diskCopies * all + 2 * joined(at) + exported(at)) / diskRate + ((all + joined(at)) / windows.sync) * syncMs,
     ),
     ...writers.map((at) => Math.max(each, at < members.length ? 0 : values * resultBytes) / machines[at]!.linkRate),
     copied.backup / clients[0]!.linkRate,
