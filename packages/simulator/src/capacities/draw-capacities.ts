@@ -75,6 +75,7 @@ export const MiB: number = 2 ** 20;
 export const putBytes = 48;
 /** A disk writes each byte to the log, the history and LevelDB, and fills the log with zeros first. */
 export const diskCopies = 4;
+const diskRateMin = 5_000;
 /** What a session may always have in flight. */
 const windowBytes = 256 * 1024;
 
@@ -112,8 +113,20 @@ export function drawCapacities(seed: number): Capacities {
   const random = new SeededRandom(Math.imul(seed, 0x9e3779b1) ^ 0xca9a);
   for (;;) {
     const drawn = draw(random);
-    if (roundBytes(drawn) <= roundBytesMax(drawn) && drawn.valueBytes * msPerByte(drawn) <= 500) return drawn;
+    if (reachesMinimum(drawn) && (!drawn.join || reachesMinimum(whileExporting(drawn)))) return drawn;
   }
+}
+
+function reachesMinimum(drawn: Capacities): boolean {
+  const disksSuffice = drawn.members.every(({ diskRate }) => diskRate >= diskRateMin);
+  return disksSuffice && roundBytes(drawn) <= roundBytesMax(drawn) && drawn.valueBytes * msPerByte(drawn) <= 500;
+}
+
+/** A leader writes a snapshot to its disk at full speed, so any member that may lead needs three times the minimum. */
+function whileExporting(drawn: Capacities): Capacities {
+  const joiner = drawn.members.length - 1;
+  const members = drawn.members.map((each, at) => (at === joiner ? each : { ...each, diskRate: each.diskRate / 3 }));
+  return { ...drawn, members };
 }
 
 function draw(random: SeededRandom): Capacities {
@@ -140,7 +153,7 @@ function drawMachine(random: SeededRandom): Capacity {
   return {
     linkRate: from(625, 1_250_000),
     roundTripMs: from(150, 0.2),
-    diskRate: from(5_000, 2_000_000),
+    diskRate: from(diskRateMin, 2_000_000),
     syncMs: from(50, 0.1),
   };
 }
