@@ -56,7 +56,7 @@ export class HostedGets {
 
   #deadlinesOf(link: MemberLink): Deadlines {
     if (this.#used?.link === link) return this.#used.deadlines;
-    const deadlines = new Deadlines(this.#ports.clock);
+    const deadlines = new Deadlines(this.#ports.clock, true);
     const message = 'the engine closed before it answered';
     void link.closed.then(() => deadlines.close(new CoterieError('ERR_CLOSED', { message })));
     this.#used = { link, deadlines };

@@ -84,7 +84,7 @@ export class RemoteEngine implements KvEngine {
     const { clock, scheduler, random } = ports;
     this.#ports = ports;
     this.#requestTimeoutMs = options.requestTimeoutMs;
-    this.#deadlines = new Deadlines(clock);
+    this.#deadlines = new Deadlines(clock, true);
     this.pool = new MemberPool(ports, options, this.#deadlines);
     this.#reads = new RemoteReads(this.pool, ports, this.#deadlines, options.requestTimeoutMs, (at) => this.#shown(at));
     this.#hosted = new HostedGets(ports);

@@ -28,8 +28,7 @@ class Waiting<T = never> {
 
 /**
  * Enforces the timeouts and abort signals of waiting calls. A timer per call would cost more than most calls, so one
- * timer serves all of them. It stops at the first sweep that finds no call, so that a loop of calls does
- * not create one each time.
+ * timer serves all of them.
  */
 export class Deadlines {
   readonly #clock: Clock;
@@ -37,12 +36,18 @@ export class Deadlines {
   #first: Waiting | undefined;
   #last: Waiting | undefined;
   #timer: unknown;
+  #keepsTimer: boolean;
   /** No deadline is earlier than this. */
   #earliestMs = Infinity;
   #lastAbort: { readonly what: string; readonly error: CoterieError } | undefined;
 
-  constructor(clock: Clock) {
+  /**
+   * @param keepsTimer the timer runs until a sweep finds no call, so that a loop of calls does not create one each. The
+   *   owner must then call `close`. By default, it runs only while a call waits
+   */
+  constructor(clock: Clock, keepsTimer = false) {
     this.#clock = clock;
+    this.#keepsTimer = keepsTimer;
   }
 
   /**
@@ -117,6 +122,7 @@ export class Deadlines {
 
   /** Rejects every waiting call that has a timeout. */
   close(error: CoterieError): void {
+    this.#keepsTimer = false;
     for (const waiting of this.#all()) this.#end(waiting, error);
     this.#stopIfIdle();
   }
@@ -164,6 +170,7 @@ export class Deadlines {
     if (next === undefined) this.#last = previous;
     else next.previous = previous;
     waiting.previous = waiting.next = undefined;
+    if (!this.#keepsTimer) this.#stopIfIdle();
   }
 
   #stopIfIdle(): void {

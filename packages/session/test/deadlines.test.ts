@@ -19,11 +19,12 @@ it('creates one error for calls of one kind that are aborted for the same reason
 it('keeps one timer for a loop of calls, until a sweep finds none or it closes', async () => {
   const timers = new Set<() => void>();
   let created = 0;
-  const deadlines = new Deadlines({
+  const clock = {
     now: () => 0,
-    setInterval: (fn) => (created++, timers.add(fn), fn),
-    clearInterval: (fn) => void timers.delete(fn as () => void),
-  });
+    setInterval: (fn: () => void) => (created++, timers.add(fn), fn),
+    clearInterval: (fn: unknown) => void timers.delete(fn as () => void),
+  };
+  const deadlines = new Deadlines(clock, true);
   const call = () => deadlines.race('a get', {}, 1_000, () => Promise.resolve());
   for (let calls = 0; calls < 3; calls++) await call();
   expect([created, timers.size]).toEqual([1, 1]);
@@ -32,4 +33,6 @@ it('keeps one timer for a loop of calls, until a sweep finds none or it closes',
   await call();
   deadlines.close(new CoterieError('ERR_CLOSED', { message: 'closed' }));
   expect([created, timers.size]).toEqual([2, 0]);
+  await call();
+  expect(timers.size).toBe(0);
 });

@@ -60,7 +60,7 @@ export class PeerEngine implements Engine {
   readonly #membership: MembershipCalls;
 
   constructor(parts: PeerParts) {
-    const deadlines = new Deadlines(parts.ports.clock);
+    const deadlines = new Deadlines(parts.ports.clock, true);
     const lifecycle = new PeerLifecycle(parts, deadlines);
     this.calls = parts.meter?.calls;
     this.#parts = parts;
