@@ -33,6 +33,7 @@ type options struct {
 	Workload                            string
 	Clients, Keys, ValueBytes, Watchers int
 	PerSecond                           float64
+	InTurns                             bool
 	Later                               struct{ Overwrites int }
 }
 
@@ -105,8 +106,19 @@ func resetReadBuffer(ctx context.Context, client *clientv3.Client) error {
 	return err
 }
 
-// startLoad runs closed loops, or one open loop, until stop is called.
-func startLoad(client *clientv3.Client, o options, s *stats) (stop func(), err error) {
+// load is a prepared workload with its clients: closed loops, or one open loop.
+type load struct {
+	options
+	operate  operation
+	values   []string
+	stats    *stats
+	cancel   context.CancelFunc
+	stopping atomic.Bool
+	running  sync.WaitGroup
+}
+
+// startLoad prepares a workload. Unless it runs in turns, its clients start now and run until stop is called.
+func startLoad(client *clientv3.Client, o options, s *stats) (*load, error) {
 	// One context for all calls: a deadline per call would cost a timer and a header.
 	ctx, cancel := context.WithCancel(context.Background())
 	operate, err := prepare(ctx, client, o)
@@ -117,51 +129,61 @@ func startLoad(client *clientv3.Client, o options, s *stats) (stop func(), err e
 		cancel()
 		return nil, err
 	}
-	values := randomValues(o.ValueBytes)
-	var stopping atomic.Bool
-	var running sync.WaitGroup
-	spawn := func(f func()) {
-		running.Add(1)
-		go func() { defer running.Done(); f() }()
+	l := &load{options: o, operate: operate, values: randomValues(o.ValueBytes), stats: s, cancel: cancel}
+	if !o.InTurns {
+		l.start(o.Clients, func() bool { return !l.stopping.Load() })
 	}
-	one := func(due time.Time) {
-		err := operate(keyName(rand.Intn(o.Keys)), values[rand.Intn(len(values))])
-		s.record(due, err)
-		if err != nil {
-			time.Sleep(errorPause)
-		}
+	return l, nil
+}
+
+// start starts the clients. Each asks admit before a call, and ends when it is refused.
+func (l *load) start(clients int, admit func() bool) {
+	if l.PerSecond > 0 {
+		l.spawn(func() { l.openLoop(admit) })
+		return
 	}
-	closedLoop := func() {
-		for !stopping.Load() {
-			one(time.Now())
-		}
-	}
-	openLoop := func() {
-		inFlight := make(chan struct{}, o.Clients)
-		interval := time.Duration(float64(time.Second) / o.PerSecond)
-		for next := time.Now(); !stopping.Load(); time.Sleep(tick) {
-			for now := time.Now(); !next.After(now); next = next.Add(interval) {
-				due := next
-				select {
-				case inFlight <- struct{}{}:
-					spawn(func() { one(due); <-inFlight })
-				default:
-					s.record(due, errDropped)
-				}
+	for i := 0; i < clients; i++ {
+		l.spawn(func() {
+			for admit() {
+				l.call(time.Now())
 			}
+		})
+	}
+}
+
+func (l *load) stop() {
+	l.stopping.Store(true)
+	defer time.AfterFunc(timeout, l.cancel).Stop()
+	l.running.Wait()
+	l.cancel()
+}
+
+func (l *load) spawn(f func()) {
+	l.running.Add(1)
+	go func() { defer l.running.Done(); f() }()
+}
+
+func (l *load) call(due time.Time) {
+	err := l.operate(keyName(rand.Intn(l.Keys)), l.values[rand.Intn(len(l.values))])
+	l.stats.record(due, err)
+	if err != nil {
+		time.Sleep(errorPause)
+	}
+}
+
+func (l *load) openLoop(admit func() bool) {
+	inFlight := make(chan struct{}, l.Clients)
+	interval := time.Duration(float64(time.Second) / l.PerSecond)
+	for next := time.Now(); admit(); next = next.Add(interval) {
+		due := next
+		for time.Now().Before(due) {
+			time.Sleep(tick)
+		}
+		select {
+		case inFlight <- struct{}{}:
+			l.spawn(func() { l.call(due); <-inFlight })
+		default:
+			l.stats.record(due, errDropped)
 		}
 	}
-	if o.PerSecond > 0 {
-		spawn(openLoop)
-	} else {
-		for i := 0; i < o.Clients; i++ {
-			spawn(closedLoop)
-		}
-	}
-	return func() {
-		stopping.Store(true)
-		defer time.AfterFunc(timeout, cancel).Stop()
-		running.Wait()
-		cancel()
-	}, nil
 }

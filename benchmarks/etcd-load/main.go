@@ -18,15 +18,16 @@ import (
 )
 
 type request struct {
-	Type string
-	Load options
-	Fill options
+	Type  string
+	Load  options
+	Fill  options
+	Limit turnLimit
 }
 
 type worker struct {
 	client *clientv3.Client
 	stats  *stats
-	stop   func()
+	load   *load
 }
 
 func (w *worker) handle(r request) (result interface{}, err error) {
@@ -34,11 +35,15 @@ func (w *worker) handle(r request) (result interface{}, err error) {
 	case "fill":
 		err = fill(w.client, r.Fill)
 	case "load":
-		w.stop, err = startLoad(w.client, r.Load, w.stats)
+		w.load, err = startLoad(w.client, r.Load, w.stats)
+	case "run":
+		result = w.load.runTurn(r.Limit)
+	case "stalls":
+		// There is no event loop to sample.
 	case "unload", "close":
-		if w.stop != nil {
-			w.stop()
-			w.stop = nil
+		if w.load != nil {
+			w.load.stop()
+			w.load = nil
 			result = w.stats.mark()["errors"]
 		}
 	case "progress":

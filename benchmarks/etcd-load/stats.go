@@ -32,11 +32,15 @@ func (s *stats) record(due time.Time, err error) {
 	}
 }
 
-// progress returns a Progress of src/load/worker-messages.ts.
-func (s *stats) progress() object {
+func (s *stats) succeeded() int {
 	s.Lock()
 	defer s.Unlock()
-	return object{"puts": len(s.micros), "checkpoints": 0, "cpuMicros": 0}
+	return len(s.micros)
+}
+
+// progress returns a Progress of src/load/worker-messages.ts.
+func (s *stats) progress() object {
+	return object{"puts": s.succeeded(), "checkpoints": 0, "cpuMicros": 0}
 }
 
 // mark returns the client's part of a Mark of src/load/worker-messages.ts, and starts the next interval.

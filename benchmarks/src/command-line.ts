@@ -32,16 +32,21 @@ const repeatMax = 100;
 const jobsMax = 100_000;
 /** A week. */
 const minutesMax = 7 * 24 * 60;
+/** A round of `cluster` or `network` already repeats each row until it is stable. */
+const repeatDefaults: Readonly<Record<string, number>> = { overview: 1, cluster: 2, network: 2 };
 const repeatDefault = { quick: 1, full: 3 };
 const secondsMin = 0.1;
 const secondsMax = 600;
 /** Longer delays approach the election timeout. */
 const delayMsMax = 200;
 const clusterSuites = ['overview', 'cluster', 'network'];
+const recipeSuites = ['cache', 'limiter', 'topic', 'adapters'];
+const suitesInTurns = [...clusterSuites, ...recipeSuites, 'compare'];
+const suitesAgainst = [...suitesInTurns, 'queue'];
 /** The suites that accept each of these options. */
 const suitesOf = {
   urls: ['overview', 'cluster'],
-  seconds: [...clusterSuites, 'compare'],
+  seconds: suitesInTurns,
   'rtt-ms': clusterSuites,
   'sync-ms': clusterSuites,
 };
@@ -82,13 +87,15 @@ export function readCommandLine(args: readonly string[]): CommandLine {
   const [named = 'overview', ...others] = positionals;
   if (others.length > 0) throw new Error('name one suite, or several with commas between');
   const suites = [...new Set(named.split(','))];
-  if (against !== undefined && !suites.includes('compare')) throw new Error('--against is for the suite compare only');
+  if (against !== undefined && !suites.some((suite) => suitesAgainst.includes(suite))) {
+    throw new Error(`--against applies only to the suites ${new Intl.ListFormat('en').format(suitesAgainst)}`);
+  }
   for (const option of ['urls', 'seconds', 'rtt-ms', 'sync-ms'] as const) {
     if (values[option] !== undefined && !suites.every((suite) => suitesOf[option].includes(suite))) {
       throw new Error(`--${option} applies only to the suites ${new Intl.ListFormat('en').format(suitesOf[option])}`);
     }
   }
-  const repeat = Number(values.repeat ?? (quick || named === 'overview' ? repeatDefault.quick : repeatDefault.full));
+  const repeat = Number(values.repeat ?? (quick ? repeatDefault.quick : (repeatDefaults[named] ?? repeatDefault.full)));
   if (!Number.isInteger(repeat) || repeat < 1 || repeat > repeatMax) {
     throw new Error(`--repeat is a whole number from 1 to ${repeatMax}`);
   }
@@ -105,6 +112,7 @@ export function readCommandLine(args: readonly string[]): CommandLine {
   }
   const [systems, target] = [list(values.systems), targetOf(values)];
   if (target !== undefined && systems !== undefined) throw new Error('--systems cannot be combined with --urls');
+  if (target !== undefined && against !== undefined) throw new Error('--against cannot be combined with --urls');
   const load = { clients, minutes, jobs, seconds, delays: delaysOf(values) };
   return { suites, quick, repeat, systems, cases, ...load, against, target, json, html, data };
 }

@@ -1,7 +1,8 @@
+import type { Verdict } from './method/stability.js';
 import { table } from './table.js';
 
 /** One measured case of one system, as `--json` writes it. Figures that a system cannot tell are left out. */
-export interface Row {
+export interface Row extends Partial<Verdict> {
   readonly case: string;
   readonly system: string;
   readonly clients: number;
@@ -36,7 +37,7 @@ export interface Row {
   readonly checkpoints?: number;
   /** How much more the leader's log has still to write at the end than at the start. */
   readonly backlogBytes?: number;
-  /** The longest time for which the leader's event loop was not free. */
+  /** The longest time for which the leader's event loop was not free, in the rows that sample it. */
   readonly loopStallMs?: number;
   /** The largest of all members. */
   readonly rssMiB?: number;

@@ -20,9 +20,9 @@ export interface SuiteOptions {
   readonly minutes: number | undefined;
   /** The jobs per row of `queue`; undefined: each row's own number. */
   readonly jobs?: number | undefined;
-  /** Another checkout, built, to compare this one with. */
+  /** A stored release or a built checkout to compare this build with. */
   readonly against?: string | undefined;
-  /** The measured time per row, for `overview`, `cluster` and `compare`. */
+  /** A fixed measured time per row, for the suites that alternate in turns. */
   readonly seconds?: number | undefined;
   /** For `overview`, `cluster` and `network`; each replaces the suite's default. */
   readonly delays?: Partial<Delays> | undefined;

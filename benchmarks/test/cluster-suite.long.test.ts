@@ -1,4 +1,4 @@
-import { spawn, type ChildProcess } from 'node:child_process';
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
@@ -44,7 +44,7 @@ afterAll(async () => {
 /** Runs the benchmark in its own process group. Once `when` is true, calls `act`. */
 async function bench(
   args: readonly string[],
-  during?: { when(): Promise<boolean>; act(child: ChildProcess): unknown },
+  during?: { when(child: ChildProcess): Promise<boolean>; act(child: ChildProcess): unknown },
 ) {
   const data = fs.mkdtempSync(path.join(folder, 'data-'));
   const json = `${data}.json`;
@@ -57,7 +57,7 @@ async function bench(
   let output = '';
   for (const stream of [child.stdout, child.stderr]) stream.on('data', (chunk: Buffer) => (output += chunk.toString()));
   if (during !== undefined) {
-    while (child.exitCode === null && !(await during.when())) await sleep(20);
+    while (child.exitCode === null && !(await during.when(child))) await sleep(20);
     await during.act(child);
   }
   const [code] = (await closed) as [number];
@@ -149,6 +149,29 @@ it.skipIf(lacks({ Redis: canRun('redis-server') }))(
   },
 );
 
+it('measures the cold calls of a stored release beside this build', { timeout }, async () => {
+  const args = ['cluster', '--against', '0.6.0', '--cases', 'cold-put', '--systems', 'coterie'];
+  const { code, output, rows, errors } = await bench(args);
+  expect([code, errors], output).toEqual([0, []]);
+  expect(rows).toMatchObject([{ system: 'coterie', ratios: [{ against: 'other' }] }, { system: 'other' }]);
+  expect(rows.map((row) => row.loopStallMs)).toEqual([undefined, undefined]);
+  expect(output).toContain('Against the other build');
+});
+
+it.skipIf(lacks('signals'))('resumes the suspended systems when it is interrupted', { timeout }, async () => {
+  const suspended = (group: number): string[] =>
+    execFileSync('ps', ['-A', '-o', 'pgid=,stat='], { encoding: 'utf8' })
+      .split('\n')
+      .filter((line) => new RegExp(`^ *${group} +T`).test(line));
+  let group = 0;
+  const { code, output } = await bench(['compare', '--cases', 'members', '--seconds', '0.9'], {
+    when: (child) => Promise.resolve(suspended((group = child.pid!)).length > 0),
+    act: () => process.kill(-group, 'SIGINT'),
+  });
+  expect([code, suspended(group)]).toEqual([1, []]);
+  expect(output).toContain('interrupted by SIGINT');
+});
+
 it('compares two builds in a case of the cluster suite', { timeout }, async () => {
   const against = fileURLToPath(new URL('../..', import.meta.url));
   const args = ['compare', '--against', against, '--cases', 'values', '--clients', '2', '--systems', 'coterie-remote'];
@@ -156,5 +179,5 @@ it('compares two builds in a case of the cluster suite', { timeout }, async () =
   expect([code, errors], output).toEqual([0, []]);
   const expected = [16, 4 << 10, 256 << 10].flatMap((bytes) => [`coterie-remote ${bytes}`, `other-remote ${bytes}`]);
   expect(rows.map(({ system, valueBytes }) => `${system} ${valueBytes}`)).toEqual(expected);
-  expect(output).toMatch(/^4 KiB, 2 clients +coterie-remote +\S+ \(/m);
+  expect(output).toMatch(/^4 KiB, 2 clients +coterie-remote +\S+ unresolved +\S+ \(/m);
 });

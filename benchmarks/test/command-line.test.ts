@@ -48,6 +48,8 @@ describe('the command line of the benchmarks', () => {
     ['commit --rtt-ms 2', 'only to the suites overview, cluster, and network'],
     ['network --sync-ms slow', 'a number from 0 to 200'],
     ['--urls ws://a:1 --cluster c --rtt-ms 2', 'cannot be combined'],
+    ['--urls ws://a:1 --cluster c --against 0.6.0', 'cannot be combined'],
+    ['commit --against 0.6.0', '--against applies only to'],
     ['--prefix app/', 'need --urls'],
     ['commit --jobs 5', 'only to the suite queue'],
     ['queue --jobs 0', 'whole number from 1'],

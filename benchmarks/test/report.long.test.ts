@@ -42,7 +42,15 @@ const rows = Object.entries(rates).flatMap(([system, opsPerSec]) =>
       ...(perSecond === undefined ? {} : { offeredPerSec: perSecond }),
     })),
 );
-const run: Run = { suite: 'cluster', at: '2026-01-02', quick: false, machine: describeMachine(), etcd: '3.4', rows };
+const run: Run = {
+  suite: 'cluster',
+  at: '2026-01-02',
+  quick: false,
+  machine: describeMachine(),
+  etcd: '3.4',
+  method: 'turns',
+  rows,
+};
 const pages = ['README.md', 'docs/performance.md'];
 
 let root: string;
@@ -86,10 +94,34 @@ describe('the benchmark report', () => {
     expect(pages.map(read)).toEqual(first);
   });
 
+  it('marks unresolved ratios in both pages, and shows the cold rows', async () => {
+    const ratios = [{ against: 'etcd-go', value: 3, marginPercent: 24.2, unresolved: true }] as const;
+    const marked = (row: Row): boolean => row.system === 'coterie' && labelOf(row) === 'Put, 64 clients';
+    store({ rows: rows.map((row) => (marked(row) ? { ...row, ratios, unresolved: true } : row)) });
+    await publish(root);
+    expect(read('README.md')).toMatch(/Put, 64 clients +\| +30,000 \(3\.0×, unresolved\) \| +15,000 \(1\.5×\)/);
+    expect(read('README.md')).toMatch(/Cold put, 1 client +\| +30,000/);
+    expect(read('docs/performance.md')).toContain('in-process 3.0× ±25% unresolved<br>connect() 1.5× |');
+    for (const page of pages) expect(read(page)).toContain('A figure is unresolved if');
+    for (const page of pages) expect(read(page)).not.toContain('These figures predate');
+  });
+
+  it('says that a run predates the method, and requires cold rows only of later runs', async () => {
+    const warm = rows.filter((row) => !row.case.startsWith('cold-'));
+    store({ rows: warm });
+    await expect(publish(root)).rejects.toThrow('lacks "Cold put, 1 client"');
+    const { method: _, ...earlier } = { ...run, rows: warm };
+    fs.writeFileSync(path.join(root, 'benchmarks/results/cluster.json'), JSON.stringify(earlier));
+    await publish(root);
+    for (const page of pages) expect(read(page)).toContain('These figures predate');
+  });
+
   it('publishes nothing from a missing, quick or partial run, or if a page lacks a block', async () => {
     await expect(publish(root)).rejects.toThrow('does not exist');
     store({ quick: true });
     await expect(publish(root)).rejects.toThrow('quick run');
+    store({ against: '0.6.0' });
+    await expect(publish(root)).rejects.toThrow('another build');
     store({ rows: rows.filter(({ system }) => system !== 'etcd-go') });
     await expect(publish(root)).rejects.toThrow('of etcd-go');
     store({});

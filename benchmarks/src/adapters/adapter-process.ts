@@ -11,6 +11,7 @@ import { RedisStore, type RedisReply } from 'rate-limit-redis';
 import { Server } from 'socket.io';
 import { io as connect, type Socket } from 'socket.io-client';
 import { obeyOrders, openKv, type ProcessOptions, type StoreOptions } from '../groups/deployed-process.js';
+import { runTurn, type Admit, type Drive, type TurnLimit, type TurnResult } from '../method/turn-limit.js';
 
 /** A broadcast, or a counted request for one of `keys` keys, in `width` closed loops. */
 export interface Load {
@@ -22,12 +23,10 @@ export interface Load {
 export type Order =
   | { readonly type: 'listen' | 'close' }
   | { readonly type: 'connect'; readonly port: number }
-  | ({ readonly type: 'run'; readonly ms: number } & Load);
+  | ({ readonly type: 'run'; readonly limit: TurnLimit } & Load);
 
 /** The result of `run`. It has latencies only at a width of 1. */
-export interface Sample {
-  readonly count: number;
-  readonly ms: number;
+export interface Sample extends TurnResult {
   readonly latenciesMs: number[];
 }
 
@@ -68,17 +67,20 @@ function broadcast(n: number): Promise<void> {
   return new Promise((resolve) => inFlight.set(n, resolve));
 }
 
-async function run({ width, keys }: Load, ms: number): Promise<Sample> {
-  const [first, beganMs] = [serial, performance.now()];
+async function run({ width, keys }: Load, limit: TurnLimit): Promise<Sample> {
   const latenciesMs: number[] = [];
-  const loop = async (): Promise<void> => {
-    for (let sentMs; (sentMs = performance.now()) < beganMs + ms;) {
+  let finished = 0;
+  const loop = async (admit: Admit): Promise<void> => {
+    while (admit()) {
+      const sentMs = performance.now();
       await (keys === undefined ? broadcast(serial++) : store.increment(`client-${serial++ % keys}`));
+      finished++;
       if (width === 1) latenciesMs.push(performance.now() - sentMs);
     }
   };
-  await Promise.all(Array.from({ length: width }, loop));
-  return { count: serial - first, ms: performance.now() - beganMs, latenciesMs };
+  const drive: Drive = (admit, clientsMax) =>
+    Promise.all(Array.from({ length: Math.min(width, clientsMax) }, () => loop(admit)));
+  return { ...(await runTurn(limit, drive, () => finished)), latenciesMs };
 }
 
 async function obey(order: Order): Promise<unknown> {
@@ -94,7 +96,7 @@ async function obey(order: Order): Promise<unknown> {
       });
       return new Promise<void>((resolve, reject) => client!.once('connect', resolve).once('connect_error', reject));
     case 'run':
-      return run(order, order.ms);
+      return run(order, order.limit);
     case 'close':
       client?.close();
       await io.close();

@@ -3,6 +3,7 @@ import { digested } from '../load/digested.js';
 import { clearProgress, showProgress } from '../load/show-progress.js';
 import type { LoadOptions, Mark, Progress } from '../load/worker-messages.js';
 import type { Worker } from '../load/worker.js';
+import { shareOf } from '../method/turn-limit.js';
 import { sumOfCodes, type Row } from '../row.js';
 import type { RunningSystem, System, SystemMark } from '../systems/system.js';
 
@@ -27,8 +28,9 @@ export interface Pace {
 }
 
 const progressEveryMs = 500;
+const stallsEveryMs = 1;
 
-/** Puts load on a running system for a row. */
+/** Measures a row under continuous load. `cluster/measure-round.ts` measures in turns instead. */
 export async function measureRow(
   system: System,
   running: RunningSystem,
@@ -38,11 +40,13 @@ export async function measureRow(
 ): Promise<Row> {
   const all = await running.loaders();
   const loaders = cell.spread === true ? all : all.slice(0, 1);
+  const members = (await running.members?.()) ?? all;
+  await members[0]!.call({ type: 'stalls', everyMs: stallsEveryMs });
   await begin(loaders, cell);
   if (cell.burn !== undefined) await all[0]!.call({ type: 'burn', jobs: cell.burn });
   await sleep(pace.warmUpMs, undefined, { signal });
   const before = await running.mark();
-  const note = await untilDone((await running.members?.()) ?? all, loaders, before, pace, signal);
+  const note = await untilDone(members, loaders, before, pace, signal);
   const after = await running.mark();
   if (cell.burn !== undefined) await all[0]!.call({ type: 'relax' });
   // A call's timeout is longer than most rows, so a call that hangs fails only now.
@@ -52,22 +56,23 @@ export async function measureRow(
 }
 
 /** Waits until a system has digested what was filled in. */
-export async function settled(workers: readonly Worker[], signal: AbortSignal, idleSeconds?: number): Promise<void> {
-  await digested(async () => (await progressOf(workers)).map(({ cpuMicros }) => cpuMicros), signal, idleSeconds);
+export async function settled(workers: readonly Worker[], signal: AbortSignal): Promise<void> {
+  await digested(async () => (await progressOf(workers)).map(({ cpuMicros }) => cpuMicros), signal);
 }
 
-function progressOf(workers: readonly Worker[]): Promise<Progress[]> {
+/** How far each process is since its last mark. */
+export function progressOf(workers: readonly Worker[]): Promise<Progress[]> {
   return Promise.all(workers.map((worker) => worker.call<Progress>({ type: 'progress' })));
 }
 
-async function begin(loaders: readonly Worker[], cell: Cell): Promise<void> {
-  const { workload, watchers, later, clients, keys, valueBytes, perSecond } = cell;
-  const share = (of: number, i: number): number =>
-    Math.floor((of * (i + 1)) / loaders.length) - Math.floor((of * i) / loaders.length);
+/** Divides the clients of a cell among the processes. */
+export async function begin(loaders: readonly Worker[], cell: Cell, inTurns = false): Promise<void> {
+  const { workload, watchers, later, keys, valueBytes, perSecond } = cell;
   await Promise.all(
     loaders.map((worker, i) => {
+      const clients = shareOf(cell.clients, loaders.length, i);
       const rate = perSecond === undefined ? {} : { perSecond: perSecond / loaders.length };
-      const load: LoadOptions = { workload, watchers, later, clients: share(clients, i), keys, valueBytes, ...rate };
+      const load: LoadOptions = { workload, watchers, later, clients, keys, valueBytes, inTurns, ...rate };
       return worker.call({ type: 'load', load });
     }),
   );
@@ -95,13 +100,14 @@ async function untilDone(
   }
 }
 
-function toRow(
+/** The figures between two marks. @param loaded how many of the loaders had clients */
+export function toRow(
   system: System,
   cell: Cell,
   loaded: number,
   before: SystemMark,
   after: SystemMark,
-  note: string | undefined,
+  note?: string,
 ): Row {
   const marks = after.loaders.slice(0, loaded);
   const puts = marks.reduce((sum, mark) => sum + mark.puts, 0);
@@ -129,9 +135,8 @@ function toRow(
     errors: Object.values(codes).reduce((sum, n) => sum + n, 0),
     ...(Object.keys(codes).length === 0 ? {} : { errorCodes: codes }),
     ...(walSyncs === undefined ? {} : { syncs: walSyncs, opsPerSync: puts / Math.max(1, walSyncs) }),
-    ...(cpuMicros === undefined
-      ? {}
-      : { cpuUsPerOp: perPut(cpuMicros), leaderCpuUsPerOp: perPut(leader.cpuMicros), loopStallMs: leader.loopStallMs }),
+    ...(cpuMicros === undefined ? {} : { cpuUsPerOp: perPut(cpuMicros), leaderCpuUsPerOp: perPut(leader.cpuMicros) }),
+    ...(cpuMicros === undefined || leader.loopStallMs === undefined ? {} : { loopStallMs: leader.loopStallMs }),
     ...(levelOps === undefined ? {} : { levelOpsPerOp: perPut(levelOps) }),
     ...(checkpoints === undefined ? {} : { checkpoints }),
     ...(backlogBytes === undefined ? {} : { backlogBytes: backlogBytes - (before.leader.counts.backlogBytes ?? 0) }),

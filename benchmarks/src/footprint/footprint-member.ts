@@ -37,6 +37,7 @@ serveWorker({
   },
   counts: () => ({}),
   footprint: obey,
+  stallsEveryMs: 1,
   close: async () => (await opening).close(),
 });
 

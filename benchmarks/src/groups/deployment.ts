@@ -1,3 +1,4 @@
+import type { ChildProcess } from 'node:child_process';
 import path from 'node:path';
 import { freePorts } from '@coterie/examples/free-ports';
 import { startWorkers, Worker } from '../load/worker.js';
@@ -12,13 +13,17 @@ export interface Plan {
   readonly program: URL;
   /** The module to import as `coterie`. Without it, the processes are clients of one Redis server. */
   readonly build: string | undefined;
+  /** The number of processes. Default: 3. */
+  readonly size?: number;
   readonly folder: string;
   readonly signal: AbortSignal;
 }
 
-/** Three processes that each embed a member, or that share a Redis server. */
+/** Processes that each embed a member, or that share a Redis server. */
 export interface Deployment {
   readonly members: readonly Worker[];
+  /** The members and the Redis server. */
+  readonly processes: readonly ChildProcess[];
   readonly startClient: (name: string) => Promise<Worker>;
 }
 
@@ -28,9 +33,10 @@ export const askAll = <T>(workers: readonly Worker[], order: object): Promise<T[
 
 /** Starts the processes, runs `act`, and stops them. */
 export async function withDeployment<T>(plan: Plan, act: (deployment: Deployment) => Promise<T>): Promise<T> {
-  const { program, build, folder, signal } = plan;
-  const ports = await freePorts(3);
-  const peers = Object.fromEntries(memberNames().map((name, i) => [name, `ws://127.0.0.1:${ports[i]!}`]));
+  const { program, build, size, folder, signal } = plan;
+  const names = memberNames(size);
+  const ports = await freePorts(names.length);
+  const peers = Object.fromEntries(names.map((name, i) => [name, `ws://127.0.0.1:${ports[i]!}`]));
   const servers = build === undefined ? [spawnRedis(folder, ports[0]!)] : [];
   const started: Worker[] = [];
   const start = async (name: string, own?: object): Promise<Worker> => {
@@ -43,11 +49,10 @@ export async function withDeployment<T>(plan: Plan, act: (deployment: Deployment
   try {
     if (build === undefined) await answers(ports[0]!, signal);
     const members = await Promise.all(
-      memberNames().map((name, i) =>
-        start(name, { member: { name, port: ports[i]!, dataDir: path.join(folder, name) } }),
-      ),
+      names.map((name, i) => start(name, { member: { name, port: ports[i]!, dataDir: path.join(folder, name) } })),
     );
-    return await act({ members, startClient: start });
+    const processes = [...servers, ...members.map((member) => member.process)];
+    return await act({ members, processes, startClient: start });
   } finally {
     await Promise.all(started.map((worker) => worker.close()));
     await stopServers(servers);

@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks';
 import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
+import { runTurn, type Admit, type TurnLimit, type TurnResult } from '../method/turn-limit.js';
 import type { LoadOptions } from './worker-messages.js';
 
 /** One put of the system that is measured. */
@@ -20,6 +21,8 @@ export interface Load {
   readonly histogram: RecordableHistogram;
   readonly errors: Readonly<Record<string, number>>;
   readonly puts: number;
+  /** Runs one turn of a load that was started with `inTurns`. */
+  run(limit: TurnLimit): Promise<TurnResult>;
   /** Forgets what was counted. */
   reset(): void;
   stop(): Promise<void>;
@@ -60,18 +63,22 @@ export class PutLoad implements Load {
   readonly #values: readonly string[];
   #stopping = false;
   #open = 0;
-  readonly #running: Promise<unknown>;
+  #running: Promise<unknown> | undefined;
 
   constructor(put: Put, options: LoadOptions, hooks: LoadHooks = {}) {
     this.#hooks = hooks;
     this.#put = put;
     this.#options = options;
     this.#values = randomValues(options.valueBytes);
-    const { perSecond, clients } = options;
-    this.#running =
-      perSecond === undefined
-        ? Promise.all(Array.from({ length: clients }, () => this.#client()))
-        : this.#arrivals(perSecond);
+    if (options.inTurns !== true) void this.#drive(() => !this.#stopping);
+  }
+
+  run(limit: TurnLimit): Promise<TurnResult> {
+    return runTurn(
+      limit,
+      (admit, clientsMax) => this.#drive(admit, clientsMax),
+      () => this.puts,
+    );
   }
 
   reset(): void {
@@ -86,23 +93,29 @@ export class PutLoad implements Load {
     await this.#hooks.release?.();
   }
 
-  async #client(): Promise<void> {
-    for (let n = 1; !this.#stopping; n++) {
+  #drive(admit: Admit, clientsMax = Infinity): Promise<unknown> {
+    const { perSecond, clients } = this.#options;
+    this.#running =
+      perSecond === undefined
+        ? Promise.all(Array.from({ length: Math.min(clients, clientsMax) }, () => this.#client(admit)))
+        : this.#arrivals(perSecond, admit);
+    return this.#running;
+  }
+
+  async #client(admit: Admit): Promise<void> {
+    for (let n = 1; admit(); n++) {
       await this.#one(performance.now());
       if (this.#hooks.local === true && n % localOpsPerIteration === 0) await nextIteration();
     }
   }
 
-  async #arrivals(perSecond: number): Promise<void> {
+  async #arrivals(perSecond: number, admit: Admit): Promise<void> {
     const begun = performance.now();
-    let count = 0;
-    while (!this.#stopping) {
-      for (; begun + (count * 1000) / perSecond <= performance.now(); count++) {
-        const due = begun + (count * 1000) / perSecond;
-        if (this.#open < this.#options.clients) void this.#one(due);
-        else this.#failed('dropped: too many in flight');
-      }
-      await sleep(tickMs);
+    for (let count = 0; admit(); count++) {
+      const due = begun + (count * 1000) / perSecond;
+      while (performance.now() < due) await sleep(tickMs);
+      if (this.#open < this.#options.clients) void this.#one(due);
+      else this.#failed('dropped: too many in flight');
     }
     while (this.#open > 0) await sleep(tickMs);
   }

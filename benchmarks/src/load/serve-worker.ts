@@ -1,13 +1,14 @@
 // The side of a measured process that its suite talks to, over the channel that it was started with.
 import { pbkdf2 } from 'node:crypto';
-import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { promisify } from 'node:util';
 import type { Budget } from '../budget/budget.js';
 import type { ConfigWork } from '../config/config-work.js';
 import type { FootprintOrder } from '../footprint/footprint-orders.js';
+import type { TurnLimit, TurnResult } from '../method/turn-limit.js';
 import type { RegistryWork } from '../registry/registry-work.js';
 import { takeTurns, type Take, type TurnOptions } from '../turns/turn.js';
 import type { Load } from './put-load.js';
+import { StallSampler } from './stall-sampler.js';
 import type {
   FillOptions,
   LoadOptions,
@@ -36,13 +37,14 @@ export interface Served {
   footprint?(order: FootprintOrder): Promise<unknown>;
   /** Where the processor time of this process goes, where its program can tell. */
   readonly budget?: Budget;
+  /** Samples the event loop at this interval from the start of the process. */
+  readonly stallsEveryMs?: number;
   close(): Promise<void>;
 }
 
 const derive = promisify(pbkdf2);
 /** About 100 ms on the machines this was tried on. */
 const burnIterations = 100_000;
-const loopResolutionMs = 1;
 
 /** Answers requests until the suite is gone. */
 export function serveWorker(served: Served): void {
@@ -61,14 +63,14 @@ export function serveWorker(served: Served): void {
 
 class ServedWorker {
   readonly #served: Served;
-  readonly #loop = monitorEventLoopDelay({ resolution: loopResolutionMs });
+  readonly #stalls = new StallSampler();
   #load: Load | undefined;
   #burning: { stop: boolean; readonly done: Promise<unknown> } | undefined;
   #last = { at: performance.now(), cpu: process.cpuUsage(), counts: {} as SystemCounts };
 
   constructor(served: Served) {
     this.#served = served;
-    this.#loop.enable();
+    if (served.stallsEveryMs !== undefined) this.#stalls.start(served.stallsEveryMs);
   }
 
   async handle(request: WorkerRequest): Promise<unknown> {
@@ -84,6 +86,11 @@ class ServedWorker {
         return this.#mark();
       case 'load':
         this.#load = await this.#served.load(request.load);
+        return null;
+      case 'run':
+        return this.#run(request.limit, request.stallsEveryMs);
+      case 'stalls':
+        this.#stalls.start(request.everyMs);
         return null;
       case 'unload': {
         const load = this.#load;
@@ -116,6 +123,16 @@ class ServedWorker {
     }
   }
 
+  async #run(limit: TurnLimit, stallsEveryMs: number | undefined): Promise<TurnResult> {
+    if (stallsEveryMs !== undefined) this.#stalls.start(stallsEveryMs);
+    try {
+      return await this.#load!.run(limit);
+    } finally {
+      // The suspension between two turns is no stall.
+      this.#stalls.stop();
+    }
+  }
+
   async #progress(): Promise<Progress> {
     const { checkpoints = 0 } = await this.#served.counts();
     const { counts, cpu: before } = this.#last;
@@ -144,7 +161,7 @@ class ServedWorker {
       maxUs: load?.histogram.max ?? 0,
       cpuMicros: cpu.user + cpu.system - last.cpu.user - last.cpu.system,
       rssBytes: process.memoryUsage.rss(),
-      loopStallMs: Math.max(0, this.#loop.max / 1e6 - loopResolutionMs),
+      loopStallMs: this.#stalls.take(),
       counts: {
         ...since('walSyncs'),
         ...since('checkpoints'),
@@ -153,7 +170,6 @@ class ServedWorker {
       },
     };
     this.#last = { at: now, cpu, counts };
-    this.#loop.reset();
     load?.reset();
     return mark;
   }

@@ -1,5 +1,6 @@
 import type { ConfigOrder } from '../config/config-work.js';
 import type { FootprintOrder } from '../footprint/footprint-orders.js';
+import type { TurnLimit } from '../method/turn-limit.js';
 import type { RegistryOrder } from '../registry/registry-work.js';
 import type { TurnOptions } from '../turns/turn.js';
 
@@ -36,6 +37,8 @@ export interface LoadOptions {
   readonly valueBytes: number;
   /** An open loop: puts begin at this rate, whether others are answered or not. */
   readonly perSecond?: number;
+  /** The clients call only during `run` requests. Default: from now until `unload`. */
+  readonly inTurns?: boolean;
 }
 
 /** Keys to write before a row, so that each of the first `keys` exists. */
@@ -48,11 +51,15 @@ export type WorkerRequest =
   | { readonly type: 'status' }
   | { readonly type: 'fill'; readonly fill: FillOptions }
   | { readonly type: 'load'; readonly load: LoadOptions }
+  /** One turn of the load. With `stallsEveryMs`, the process samples its event loop meanwhile. */
+  | { readonly type: 'run'; readonly limit: TurnLimit; readonly stallsEveryMs?: number | undefined }
+  /** Samples the event loop from now on. */
+  | { readonly type: 'stalls'; readonly everyMs: number }
   /** How far it is since the last mark. */
   | { readonly type: 'progress' }
   /** The figures since the last mark. */
   | { readonly type: 'mark' }
-  /** Waits for the calls in flight. Returns the errors since the last mark, or null from a released build. */
+  /** Waits for the calls in flight. Returns the errors since the last mark, or null without a load. */
   | { readonly type: 'unload' }
   /** Occupies the shared pool of threads: so many derivations of about 100 ms at any time, until `relax`. */
   | { readonly type: 'burn'; readonly jobs: number }
@@ -83,7 +90,7 @@ export interface Progress {
 /** What happened in a process since its last mark. */
 export interface Mark {
   readonly ms: number;
-  /** Successful operations of any workload. `compare` reads this field from released builds too. */
+  /** Successful operations of any workload. */
   readonly puts: number;
   /** By error code. */
   readonly errors: Readonly<Record<string, number>>;
@@ -93,7 +100,8 @@ export interface Mark {
   readonly maxUs: number;
   readonly cpuMicros: number;
   readonly rssBytes: number;
-  readonly loopStallMs: number;
+  /** Only if the event loop was sampled. */
+  readonly loopStallMs?: number | undefined;
   /** What the system in this process counts besides. */
   readonly counts: SystemCounts;
 }

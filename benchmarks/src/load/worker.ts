@@ -53,6 +53,11 @@ export class Worker {
     });
   }
 
+  /** For signals and the kernel's counters. Requests go through `call`. */
+  get process(): ChildProcess {
+    return this.#child;
+  }
+
   /** To the process itself. */
   signal(signal: NodeJS.Signals): void {
     this.#child.kill(signal);

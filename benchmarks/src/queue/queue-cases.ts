@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { askAll } from '../groups/deployment.js';
 import type { Worker } from '../load/worker.js';
+import type { RecipeCase } from '../recipes/recipe.js';
 import type { Adding, Memory, Order, Work } from './queue-process.js';
 
 /** The result of one run: a rate or latencies. */
@@ -13,16 +14,21 @@ export interface Sample {
 
 type Measure = (processes: readonly Worker[], jobs: number) => Promise<Sample>;
 
-/** One row of the suite. */
+/** A row that runs on one system at a time, because it waits between its jobs or measures memory. */
 export interface QueueCase {
   readonly what: string;
   /** The size of a full run. */
   readonly jobs: number;
   readonly measure: Measure;
-  /** Default: `measure` with half of the jobs. */
-  readonly warmUp?: Measure;
+  readonly warmUp: Measure;
   /** A backlog row runs on Coterie only, with this multiple of `jobs`. */
   readonly backlogFactor?: number;
+}
+
+/** A row of rates, in which the systems alternate. */
+export interface RateCase extends RecipeCase {
+  /** The size of a turn. */
+  readonly jobs: number;
 }
 
 const pollMs = 100;
@@ -104,13 +110,32 @@ const warmArrivals: Measure = (processes, jobs) => arriving(1)(processes, Math.m
 // A short warm-up would slow the small backlog more than the large one, and so flatter their ratio.
 const backlog = { what: 'drain, concurrency 64', jobs: 20_000, measure: draining(64), warmUp: draining(64) };
 
-/** The rows by name. */
+const oneAtATime = adding({ width: 1 });
+
+/** A turn adds or drains a number of jobs, however long that takes. */
+const rateCase = (what: string, jobs: number, inFlight: number, measure: Measure): RateCase => ({
+  what,
+  jobs,
+  clients: () => inFlight,
+  prepare: (processes, options) =>
+    Promise.resolve(async ({ operations = options.jobs ?? jobs, serial }) => {
+      if (operations === 0) return { operations, ms: 0 };
+      const { jobsPerSec } = await (serial === true ? oneAtATime : measure)(processes, operations);
+      return { operations, ms: (1_000 * operations) / jobsPerSec! };
+    }),
+});
+
+/** The rows of rates by name. */
+export const rateCases: Readonly<Record<string, RateCase>> = {
+  'add-1': rateCase('add, one at a time', 300, 1, oneAtATime),
+  'add-64': rateCase('add, 64 at a time', 4_500, 64, adding({ width: 64 })),
+  'add-bulk': rateCase('addBulk of 1,000', 6_000, bulk, adding({ bulk })),
+  'drain-1': rateCase('drain, concurrency 1', 300, 1, draining(1)),
+  'drain-64': rateCase('drain, concurrency 64', 4_000, 64, draining(64)),
+};
+
+/** The other rows by name. */
 export const queueCases: Readonly<Record<string, QueueCase>> = {
-  'add-1': { what: 'add, one at a time', jobs: 3_000, measure: adding({ width: 1 }) },
-  'add-64': { what: 'add, 64 at a time', jobs: 30_000, measure: adding({ width: 64 }) },
-  'add-bulk': { what: 'addBulk of 1,000', jobs: 30_000, measure: adding({ bulk }) },
-  'drain-1': { what: 'drain, concurrency 1', jobs: 3_000, measure: draining(1) },
-  'drain-64': { what: 'drain, concurrency 64', jobs: 20_000, measure: draining(64) },
   latency: { what: 'add to handler, after 20 ms idle', jobs: 300, measure: arriving(20), warmUp: warmArrivals },
   // By then, a worker of Coterie has revoked its lease.
   'latency-cold': {

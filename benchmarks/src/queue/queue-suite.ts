@@ -1,9 +1,11 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { withDeployment, type Deployment } from '../groups/deployment.js';
+import { recipeTables, type RecipeRow } from '../recipes/recipe-report.js';
+import { chosenSystems, measureCase, systemNamesOf } from '../recipes/recipe-suite.js';
+import type { Recipe } from '../recipes/recipe.js';
 import { median } from '../row.js';
 import { inFolder, type Suite, type SuiteOptions } from '../suite.js';
-import { redis } from '../systems/redis.js';
-import { queueCases, type QueueCase, type Sample } from './queue-cases.js';
+import { queueCases, rateCases, type QueueCase, type Sample } from './queue-cases.js';
 import type { Memory } from './queue-process.js';
 import { queueTables, queueVerdicts, type QueueRow } from './queue-report.js';
 
@@ -11,6 +13,8 @@ const systems = ['coterie', 'bullmq'] as const;
 type SystemName = (typeof systems)[number];
 
 const program = new URL('./queue-process.js', import.meta.url);
+const rates: Recipe = { name: 'queue', baseline: 'bullmq', program, cases: rateCases };
+const caseNames = [...Object.keys(rateCases), ...Object.keys(queueCases)];
 const runMsMax = 600_000;
 const quickDivisor = 10;
 
@@ -18,7 +22,7 @@ const quickDivisor = 10;
 async function runOnce(system: SystemName, each: QueueCase, jobs: number, options: SuiteOptions): Promise<Sample> {
   const { signal } = options;
   const run = async ({ members }: Deployment): Promise<Sample> => {
-    await (each.warmUp?.(members, jobs) ?? each.measure(members, Math.ceil(jobs / 2)));
+    await each.warmUp(members, jobs);
     return each.measure(members, jobs * (each.backlogFactor ?? 1));
   };
   const over = new AbortController();
@@ -72,31 +76,37 @@ async function measure(name: string, wanted: readonly SystemName[], options: Sui
 /** The job queue beside BullMQ. */
 export const queueSuite: Suite = {
   summary: 'adding and draining jobs, and the time to the handler, beside BullMQ on Redis with appendfsync always',
-  cases: Object.keys(queueCases),
-  systems,
+  cases: caseNames,
+  systems: systemNamesOf(rates),
   async run(options) {
-    const { cases, quick, signal, print } = options;
-    const chosen = systems.filter((name) => options.systems?.has(name) ?? true);
-    const missing = chosen.includes('bullmq') ? redis.unavailable() : undefined;
-    if (missing !== undefined) print(`bullmq is skipped: ${missing}`);
-    const wanted = chosen.filter((name) => name === 'coterie' || missing === undefined);
-    const rows: QueueRow[] = [];
+    const { cases, quick, against, signal, print } = options;
+    const chosen = await chosenSystems(rates, options);
+    const wanted = systems.filter((name) => chosen.some((system) => system.name === name));
+    const rateRows: (RecipeRow & QueueRow)[] = [];
+    const otherRows: QueueRow[] = [];
     const failures: string[] = [];
-    for (const name of Object.keys(queueCases).filter((each) => cases?.has(each) ?? true)) {
+    for (const name of caseNames.filter((each) => cases?.has(each) ?? true)) {
       print(`measuring ${name}`);
       try {
-        rows.push(...(await measure(name, wanted, options)));
+        const rate = rateCases[name];
+        if (rate === undefined) {
+          otherRows.push(...(await measure(name, wanted, options)));
+        } else {
+          const about = { what: rate.what, jobs: options.jobs ?? rate.jobs };
+          rateRows.push(...(await measureCase(name, rate, chosen, options)).map((row) => ({ ...row, ...about })));
+        }
       } catch (error) {
         signal.throwIfAborted();
         failures.push(`${name}: ${String(error)}`);
         print(`${name} failed: ${String(error)}`);
       }
     }
-    for (const text of queueTables(rows)) print(`${text}\n`);
+    for (const text of [...recipeTables(rates, rateRows), ...queueTables(otherRows)]) print(`${text}\n`);
+    const rows = [...rateRows, ...otherRows];
     const verdicts = queueVerdicts(rows);
     for (const { line } of verdicts) print(line);
     if (quick) print('A quick run is too short to fail on a requirement.');
     else failures.push(...verdicts.filter(({ missed }) => missed).map(({ line }) => line));
-    return { rows, failures };
+    return { against, rows, failures };
   },
 };

@@ -8,8 +8,10 @@ import { sectionChart } from './charts.js';
 import { htmlReport } from './html.js';
 import { describeRun, type Run } from './run.js';
 import {
+  baselineRatioOf,
   costTable,
   labelOf,
+  marginLegend,
   networkSection,
   notesOf,
   ratioAt,
@@ -42,7 +44,7 @@ export async function publish(root: string): Promise<string[]> {
   const rows = run.rows as readonly Row[];
   const files = new Map([['benchmarks/results/cluster.html', htmlReport(run)]]);
   const blocks: Record<string, string> = {
-    run: `${describeRun(run)}\n[cluster.json](../${storedOf('cluster')}) has the data, and [cluster.html](../benchmarks/results/cluster.html) charts every table.`,
+    run: `${describeRun(run)}${methodOf(run)}\n[cluster.json](../${storedOf('cluster')}) has the data, and [cluster.html](../benchmarks/results/cluster.html) charts every table.`,
     network: networkBlock(network),
     costs: markdownTable(costTable(rows)),
     errors: notesOf({ ...run, rows })
@@ -53,7 +55,8 @@ export async function publish(root: string): Promise<string[]> {
     const chart = charts[section.id];
     if (chart !== undefined) files.set(`docs/${chart.file}`, `${sectionChart(rows, section)}\n`);
     const image = chart === undefined ? '' : `![${chart.alt}](${chart.file})\n\n`;
-    blocks[section.id] = image + markdownTable(sectionTable(rows, section));
+    const lines = sectionTable(rows, section);
+    blocks[section.id] = lines.length === 0 ? 'This run has no such rows.' : image + markdownTable(lines);
   }
   const pages = { 'docs/performance.md': blocks, 'README.md': { speed: readmeBlock(run, network) } };
   for (const [page, content] of Object.entries(pages)) {
@@ -74,8 +77,10 @@ function readRun(root: string, suite: string, systems: readonly string[], expect
   if (!fs.existsSync(path.join(root, file))) throw new Error(`${file} does not exist. Create it with: ${command}`);
   const run = JSON.parse(fs.readFileSync(path.join(root, file), 'utf8')) as Run;
   if (run.quick) throw new Error(`${file} is a quick run. Replace it with: ${command}`);
+  if (run.against !== undefined) throw new Error(`${file} includes another build. Replace it with: ${command}`);
+  const required = expected.filter((cell) => run.method !== undefined || cell.cold === undefined);
   for (const system of systems) {
-    const missing = expected.find((cell) => supports(system, cell) && !rowAt(run.rows as Row[], labelOf(cell), system));
+    const missing = required.find((cell) => supports(system, cell) && !rowAt(run.rows as Row[], labelOf(cell), system));
     if (missing !== undefined) {
       throw new Error(`${file} lacks "${labelOf(missing)}" of ${system}. Replace it with: ${command}`);
     }
@@ -83,10 +88,14 @@ function readRun(root: string, suite: string, systems: readonly string[], expect
   return run;
 }
 
+/** The pages link to the current method, so a stored run from before it must say so. */
+const methodOf = ({ method }: Run): string =>
+  method === undefined ? ' These figures predate the current method, and partly measure cold code.' : '';
+
 function networkBlock(run: Run): string {
   const rows = run.rows as readonly Row[];
   return [
-    `${describeRun(run)}\n[network.json](../${storedOf('network')}) has the data.`,
+    `${describeRun(run)}${methodOf(run)}\n[network.json](../${storedOf('network')}) has the data.`,
     markdownTable(sectionTable(rows, networkSection)),
     notesOf({ ...run, rows }).join('\n\n'),
   ].join('\n\n');
@@ -94,13 +103,21 @@ function networkBlock(run: Run): string {
 
 function readmeBlock(run: Run, network: Run): string {
   const { machine, etcd } = run;
-  const cases = ['put', 'put-large', 'get', 'get-large'];
+  const cases = ['put', 'put-large', 'get', 'get-large', 'cold-put', 'cold-get'];
+  const rows = [...rowsOf(network.rows as Row[], networkSection), ...rowsOf(run.rows as Row[], { cases })];
+  const notes = [
+    ...(rows.some((row) => row.case.startsWith('cold-'))
+      ? ['Cold rows are the first 1,000 calls of new processes, on 1,000 keys.']
+      : []),
+    ...(rows.some(({ unresolved }) => unresolved) ? [marginLegend] : []),
+  ];
   return [
     `Operations per second, and as a multiple of etcd ${etcd}. Three members and the clients share ${machine.cores} cores. Values have 256 bytes, and the store has 100,000 keys unless the row says otherwise.`,
-    `**Clients on all three members.** ${conditionsOf(network)}`,
+    `**Clients on all three members.** ${conditionsOf(network)}${methodOf(network)}`,
     readmeTable(rowsOf(network.rows as Row[], networkSection)),
-    `**Clients on the leader.** ${conditionsOf(run)}`,
+    `**Clients on the leader.** ${conditionsOf(run)}${methodOf(run)}`,
     readmeTable(rowsOf(run.rows as Row[], { cases }).filter(({ system }) => compared.includes(system))),
+    ...notes,
     ...Object.values(charts).map(({ file, alt }) => `![${alt}](docs/${file})`),
   ].join('\n\n');
 }
@@ -113,8 +130,11 @@ function conditionsOf({ delays, disk }: Run): string {
 
 function readmeTable(rows: readonly Row[]): string {
   const shown = systemsOf(rows);
-  const cellOf = (label: string, system: string): string =>
-    whole(rowAt(rows, label, system)!.opsPerSec) + (system === 'etcd-go' ? '' : ` (${ratioAt(rows, label, system)})`);
+  const cellOf = (label: string, system: string): string => {
+    const row = rowAt(rows, label, system)!;
+    const ratio = ratioAt(rows, label, system) + (baselineRatioOf(row)?.unresolved ? ', unresolved' : '');
+    return whole(row.opsPerSec) + (system === 'etcd-go' ? '' : ` (${ratio})`);
+  };
   return markdownTable([
     ['Case', ...shown.map(({ title }) => title)],
     ...[...new Set(rows.map(labelOf))].map((label) => [label, ...shown.map(({ name }) => cellOf(label, name))]),

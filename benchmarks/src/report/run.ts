@@ -17,6 +17,10 @@ export interface Run {
   readonly disk?: DiskSync;
   readonly delays?: Delays;
   readonly repeat?: number;
+  /** Set if the systems alternated in turns after a warm-up by count. Results of 0.6.0 and earlier lack it. */
+  readonly method?: 'turns';
+  /** The release or checkout that the systems named `other` ran. */
+  readonly against?: string;
   /** Why systems were not measured. */
   readonly skipped?: readonly string[];
   /** Measurements that ended without a result. */
@@ -26,14 +30,16 @@ export interface Run {
 }
 
 /** When and where a run was made, as a paragraph. */
-export function describeRun({ at, quick, machine, commit, etcd, disk, delays, repeat }: Run): string {
+export function describeRun({ at, quick, machine, commit, etcd, disk, delays, repeat, method, against }: Run): string {
+  const rounds = method === undefined ? `Figures are medians of ${repeat} runs.` : `Each row ran in ${repeat} rounds.`;
   return [
     `Measured on ${at.slice(0, 10)}${commit === undefined ? '' : ` at commit ${commit}`}:`,
     `${machine.cpu}, ${machine.cores} cores, ${machine.memoryGiB} GiB, ${machine.platform},`,
     `Node ${machine.node}${etcd === undefined ? '' : `, etcd ${etcd}`}.`,
     ...(disk === undefined ? [] : [`A 512-byte write with its sync takes ${disk.p50Ms.toFixed(2)} ms.`]),
     ...(delays === undefined ? [] : [describeDelays(delays)]),
-    ...(repeat === undefined ? [] : [repeat === 1 ? 'Each row ran once.' : `Figures are medians of ${repeat} runs.`]),
+    ...(repeat === undefined ? [] : [repeat === 1 ? 'Each row ran once.' : rounds]),
+    ...(against === undefined ? [] : [`The other build is ${against}.`]),
     ...(quick ? ['This is a quick run, too short for comparisons.'] : []),
   ].join(' ');
 }

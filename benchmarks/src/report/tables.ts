@@ -1,10 +1,18 @@
 // The tables of the suites `cluster` and `overview`, shared by the terminal, the HTML report and the docs.
+import { otherName } from '../method/other-build.js';
+import { marginPercentMax, marginText, type Ratio } from '../method/stability.js';
 import type { Row } from '../row.js';
 import { table } from '../table.js';
 import type { Run } from './run.js';
 
-/** The systems in the order of their columns. The colors stay distinct with color-vision deficiency. */
-export const systems = [
+interface Column {
+  readonly name: string;
+  readonly title: string;
+  readonly color: string;
+}
+
+/** The colors stay distinct with color-vision deficiency. */
+const ownSystems: readonly Column[] = [
   { name: 'coterie', title: 'Coterie, in-process', color: '#0072b2' },
   { name: 'coterie-budget', title: "Coterie, with etcd's memory", color: '#332288' },
   { name: 'coterie-remote', title: 'Coterie, connect()', color: '#56b4e9' },
@@ -15,7 +23,15 @@ export const systems = [
   { name: 'redis', title: 'Redis', color: '#d55e00' },
   { name: 'urls', title: 'Your cluster', color: '#0072b2' },
   { name: 'floor', title: 'Floor', color: '#999999' },
-] as const;
+];
+
+/** The systems in the order of their columns. The other build follows this one, in a translucent color. */
+export const systems: readonly Column[] = ownSystems.flatMap(({ name, title, color }) => [
+  { name, title, color },
+  ...(name.startsWith('coterie')
+    ? [{ name: otherName(name), title: title.replace('Coterie', 'Other build'), color: `${color}66` }]
+    : []),
+]);
 
 /** The cases of one table and its chart. */
 export interface Section {
@@ -34,6 +50,7 @@ export const networkSection: Section = {
 /** Each case is in exactly one section. */
 export const sections: readonly Section[] = [
   { id: 'puts', title: 'Puts', cases: ['put'] },
+  { id: 'cold', title: 'The first 1,000 calls', cases: ['cold-put', 'cold-get'] },
   { id: 'open', title: 'Latency under an open loop', cases: ['open'] },
   { id: 'reads', title: 'Reads', cases: ['get', 'get-lease', 'get-serializable', 'range-random', 'range', 'mixed'] },
   { id: 'large', title: 'A store of 1,000,000 keys', cases: ['put-large', 'get-large', 'range-large'] },
@@ -48,6 +65,8 @@ export const sections: readonly Section[] = [
 
 const names: Readonly<Record<string, string>> = {
   put: 'Put',
+  'cold-put': 'Cold put',
+  'cold-get': 'Cold linearizable get',
   get: 'Linearizable get',
   'get-lease': 'Lease get',
   'get-serializable': 'Serializable get',
@@ -112,24 +131,50 @@ const baselines: Readonly<Record<string, string>> = { 'etcd-go': 'etcd', redis: 
 const baselineAt = (rows: readonly Row[], label: string): Row | undefined =>
   rows.find((row) => row.system in baselines && labelOf(row) === label);
 
+const times = (ratio: number): string => `${ratio.toFixed(ratio < 1 ? 2 : 1)}×`;
+
 /** A system's throughput divided by that of etcd or Redis. */
 export function ratioAt(rows: readonly Row[], label: string, system: string): string {
   const [own, baseline] = [rowAt(rows, label, system), baselineAt(rows, label)];
   if (own === undefined || baseline === undefined || baseline.opsPerSec === 0) return '–';
-  const ratio = own.opsPerSec / baseline.opsPerSec;
-  return `${ratio.toFixed(ratio < 1 ? 2 : 1)}×`;
+  return times(own.opsPerSec / baseline.opsPerSec);
 }
+
+/** The margin of a row's ratio to etcd or Redis, if the run recorded it. */
+export const baselineRatioOf = (row: Row | undefined): Ratio | undefined =>
+  row?.ratios?.find(({ against }) => against in baselines);
 
 /** How to read a cell of `sectionTable`. */
 export const legend =
   'Each cell has operations per second (± half the range of the runs), then p50 / p99 latency. ' +
   "The last column divides Coterie's throughput by that of etcd or Redis.";
 
-function cellOf(row: Row | undefined): string {
+/** How to read a margin. */
+export const marginLegend =
+  `A figure is unresolved if its margin is unknown or above ${marginPercentMax} %, ` +
+  'or if a system did not finish its calls in the time allowed.';
+
+/** @param hasRatio whether another column shows that the row is unresolved */
+function cellOf(row: Row | undefined, hasRatio: boolean): string {
   if (row === undefined) return '–';
   const spread = Number.isFinite(row.spread) ? ` ±${Math.round(row.spread! * 50)}%` : '';
-  const latency = row.opsPerSec === 0 ? 'none finished' : `${ms(row.p50Us)} / ${ms(row.p99Us)} ms`;
-  return `${whole(row.opsPerSec)}${spread}\n${latency}${row.errors === 0 ? '' : `\n${count(row.errors, 'error')}`}`;
+  return [
+    `${whole(row.opsPerSec)}${spread}`,
+    row.opsPerSec === 0 ? 'none finished' : `${ms(row.p50Us)} / ${ms(row.p99Us)} ms`,
+    ...(row.errors === 0 ? [] : [count(row.errors, 'error')]),
+    ...(row.unresolved && !hasRatio ? ['unresolved'] : []),
+  ].join('\n');
+}
+
+const shortTitle = ({ title }: Column): string => title.replace('Coterie, ', '').replace('Other build', 'other');
+
+/** This build divided by the other, with two decimals, because the differences are small. */
+function againstOtherBuild(rows: readonly Row[], label: string): string {
+  const lines = systemsOf(rows).flatMap((system) => {
+    const ratio = rowAt(rows, label, system.name)?.ratios?.find(({ against }) => against === otherName(system.name));
+    return ratio === undefined ? [] : [`${shortTitle(system)} ${ratio.value.toFixed(2)}×${marginText(ratio)}`];
+  });
+  return lines.join('\n') || '–';
 }
 
 /** A header and one line per case. Cells have line breaks. Empty if the section was not measured. */
@@ -139,22 +184,31 @@ export function sectionTable(all: readonly Row[], section: Section): string[][] 
   const shown = systemsOf(rows);
   // An open loop sets the throughput itself.
   const baseline = section.id === 'open' ? undefined : shown.map(({ name }) => baselines[name]).find(Boolean);
-  const compared = baseline ? shown.filter(({ name }) => name.startsWith('coterie') && name !== 'coterie-go') : [];
-  const ratios = (label: string): string =>
-    compared.map(({ name, title }) => `${title.replace('Coterie, ', '')} ${ratioAt(rows, label, name)}`).join('\n');
-  return [
-    ['Case', ...shown.map(({ title }) => title), ...(compared.length > 0 ? [`Against ${baseline}`] : [])],
-    ...[...new Set(rows.map(labelOf))].map((label) => [
+  const compared = baseline ? shown.filter(({ name }) => /^(coterie|other)(?!-go)/.test(name)) : [];
+  const hasOtherBuild = shown.some(({ name }) => name.startsWith('other'));
+  const ratioOf = (label: string, system: Column): string => {
+    const margin = marginText(baselineRatioOf(rowAt(rows, label, system.name)));
+    return `${shortTitle(system)} ${ratioAt(rows, label, system.name)}${margin}`;
+  };
+  const lineOf = (label: string): string[] => {
+    const divided = baselineAt(rows, label) === undefined ? [] : compared;
+    return [
       label,
-      ...shown.map(({ name }) => cellOf(rowAt(rows, label, name))),
-      ...(compared.length === 0 ? [] : [baselineAt(rows, label) === undefined ? '–' : ratios(label)]),
-    ]),
+      ...shown.map((system) => cellOf(rowAt(rows, label, system.name), divided.includes(system))),
+      ...(hasOtherBuild ? [againstOtherBuild(rows, label)] : []),
+      ...(compared.length === 0 ? [] : [divided.map((system) => ratioOf(label, system)).join('\n') || '–']),
+    ];
+  };
+  const ratioTitles = [
+    ...(hasOtherBuild ? ['Against the other build'] : []),
+    ...(compared.length > 0 ? [`Against ${baseline}`] : []),
   ];
+  return [['Case', ...shown.map(({ title }) => title), ...ratioTitles], ...[...new Set(rows.map(labelOf))].map(lineOf)];
 }
 
 /** What the servers spend on the `put` rows. Empty if that is unknown. */
 export function costTable(all: readonly Row[]): string[][] {
-  const rows = rowsOf(all, { cases: ['put'] }).filter(({ system }) => system === 'coterie' || system === 'etcd-go');
+  const rows = rowsOf(all, { cases: ['put'] }).filter(({ system }) => ['coterie', 'other', 'etcd-go'].includes(system));
   if (rows.length === 0) return [];
   const show = (n: number | undefined): string => (n === undefined ? '–' : whole(n));
   return [
@@ -172,13 +226,20 @@ export function costTable(all: readonly Row[]): string[][] {
 
 type Outcome = Pick<Run, 'skipped' | 'failures'> & { readonly rows: readonly Row[] };
 
-/** Errors by cause, and what was not measured. */
+/** Errors by cause, what was not measured, and why rows are unresolved. */
 export function notesOf({ rows, skipped = [], failures = [] }: Outcome): string[] {
   const errors = rows.flatMap((row) =>
     Object.entries(row.errorCodes ?? {}).map(([code, n]) => `${labelOf(row)}, ${row.system}: ${whole(n)} × ${code}`),
   );
   const summary = errors.length + failures.length === 0 ? 'No operation failed.' : 'No other operation failed.';
-  return [...skipped, ...failures.map((failure) => `Run without a result: ${failure}`), ...errors, summary];
+  return [
+    ...skipped,
+    ...failures.map((failure) => `Run without a result: ${failure}`),
+    ...rows.flatMap((row) => (row.note === undefined ? [] : [`${labelOf(row)}, ${row.system}: ${row.note}`])),
+    ...(rows.some(({ unresolved }) => unresolved) ? [marginLegend] : []),
+    ...errors,
+    summary,
+  ];
 }
 
 /** All tables for a terminal. */

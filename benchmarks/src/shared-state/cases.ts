@@ -1,3 +1,5 @@
+import type { TurnLimit } from '../method/turn-limit.js';
+
 /** The cases of each suite, and what one operation is. */
 export const cases = {
   cache: {
@@ -25,15 +27,13 @@ export type Operation = (n: number) => Promise<unknown>;
 export interface Workloads {
   /** Returns the operation of one client. */
   readonly clients: Readonly<Record<CaseName, () => Operation | Promise<Operation>>>;
-  /** Ends what the clients of the last case have opened. */
-  endCase(): Promise<void>;
   close(): Promise<void>;
 }
 
-/** A request to a client process. */
+/** A request to a client process, which runs one case in its life. `first` is the number of its first operation. */
 export type Order =
-  | { readonly type: 'run'; readonly name: CaseName; readonly clients: number; readonly ms: number }
-  | { readonly type: 'end' }
+  | { readonly type: 'prepare'; readonly name: CaseName; readonly clients: number; readonly first: number }
+  | { readonly type: 'run'; readonly limit: TurnLimit }
   | { readonly type: 'close' };
 
 /** The keys that operations rotate through. */

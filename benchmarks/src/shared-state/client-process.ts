@@ -1,46 +1,42 @@
-// One of the three application processes of the cache, limiter and topic suites.
+// An application process of the cache, limiter and topic suites.
 import { setImmediate as nextIteration } from 'node:timers/promises';
-import type { WorkerReply } from '../load/worker-messages.js';
-import type { CoterieMemberOptions } from '../systems/coterie-member.js';
+import { obeyOrders, type ProcessOptions } from '../groups/deployed-process.js';
+import { runTurn, type Admit, type Drive } from '../method/turn-limit.js';
 import type { Operation, Order } from './cases.js';
-
-/** What the process is started with. */
-export type ClientProcessOptions = CoterieMemberOptions | { readonly redisPort: number };
 
 /** Operations that are answered from memory would otherwise never let timers and sockets run. */
 const yieldEvery = 256;
 
-const options = JSON.parse(process.argv[2] ?? '{}') as ClientProcessOptions;
+const options = JSON.parse(process.argv[2] ?? '{}') as ProcessOptions;
 const workloads = await ('redisPort' in options
   ? (await import('./redis-workloads.js')).redisWorkloads(options.redisPort)
   : (await import('./coterie-workloads.js')).coterieWorkloads(options));
+const clients: Operation[] = [];
+let next = 0;
+let finished = 0;
 
-/** @returns operations per second */
-async function run({ name, clients, ms }: Extract<Order, { type: 'run' }>): Promise<number> {
-  const operations: Operation[] = [];
-  while (operations.length < clients) operations.push(await workloads.clients[name]());
-  let count = 0;
-  let stopped = false;
-  setTimeout(() => (stopped = true), ms);
-  const begunMs = performance.now();
-  await Promise.all(
-    operations.map(async (operation) => {
-      for (let own = 1; !stopped; own++) {
-        await operation(count++);
-        if (own % yieldEvery === 0) await nextIteration();
-      }
-    }),
-  );
-  return (1_000 * count) / (performance.now() - begunMs);
+async function loop(operation: Operation, admit: Admit): Promise<void> {
+  for (let own = 1; admit(); own++) {
+    await operation(next++);
+    finished++;
+    if (own % yieldEvery === 0) await nextIteration();
+  }
 }
 
-process.on('message', ({ id, request }: { id: number; request: Order }) => {
-  const reply = (message: WorkerReply): void => void process.send?.(message);
-  const work = request.type === 'run' ? run(request) : request.type === 'end' ? workloads.endCase() : workloads.close();
-  work.then(
-    (result) => reply({ id, result }),
-    (error: unknown) => reply({ id, error: String(error) }),
-  );
-});
-process.on('disconnect', () => process.exit());
-process.send?.('open');
+const drive: Drive = (admit, clientsMax) =>
+  Promise.all(clients.slice(0, clientsMax).map((operation) => loop(operation, admit)));
+
+async function obey(order: Order): Promise<unknown> {
+  switch (order.type) {
+    case 'prepare':
+      next = order.first;
+      while (clients.length < order.clients) clients.push(await workloads.clients[order.name]());
+      return undefined;
+    case 'run':
+      return runTurn(order.limit, drive, () => finished);
+    case 'close':
+      return workloads.close();
+  }
+}
+
+obeyOrders(obey);

@@ -1,9 +1,10 @@
 import { createCache, createRateLimiter, createTopics, openPeer, type RateLimiter } from 'coterie';
-import type { CoterieMemberOptions } from '../systems/coterie-member.js';
+import type { StoreOptions } from '../groups/deployed-process.js';
 import { keys, limit, retained, value, type Workloads } from './cases.js';
 
 /** Opens a member, and runs the cases in its process. */
-export async function coterieWorkloads({ name, port, dataDir, peers }: CoterieMemberOptions): Promise<Workloads> {
+export async function coterieWorkloads({ member, peers }: StoreOptions): Promise<Workloads> {
+  const { name, port, dataDir } = member!;
   const peer = await openPeer({ name, dataDir, listen: { port, host: '127.0.0.1' }, cluster: { id: 'bench', peers } });
   await peer.ready();
   const cache = createCache(peer, { name: 'users', load: () => value, ttlMs: 3_600_000 });
@@ -14,6 +15,7 @@ export async function coterieWorkloads({ name, port, dataDir, peers }: CoterieMe
   const topics = createTopics(peer);
   const [events, jobs] = ['events', 'jobs'].map((topic) => topics.topic(topic, { retention: { count: retained } }));
   const subscriptions: { close(): Promise<void> }[] = [];
+  let cached: Promise<unknown> | undefined;
   const take = async (limiter: RateLimiter, key: string): Promise<void> => {
     const result = await limiter.take(key);
     if (!result.ok) throw new Error(`a take was denied: ${JSON.stringify(result)}`);
@@ -21,8 +23,8 @@ export async function coterieWorkloads({ name, port, dataDir, peers }: CoterieMe
   return {
     clients: {
       async hit() {
-        await cache.ready();
-        await Promise.all(keys.map((key) => cache.get(key)));
+        // Only once, or the preparation would warm the code of a hit.
+        await (cached ??= cache.ready().then(() => Promise.all(keys.map((key) => cache.get(key)))));
         return (n) => cache.get(keys[n % keys.length]!);
       },
       set: () => (n) => cache.set(keys[n % keys.length]!, value),
@@ -41,9 +43,9 @@ export async function coterieWorkloads({ name, port, dataDir, peers }: CoterieMe
         };
       },
     },
-    async endCase() {
-      await Promise.all(subscriptions.splice(0).map((subscription) => subscription.close()));
+    async close() {
+      await Promise.all(subscriptions.map((subscription) => subscription.close()));
+      await peer.close();
     },
-    close: () => peer.close(),
   };
 }

@@ -45,7 +45,6 @@ export async function redisWorkloads(port: number): Promise<Workloads> {
         };
       },
     },
-    endCase: () => Promise.resolve(),
     async close() {
       await redis.quit();
     },

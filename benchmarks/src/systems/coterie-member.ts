@@ -33,7 +33,8 @@ const peer = await openPeer({
   dataDir,
   leaseReads,
   autoCompact,
-  memoryBytes,
+  // Releases before 0.6.0, which `--against` can run, refuse the name even without a value.
+  ...(memoryBytes === undefined ? {} : { memoryBytes }),
   listen: { port, host: '127.0.0.1', tls },
   cluster: { id: 'bench', peers, ...(tls === undefined ? {} : { secret: 'of the benchmarks alone' }) },
 });

@@ -1,12 +1,11 @@
-import { execFileSync } from 'node:child_process';
-import fs from 'node:fs';
+import { execFileSync, type ChildProcess } from 'node:child_process';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { pathToFileURL } from 'node:url';
 import { freePorts } from '@coterie/examples/free-ports';
 import { DelayingProxies } from '../delays/delaying-proxies.js';
 import type { Mark, WorkerStatus } from '../load/worker-messages.js';
 import { startWorkers, Worker } from '../load/worker.js';
+import { inBuild, otherName } from '../method/other-build.js';
 import type { CoterieMemberOptions } from './coterie-member.js';
 import type { EtcdClientOptions } from './etcd-client.js';
 import { goClient, goClientUnavailable } from './go-client.js';
@@ -31,20 +30,12 @@ export const coterie: System = {
 /** The same with as much `memoryBytes` as etcd has used in this run. */
 export const coterieBudget: System = { ...coterie, name: 'coterie-budget' };
 
-/** A program of this folder, as another checkout has built it. */
-export const moduleOf = (checkout: string, name: string): URL =>
-  pathToFileURL(path.resolve(checkout, `benchmarks/dist/systems/${name}.js`));
-
-/** The same as another checkout has built it. */
-export function coterieOf(checkout: string): System {
-  const module = moduleOf(checkout, 'coterie-member');
-  return {
-    ...coterie,
-    unavailable: () =>
-      fs.existsSync(module) ? undefined : `${checkout} is not a built checkout: run npm run build there`,
-    start: (options) => CoterieCluster.start(options, { module }),
-  };
-}
+/** A system of Coterie on another build. Without one, it runs this build under the other's name. */
+export const onOtherBuild = (system: System, build: string | undefined): System => ({
+  ...system,
+  name: otherName(system.name),
+  start: (options) => system.start({ ...options, build }),
+});
 
 /** The same with encrypted links, a certificate for both ends of each, and a secret. */
 export const coterieTls: System = {
@@ -55,23 +46,16 @@ export const coterieTls: System = {
 };
 
 /** The same members, and clients without a replica in processes of their own, as those of etcd are. */
-export const coterieRemote: System = withRemoteClients(coterie, memberModule, clientModule);
-
-/** The same as another checkout has built its members and clients. */
-export const coterieRemoteOf = (checkout: string): System =>
-  withRemoteClients(coterieOf(checkout), moduleOf(checkout, 'coterie-member'), moduleOf(checkout, 'coterie-client'));
-
-function withRemoteClients(members: System, module: URL, client: URL): System {
-  return {
-    ...members,
-    name: 'coterie-remote',
-    async start(options) {
-      const cluster = await CoterieCluster.start(options, { module });
-      const given: Target = { urls: cluster.urls, cluster: 'bench' };
-      return RemoteLoad.start(cluster, (name) => new Worker(name, client, given, options.execArgv));
-    },
-  };
-}
+export const coterieRemote: System = {
+  ...coterie,
+  name: 'coterie-remote',
+  async start(options) {
+    const cluster = await CoterieCluster.start(options);
+    const given: Target = { urls: cluster.urls, cluster: 'bench' };
+    const client = inBuild(clientModule, options.build);
+    return RemoteLoad.start(cluster, (name) => new Worker(name, client, given, options.execArgv));
+  },
+};
 
 /** The same members with etcd gateways, and the client processes of the system `etcd3`. */
 export const coterieEtcd: System = {
@@ -105,7 +89,7 @@ export const coterieWorkers: System = {
     const cluster = await CoterieCluster.start(options, { module: sharedModule });
     return RemoteLoad.start(cluster, (name) => {
       const given = cluster.given.find((member) => member.name === name)!;
-      return new Worker(name, sharedModule, given, options.execArgv);
+      return new Worker(name, inBuild(sharedModule, options.build), given, options.execArgv);
     });
   },
 };
@@ -131,6 +115,7 @@ interface Variant {
 }
 
 class CoterieCluster implements RunningSystem {
+  readonly processes: readonly ChildProcess[];
   readonly urls: readonly string[];
   /** What each member was started with. */
   readonly given: readonly CoterieMemberOptions[];
@@ -147,6 +132,7 @@ class CoterieCluster implements RunningSystem {
     proxies: DelayingProxies,
     signal: AbortSignal,
   ) {
+    this.processes = members.map((member) => member.process);
     this.given = given;
     this.urls = Object.values(given[0]!.peers);
     this.#proxies = proxies;
@@ -156,7 +142,7 @@ class CoterieCluster implements RunningSystem {
   }
 
   static async start(
-    { folder, signal, execArgv, members, leaseReads, autoCompact, memoryBytes, delays }: SystemOptions,
+    { folder, signal, execArgv, members, leaseReads, autoCompact, memoryBytes, delays, build }: SystemOptions,
     { tls, module = memberModule, gateways = false }: Variant = {},
   ): Promise<CoterieCluster> {
     const names = memberNames(members);
@@ -171,7 +157,8 @@ class CoterieCluster implements RunningSystem {
       const place = { name, port: ports[i]!, dataDir: path.join(folder, name), etcdPort: etcdPorts[i] };
       return { ...place, peers, tls, leaseReads, autoCompact, memoryBytes };
     });
-    const workers = given.map((options) => new Worker(options.name, module, options, execArgv, delays?.syncMs));
+    const program = inBuild(module, build);
+    const workers = given.map((options) => new Worker(options.name, program, options, execArgv, delays?.syncMs));
     const cluster = new CoterieCluster(await startWorkers(workers), given, proxies, signal);
     for (const [i, port] of etcdPorts.entries()) cluster.gatewayUrls.set(names[i]!, `http://127.0.0.1:${port}`);
     return cluster;
@@ -215,10 +202,12 @@ class CoterieCluster implements RunningSystem {
 }
 
 class RemoteLoad implements RunningSystem {
+  readonly processes: readonly ChildProcess[];
   readonly #cluster: CoterieCluster;
   readonly #clients: readonly Worker[];
 
   private constructor(cluster: CoterieCluster, clients: readonly Worker[]) {
+    this.processes = [...cluster.processes, ...clients.map((client) => client.process)];
     this.#cluster = cluster;
     this.#clients = clients;
   }

@@ -138,11 +138,13 @@ async function metricsOf({ client }: EtcdServer): Promise<ReadonlyMap<string, nu
 }
 
 class EtcdCluster implements RunningSystem {
+  readonly processes: readonly ChildProcess[];
   readonly #servers: EtcdServers;
   readonly #workers: readonly Worker[];
   #last = { cpuMicros: 0, leaderCpuMicros: 0, syncs: 0 };
 
   constructor(servers: EtcdServers, workers: readonly Worker[]) {
+    this.processes = [...servers.all.map(({ child }) => child), ...workers.map((worker) => worker.process)];
     this.#servers = servers;
     this.#workers = workers;
   }

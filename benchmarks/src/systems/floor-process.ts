@@ -114,10 +114,10 @@ if (listen !== undefined) await follow(file, listen);
 const put = listen === undefined ? await lead(file, followers) : undefined;
 
 serveWorker({
-  load: ({ clients, valueBytes }) => {
+  load: (options) => {
     if (put === undefined) throw new Error('a follower takes no puts');
-    const command = Buffer.alloc(commandBytes + valueBytes, 1);
-    return new BareLoad(() => put(command), clients);
+    const command = Buffer.alloc(commandBytes + options.valueBytes, 1);
+    return new BareLoad(() => put(command), options);
   },
   fill: () => Promise.resolve(),
   status: () => ({ ready: true, term: 0 }),

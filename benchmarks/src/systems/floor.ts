@@ -1,3 +1,4 @@
+import type { ChildProcess } from 'node:child_process';
 import path from 'node:path';
 import { freePorts } from '@coterie/examples/free-ports';
 import type { Mark } from '../load/worker-messages.js';
@@ -19,10 +20,12 @@ export const floor: System = {
 };
 
 class FloorCluster implements RunningSystem {
+  readonly processes: readonly ChildProcess[];
   readonly #leader: Worker;
   readonly #followers: readonly Worker[];
 
   private constructor(leader: Worker, followers: readonly Worker[]) {
+    this.processes = [leader, ...followers].map((worker) => worker.process);
     this.#leader = leader;
     this.#followers = followers;
   }

@@ -3,20 +3,22 @@ import path from 'node:path';
 import { freePorts } from '@coterie/examples/free-ports';
 import type { Mark } from '../load/worker-messages.js';
 import { startWorkers, Worker } from '../load/worker.js';
-import { coterie, coterieOf, moduleOf } from './coterie.js';
+import { inBuild } from '../method/other-build.js';
+import { coterie } from './coterie.js';
 import { answers, redis, spawnRedis } from './redis.js';
 import { stopServers } from './server-process.js';
 import type { RunningSystem, System } from './system.js';
 
-/** @param checkout another build to run instead of this one */
-export function sharedPeerSystem(callers: 'host' | 'worker', checkout?: string): System {
-  const module =
-    checkout === undefined ? new URL('./coterie-shared.js', import.meta.url) : moduleOf(checkout, 'coterie-shared');
+const sharedModule = new URL('./coterie-shared.js', import.meta.url);
+
+/** @param callers the process in which the callers run */
+export function sharedPeerSystem(callers: 'host' | 'worker'): System {
   return {
-    ...(checkout === undefined ? coterie : coterieOf(checkout)),
+    ...coterie,
     name: `coterie-${callers}`,
     members: 1,
-    async start({ folder, execArgv }) {
+    async start({ folder, execArgv, build }) {
+      const module = inBuild(sharedModule, build);
       const start = (name: string) => new Worker(name, module, { dataDir: path.join(folder, 'a') }, execArgv);
       // The first process to open the directory becomes the host.
       const host = await startWorkers([start('host')]);
@@ -28,6 +30,7 @@ export function sharedPeerSystem(callers: 'host' | 'worker', checkout?: string):
 /** @param processes the callers first, the host last */
 function served(processes: readonly Worker[]): RunningSystem {
   return {
+    processes: processes.map((each) => each.process),
     loaders: () => Promise.resolve(processes),
     async mark() {
       const loaders = await Promise.all(processes.map((each) => each.call<Mark>({ type: 'mark' })));
@@ -54,6 +57,7 @@ export const oneRedis: System = {
       const callers = new Worker('callers', new URL('./redis-callers.js', import.meta.url), { port });
       await startWorkers([callers]);
       return {
+        processes: [server, callers.process],
         loaders: () => Promise.resolve([callers]),
         async mark() {
           const leader = await callers.call<Mark>({ type: 'mark' });

@@ -56,6 +56,7 @@ function systemOf(target: Target, members: number): System {
       const worker = new Worker('clients', clientModule, target);
       const workers = await startWorkers([worker]);
       return {
+        processes: [worker.process],
         loaders: () => Promise.resolve(workers),
         async mark() {
           const mark = await worker.call<Mark>({ type: 'mark' });

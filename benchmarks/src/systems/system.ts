@@ -1,3 +1,4 @@
+import type { ChildProcess } from 'node:child_process';
 import type { Delays } from '../delays/delays.js';
 import type { Mark } from '../load/worker-messages.js';
 import type { Worker } from '../load/worker.js';
@@ -19,6 +20,8 @@ export interface SystemOptions {
   readonly memoryBytes?: number | undefined;
   /** Between and within the members of Coterie and etcd. */
   readonly delays?: Delays | undefined;
+  /** The folder of another build of Coterie to run, from `installOtherBuild`. */
+  readonly build?: string | undefined;
 }
 
 /** The names of a cluster's members: a, b, c and so on. */
@@ -47,6 +50,8 @@ export interface SystemMark {
 
 /** A system that serves. */
 export interface RunningSystem {
+  /** All its servers and clients on this machine. */
+  readonly processes: readonly ChildProcess[];
   /** The processes that can carry load; the first one has the leader in it, or nearest. Waits for a leader. */
   loaders(): Promise<readonly Worker[]>;
   /** The processes that make checkpoints, if they are not the loaders. */

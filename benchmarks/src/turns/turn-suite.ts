@@ -1,4 +1,5 @@
 import type { Worker } from '../load/worker.js';
+import { countsFor, planOf } from '../method/plan.js';
 import { medianRow, printRows, type Row } from '../row.js';
 import { inFolder, type Suite, type SuiteOptions } from '../suite.js';
 import { coterie } from '../systems/coterie.js';
@@ -85,7 +86,8 @@ function measure(kind: TurnKind, system: TurnSystem, options: SuiteOptions): Pro
         .filter(({ name }) => wanted?.has(name) !== false)
         .map((cell) => ({ cell, times: [] as number[] }));
       const count = quick ? rounds.quick : rounds.full;
-      // The first round is there to get warm.
+      await warmUp(workers[0]!, kind, options);
+      // The first round warms the code that only waiters run.
       for (let round = 0; round <= count; round++) {
         for (const { cell, times } of cells) {
           const turns = await take(cell.clients === 1 ? workers.slice(0, 1) : workers, cell);
@@ -99,6 +101,15 @@ function measure(kind: TurnKind, system: TurnSystem, options: SuiteOptions): Pro
       await running.close();
     }
   });
+}
+
+/** By count, so that a slow system is as warm as a fast one. Acquiring and releasing are two calls. */
+async function warmUp(worker: Worker, kind: TurnKind, options: SuiteOptions): Promise<void> {
+  const plan = planOf(countsFor(1), options);
+  for (let calls = 0, ms = 0; calls < plan.warmUp && ms < plan.countedMsMax; ms += roundMs) {
+    options.signal.throwIfAborted();
+    calls += 2 * (await take([worker], { name: 'free', kind, clients: 1 })).length;
+  }
 }
 
 async function take(workers: readonly Worker[], cell: Cell): Promise<readonly Turn[]> {
