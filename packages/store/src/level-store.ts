@@ -169,6 +169,10 @@ export class LevelStore implements Store {
     return this.#current.postponed?.reason ?? this.#descriptors.reason;
   }
 
+  get runningCheckpoint(): Promise<void> | undefined {
+    return this.#current.running;
+  }
+
   async checkpointNow(): Promise<void> {
     const instance = this.#current;
     await instance.running;

@@ -67,6 +67,8 @@ export interface Store {
   look?(): void;
   /** What the parts of the memory budget occupy. */
   memoryUse?(): MemoryUse;
+  /** Resolves when the checkpoint in progress has ended in any way; undefined if there is none. */
+  readonly runningCheckpoint?: Promise<void> | undefined;
   /** Checkpoints everything applied so far. Also resolves if the store closes or fails first. */
   checkpointNow(): Promise<void>;
   /**
@@ -74,10 +76,7 @@ export interface Store {
    * closing: otherwise a series of short-lived processes might never complete a checkpoint.
    */
   checkpointIfWorth?(): Promise<void>;
-  /**
-   * As {@link checkpointNow}, and then clears the caches, which a replay fills with data that no reader requested. Call
-   * it between two entries, while nothing is prefetched.
-   */
+  /** As {@link checkpointNow}, and then clears the caches. Call it between entries, while nothing is prefetched. */
   unload(): Promise<void>;
   /**
    * Advances the compact revision. The next checkpoint may delete the history below it. If it is above the newest

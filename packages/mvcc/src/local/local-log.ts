@@ -1,7 +1,8 @@
 import { invariant, type CoterieError } from '@coterie/errors';
-import type { Clock, CommittedEntry, SubmitResult, TurnScheduler, WallClock } from '@coterie/raft';
+import type { Clock, CommittedEntry, Entry, SubmitResult, TurnScheduler, WallClock } from '@coterie/raft';
 import type { MvccStateMachine } from '../machine.js';
 import { whyBehind } from '../session/write-admission.js';
+import type { Store } from '@coterie/store';
 import type { LogToReplay, Wal } from '@coterie/wal';
 import { decodeLocalEntry, encodeLocalEntry, localTerm } from './local-entry.js';
 
@@ -255,33 +256,46 @@ export class LocalLog {
   }
 }
 
-/** A replay writes a checkpoint after this many bytes of entries, to bound its memory. */
-const replayCheckpointBytes = 2 << 20;
+/** A replay prefetches the keys of this many entries together, or of this many bytes of them. */
+const replayGroup = { entries: 64, bytes: 64 << 10 };
 
 /**
- * Applies the entries after the checkpoint.
+ * Applies the entries after the checkpoint. The store starts checkpoints as it does for writes. The replay waits for
+ * each, so it holds at most one checkpoint's worth of changes in memory.
+ *
  * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
  */
 export async function replayLog(
   log: LogToReplay,
+  store: Pick<Store, 'runningCheckpoint'>,
   { machine, clock, turns }: Pick<LocalLogParts, 'machine' | 'clock' | 'turns'>,
 ): Promise<void> {
   machine.logDurable(log.lastIndex);
   let since = clock.now();
-  let bytes = 0;
-  for (const encoded of log.behind(machine.applied().index)) {
-    const entry = decodeLocalEntry(encoded);
+  for (const entry of prefetched(machine, log.behind(machine.applied().index))) {
     await prepared(machine, entry);
     machine.apply(entry);
-    bytes += encoded.data.length;
-    if (bytes >= replayCheckpointBytes) {
-      bytes = 0;
-      await machine.unload();
-    }
+    if (store.runningCheckpoint !== undefined) await store.runningCheckpoint;
     if (clock.now() - since < sliceMs) continue;
     await new Promise<void>((resolve) => turns.defer(resolve));
     since = clock.now();
   }
+}
+
+/** Prefetches in groups, because a lone writer's entry has one key, and a read of its own costs more than its apply. */
+function* prefetched(machine: MvccStateMachine, entries: Iterable<Entry>): Generator<CommittedEntry, void> {
+  const group: CommittedEntry[] = [];
+  let bytes = 0;
+  for (const encoded of entries) {
+    const entry = decodeLocalEntry(encoded);
+    machine.foresee(entry);
+    group.push(entry);
+    bytes += encoded.data.length;
+    if (group.length < replayGroup.entries && bytes < replayGroup.bytes) continue;
+    yield* group.splice(0);
+    bytes = 0;
+  }
+  yield* group;
 }
 
 async function prepared(machine: MvccStateMachine, entry: CommittedEntry): Promise<void> {

@@ -63,23 +63,33 @@ it('has nothing to replay after a clean close', async () => {
   expect(stateHash).toMatchObject({ index: appliedIndex - 1, revision, content: contentSum });
 });
 
-it('keeps no long log in memory: a replay writes checkpoints', async () => {
+/** Copies the directory of an open store, as a killed process leaves it. */
+function killedCopy(dir: string): string {
+  const copy = fresh();
+  fs.cpSync(dir, copy, { recursive: true, filter: (from) => !/lock/i.test(path.basename(from)) });
+  return copy;
+}
+
+it('a replay writes only the checkpoints that its memory budget requires', async () => {
   const dir = fresh();
-  const store = await openStore({ dir });
+  const store = await openStore({ dir, memoryBytes: 512 << 20 });
   const value = 'v'.repeat(60_000);
   await Promise.all(Array.from({ length: 120 }, (_, i) => store.put(`k${i}`, value)));
   const { stateHash, store: before } = await store.diagnostics();
   expect(before.checkpoints).toBe(0);
-  // As a process that is killed leaves it.
-  const copy = fresh();
-  fs.cpSync(dir, copy, { recursive: true, filter: (from) => !/lock/i.test(path.basename(from)) });
+  const [large, small] = [killedCopy(dir), killedCopy(dir)];
   await store.close();
 
-  await using again = await openStore({ dir: copy });
-  const { stateHash: found, store: after } = await again.diagnostics();
-  expect(found).toEqual(stateHash);
-  expect(after.checkpoints).toBeGreaterThan(1);
-  expect((await again.range({ all: true })).entries.map((entry) => entry.value)).toEqual(Array(120).fill(value));
+  const checkpointsOfReplay = async (options: OpenStoreOptions): Promise<number> => {
+    await using again = await openStore(options);
+    const { stateHash: found, store: after } = await again.diagnostics();
+    expect(found).toEqual(stateHash);
+    expect((await again.range({ all: true })).entries.map((entry) => entry.value)).toEqual(Array(120).fill(value));
+    return after.checkpoints;
+  };
+  expect(await checkpointsOfReplay({ dir: large, memoryBytes: 512 << 20 })).toBe(0);
+  // Each of the seven full entries reaches this threshold, and none may be applied during a checkpoint.
+  expect(await checkpointsOfReplay({ dir: small, limits: { checkpointBytes: 1 << 20 } })).toBeGreaterThanOrEqual(7);
 });
 
 it('is locked while it is open', async () => {
