@@ -36,7 +36,10 @@ export class OrderedIndex {
 
   /** The last key that sorts before this one. */
   before(key: string): string | undefined {
-    return this.descending('', key).next().value ?? undefined;
+    const at = this.#blockOf(key);
+    const block = this.#blocks[at] as string[];
+    const position = lowerBound(block, key);
+    return position > 0 ? block[position - 1] : this.#blocks[at - 1]?.at(-1);
   }
 
   /** Keys in [start, end) in order, from `start` up. The index must not change while they are drawn. */

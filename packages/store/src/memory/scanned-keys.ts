@@ -1,9 +1,10 @@
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
-import { lowerBound, OrderedIndex } from './ordered-index.js';
+import { partitionPoint } from '../history/change-run.js';
+import { OrderedIndex } from './ordered-index.js';
 
 /** What a span's objects take in memory, besides the characters of its bounds and its keys. */
 const spanBytes = 384;
-/** A span is split beyond this many bytes of keys, because every use decodes all of them. */
+/** A span is split beyond this many bytes of keys, because every use walks all of them. */
 const packedBytesMax = 2048;
 const lengthBytes = 2;
 /** After every key, because keys have no characters above U+00FF. */
@@ -41,12 +42,12 @@ export class ScannedKeys {
 
   /** Some of the first `count` keys in scan order, without a gap. Empty only if the image has no key in the range. */
   get({ start, end = unbounded }: KeyRange, reverse: boolean, count: number): readonly BinaryKey[] | undefined {
-    const keys: BinaryKey[] = [];
+    let keys: readonly BinaryKey[] = [];
     while (start < end && keys.length < count) {
       const span = this.#before(reverse ? end : `${start}\0`);
       if (span === undefined || (reverse ? span.end < end : span.end <= start)) break;
-      const within = unpack(span, start, end);
-      keys.push(...(reverse ? within.reverse() : within).slice(0, count - keys.length));
+      const within = unpack(span, start, end, reverse, count - keys.length);
+      keys = keys.length === 0 ? within : keys.concat(within);
       if (reverse) end = span.start;
       else start = span.end;
     }
@@ -106,13 +107,19 @@ function split(start: BinaryKey, end: BinaryKey, keys: readonly BinaryKey[]): Sp
   return [{ start: copied(start), end: copied(end), packed }];
 }
 
-/** The keys of a span that are in a range. */
-function unpack(span: Span, start: BinaryKey, end: BinaryKey): BinaryKey[] {
-  const [text, keys] = [span.packed.toString('latin1'), [] as BinaryKey[]];
-  for (let at = 0; at < text.length;) {
-    const from = at + lengthBytes;
-    at = from + span.packed.readUInt16LE(at);
-    keys.push(text.slice(from, at));
-  }
-  return keys.slice(lowerBound(keys, start), lowerBound(keys, end));
+/** Where each key of the span that is being unpacked begins, and where the last one ends. */
+const offsets = new Uint32Array(packedBytesMax / lengthBytes + 1);
+
+/** The first `count` keys of a span that are in a range, in scan order. */
+function unpack({ packed }: Span, start: BinaryKey, end: BinaryKey, reverse = false, count = Infinity): BinaryKey[] {
+  let size = 0;
+  for (let at = 0; at < packed.length; at += lengthBytes + packed[at]! + (packed[at + 1]! << 8)) offsets[size++] = at;
+  offsets[size] = packed.length;
+  const text = packed.toString('latin1');
+  const keyAt = (nth: number): BinaryKey => text.slice(offsets[nth]! + lengthBytes, offsets[nth + 1]);
+  const from = partitionPoint(0, size, (nth) => keyAt(nth) < start);
+  const to = partitionPoint(from, size, (nth) => keyAt(nth) < end);
+  const keys = new Array<BinaryKey>(Math.min(to - from, count));
+  for (let nth = 0; nth < keys.length; nth++) keys[nth] = keyAt(reverse ? to - 1 - nth : from + nth);
+  return keys;
 }
