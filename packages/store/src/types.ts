@@ -96,6 +96,8 @@ export interface ViewRange {
   readonly reverse: boolean;
   /** Whether a repeated scan may be answered from memory. By default it reads and verifies the disk. */
   readonly cached?: boolean;
+  /** The reader needs no value that is newer than this revision, so such a record may have an empty one. */
+  readonly valuesThrough?: number;
 }
 
 /** The size of a scan's pages. */

@@ -213,6 +213,42 @@ test('scans from memory yield to the event loop, and start in call order', async
   expect(deferred).toEqual([]);
 });
 
+test.each([
+  ['created in memory', { count: 1_000, valueBytes: 1, deleted: false }],
+  ['with large values', { count: 10, valueBytes: 100_000, deleted: false }],
+  ['deleted since', { count: 1_000, valueBytes: 1, deleted: true }],
+])('a loop of one-page scans yields to the event loop: keys %s', async (_, { count, valueBytes, deleted }) => {
+  const world = new World(1);
+  const large = { cacheBytes: 1 << 24, undoBytes: 1 << 24, checkpointBytes: 1 << 30, checkpointOperations: 1e6 };
+  const writer = new Writer(await world.open({ ...roomy, ...large }));
+  const keys = Array.from({ length: count }, (_, at) => `k${at}`);
+  writer.apply(keys.map((key) => [key, bytes('v'.repeat(valueBytes))]));
+  const { revision } = writer.store.view();
+  if (deleted) writer.apply(keys.map((key) => [key, undefined]));
+  const view = await writer.store.viewAt(revision);
+  let scans = 0;
+  const loop = (async () => {
+    for (; scans < 20; scans++) expect(await read(view, { pageBytes: 1 << 20 })).toHaveLength(count);
+  })();
+  while (scans < 20) {
+    const before = scans;
+    world.schedule.step();
+    await Promise.race([loop, new Promise((resolve) => setImmediate(resolve))]);
+    expect(scans - before).toBeLessThanOrEqual(3);
+  }
+});
+
+test('a scan from memory copies only the values that its reader needs', async () => {
+  const world = new World(1);
+  const writer = new Writer(await world.open(roomy));
+  writer.apply([['a', bytes('old')]]);
+  const valuesThrough = writer.store.view().revision;
+  writer.apply([['b', bytes('new')]]);
+  await checkpoint(world, writer);
+  expect(await world.schedule.until(read(writer.store.view()))).toEqual(['a=old', 'b=new']);
+  expect(await world.schedule.until(read(writer.store.view(), { valuesThrough }))).toEqual(['a=old', 'b=']);
+});
+
 test.each([1, 2, 5, 10])('apply stops reading an image that a checkpoint replaces in read %i', async (reads) => {
   const world = new World(reads);
   const writer = new Writer(await world.open(roomy));

@@ -218,9 +218,12 @@ export class Reads {
     let sent = { entries: 0, bytes: 0 };
     // One extra record shows whether there are more.
     const pageRecords = limit > 0 ? limit + 1 : undefined;
-    for await (const page of view.scan({ range, reverse, pageBytes, pageRecords, cached: true })) {
+    const valuesThrough = keysOnly ? 0 : Infinity;
+    for await (const page of view.scan({ range, reverse, pageBytes, pageRecords, cached: true, valuesThrough })) {
       checkWanted(request);
-      for (const { key, record } of page) {
+      // Indexed, because an iterator that spans an `await` allocates a result for each record.
+      for (let at = 0; at < page.length; at++) {
+        const { key, record } = page[at]!;
         if (request.part !== undefined && bytes - sent.bytes >= pageBytes) {
           sent = { entries: sent.entries + entries.length, bytes };
           await request.part(entries.splice(0));

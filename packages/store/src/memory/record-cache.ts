@@ -69,10 +69,10 @@ export class RecordCache {
     return this.#read(key) !== none;
   }
 
-  /** @returns undefined if the key is known to be absent */
-  get(key: BinaryKey): KeyRecord | undefined | 'unknown' {
+  /** @param valuesThrough see {@link RecordLog.record} @returns undefined if the key is known to be absent */
+  get(key: BinaryKey, valuesThrough?: number): KeyRecord | undefined | 'unknown' {
     const address = this.#read(key);
-    return address === none ? 'unknown' : this.#log.record(address);
+    return address === none ? 'unknown' : this.#log.record(address, valuesThrough);
   }
 
   put(key: BinaryKey, record: KeyRecord | undefined): void {

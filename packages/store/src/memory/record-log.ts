@@ -25,6 +25,7 @@ const largeOverheadBytes = 300;
 const absent = -1;
 /** The lowest flag is the log's own. */
 const discarded = 1;
+const emptyValue = new Uint8Array(0);
 
 class Segment {
   readonly bytes: Buffer;
@@ -162,8 +163,10 @@ export class RecordLog {
     return this.#segmentOf(address).view.getInt32(offsetOf(address) + field.valueLength, true);
   }
 
-  /** A record that stays valid. */
-  record(address: Address): KeyRecord | undefined {
+  /** A record that stays valid. @param valuesThrough a record of a later revision gets an empty value, not a copy */
+  record(address: Address, valuesThrough = Infinity): KeyRecord | undefined {
+    if (this.revision(address) > valuesThrough && this.valueLength(address) !== absent)
+      return readRecordHead(this.#segmentOf(address).view, offsetOf(address) + field.head, emptyValue);
     const record = this.borrow(address);
     if (record !== undefined && record.value.length <= slabValueBytes)
       (record as { value: Uint8Array }).value = this.#copies.keep(record.value);

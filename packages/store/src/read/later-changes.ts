@@ -75,10 +75,12 @@ export class LaterChanges {
   cached(key: BinaryKey): KeyRecord | undefined {
     const entry = this.#cache.get(key);
     if (entry === 'unknown' || entry!.modRevision > this.#revision) return undefined;
-    const { value, createRevision, modRevision, version, lease, crc32c } = entry!;
+    const { value } = entry!;
     for (let at = 0; at < revisionBytes; at++) revisionView.setUint8(at, value[at]!);
     if (revisionView.getFloat64(0, true) <= this.#revision) return undefined;
-    return { value: value.subarray(revisionBytes), createRevision, modRevision, version, lease, crc32c };
+    // The cache returns a record of its own to each caller.
+    (entry as { value: Uint8Array }).value = value.subarray(revisionBytes);
+    return entry;
   }
 
   /** The record that the key's first change replaced. Undefined if all candidates belong to other keys. */

@@ -3,7 +3,7 @@ import { nextTurn, type Defer } from '../completion.js';
 import { behind } from '../images/deleted-runs.js';
 import type { DiskImage, RecordCursor } from '../images/disk-image.js';
 import type { Layers } from '../memory/layers.js';
-import { mergeOrdered, type MemtableStack } from '../memory/memtable-stack.js';
+import type { MemtableStack } from '../memory/memtable-stack.js';
 import { nextPageRecords } from '../ordered/checked-cursor.js';
 import type { PointReads } from './point-reads.js';
 import { largeValueBytes } from './prefetch.js';
@@ -71,7 +71,7 @@ export class LiveView implements StoreView {
 
   async *scan(what: ViewRange & PageSize): AsyncGenerator<readonly KeyedRecord[], undefined, undefined> {
     this.#check();
-    const { memtables, defer } = this.#source;
+    const { memtables, pacer, defer } = this.#source;
     const { reverse } = what;
     let { pageRecords } = what;
     const storedPages = this.#storedPages(what);
@@ -79,21 +79,24 @@ export class LiveView implements StoreView {
     let stored: readonly KeyedRecord[] = [];
     let more = true;
     try {
-      for (;;) {
+      for (let first = true; ; first = false) {
         if (stored.length === 0 && more) {
           stored = (await storedPages.next()).value ?? [];
           this.#check();
           more = stored.length > 0;
         }
         const remembered = memtables.created(rest, reverse, this.revision);
-        const page = fillPage(stored, more, remembered, { ...what, pageRecords });
+        const { page, taken, bytes } = fillPage(stored, more, remembered, what, pageRecords);
         const last = page.at(-1);
         if (last === undefined) return;
-        stored = stored.slice(page.reduce((count, entry) => (entry === stored[count] ? count + 1 : count), 0));
+        stored = stored.slice(taken);
         rest = behind(rest, last.key, reverse);
         pageRecords = nextPageRecords(pageRecords);
+        // Only between pages. After the last, the results of all concurrent scans would outlive V8's young generation.
+        if (first) pacer.spend(page.length - taken, bytes);
+        else await nextTurn(defer);
+        this.#check();
         yield page;
-        await nextTurn(defer);
         this.#check();
       }
     } finally {
@@ -135,7 +138,8 @@ export class LiveView implements StoreView {
       for (let rest = image.deletedRuns.rest(gap, reverse, revision); ; pageRecords = nextPageRecords(pageRecords)) {
         const count = Math.min(pageRecords ?? Infinity, memoryPageRecords);
         const known = what.cached && image === layers.image ? layers.scanned.get(rest, reverse, count) : undefined;
-        const inMemory = known && (await this.#pageInMemory(known));
+        if (known?.length === 0 && gap !== range) return;
+        const inMemory = known && (await this.#pageInMemory(known, what));
         this.#check();
         if (inMemory !== undefined) closeCursor();
         else this.#cursors.add((cursor ??= image.iterate(rest, reverse, pageBytes, pageRecords)));
@@ -159,14 +163,14 @@ export class LiveView implements StoreView {
   }
 
   /** Undefined unless the records of all these keys of the image are in memory. */
-  async #pageInMemory(keys: readonly BinaryKey[]): Promise<StoredPage | undefined> {
+  async #pageInMemory(keys: readonly BinaryKey[], { valuesThrough }: ViewRange): Promise<StoredPage | undefined> {
     const { layers, memtables, revision, pacer } = this.#source;
     await pacer.take(keys.length);
     this.#check();
     const live: KeyedRecord[] = [];
     for (const key of keys) {
       // The cache has the newest version, which is the view's if it is not newer than the view.
-      let record = layers.cache.get(key);
+      let record = layers.cache.get(key, valuesThrough);
       if (typeof record !== 'object' || record.modRevision > revision) {
         const version = memtables.at(key, revision);
         if (version === undefined) return undefined;
@@ -209,20 +213,32 @@ export class LiveView implements StoreView {
   }
 }
 
-/** Merges until the page is full. Also stops at the last stored record if more follow, since their keys are unknown. */
+/**
+ * Merges until the page is full. Also stops at the last stored record if more follow, since their keys are unknown.
+ *
+ * @returns the page, its size, and how many of its records are stored ones
+ */
 function fillPage(
   stored: readonly KeyedRecord[],
   more: boolean,
   remembered: Iterator<KeyedRecord, void>,
-  { reverse, pageBytes, pageRecords = Infinity }: ViewRange & PageSize,
-): KeyedRecord[] {
+  { reverse, pageBytes }: ViewRange & PageSize,
+  pageRecords = Infinity,
+): { readonly page: readonly KeyedRecord[]; readonly bytes: number; readonly taken: number } {
   const page: KeyedRecord[] = [];
-  const lastStored = more ? stored.at(-1) : undefined;
   let bytes = 0;
-  for (const entry of mergeOrdered(stored[Symbol.iterator]() as Iterator<KeyedRecord, void>, remembered, reverse)) {
+  let taken = 0;
+  let created = remembered.next().value;
+  do {
+    let entry = stored[taken];
+    if (created !== undefined && created.key === entry?.key) created = remembered.next().value;
+    if (created !== undefined && (entry === undefined || created.key < entry.key !== reverse)) {
+      entry = created;
+      created = remembered.next().value;
+    } else if (entry === undefined) break;
+    else taken++;
     page.push(entry);
     bytes += pageRecordBytes + entry.key.length + entry.record.value.length;
-    if (bytes >= pageBytes || page.length >= pageRecords || entry === lastStored) break;
-  }
-  return page;
+  } while (bytes < pageBytes && page.length < pageRecords && !(more && taken === stored.length));
+  return { page, bytes, taken };
 }

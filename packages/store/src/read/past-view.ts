@@ -8,6 +8,7 @@ import type { KeyedRecord, KeyRecord, PageSize, StoreView, ViewRange } from '../
 import type { Candidate, LaterChanges } from './later-changes.js';
 import { pageRecordBytes } from './live-view.js';
 import type { PageQueue } from './page-queue.js';
+import type { ScanPacer } from './scan-pacer.js';
 
 /** A key that existed at the view's revision: with its newest record, or alone if it was deleted since. */
 type Member = KeyedRecord | BinaryKey;
@@ -17,6 +18,7 @@ const deletedKeysMax = 1024;
 /** Changes that one page reads at once. More would fill the thread pool. */
 const concurrentReads = 16;
 const countPageBytes = 256 * 1024;
+const noCandidates: ReadonlyMap<BinaryKey, Candidate> = new Map();
 
 /** The state at an earlier revision: a later view, and the history for those of its keys that have changed. */
 export class PastView implements StoreView {
@@ -26,6 +28,7 @@ export class PastView implements StoreView {
     private readonly changes: LaterChanges,
     private readonly layers: Pick<Layers, 'peek'>,
     private readonly pageQueue: PageQueue,
+    private readonly pacer: ScanPacer,
     private readonly defer: Defer,
   ) {}
 
@@ -61,23 +64,21 @@ export class PastView implements StoreView {
 
   /** Yields an empty page for keys that were all created later, so that each step is short. */
   async *#pages(what: ViewRange & PageSize): AsyncGenerator<readonly KeyedRecord[], void> {
-    const { pageBytes, pageRecords = Infinity } = what;
-    for await (const batch of this.#members(what)) {
+    const { range, reverse, cached = false, pageBytes, pageRecords } = what;
+    const valuesThrough = Math.min(what.valuesThrough ?? Infinity, this.revision);
+    let first = true;
+    for await (const batch of this.#members({ range, reverse, pageBytes, pageRecords, cached, valuesThrough })) {
       if (batch.length === 0) yield [];
       const members = batch.map((member) => this.#withCachedRecord(member));
-      const changed = members.filter((member) => typeof member === 'string' || !this.#isCurrent(member.record));
-      const candidates = await this.changes.locate(changed.map(keyOf));
-      let page: Member[] = [];
-      let bytes = 0;
-      for (const member of members) {
-        page.push(member);
-        bytes += candidates.get(keyOf(member))?.place.bytes ?? sizeOf(member);
-        if (bytes < pageBytes && page.length < pageRecords && member !== members.at(-1)) continue;
-        yield await this.#records(page, candidates);
-        await nextTurn(this.defer);
+      const changed = members.filter((member) => !this.#isResolved(member));
+      const candidates = changed.length === 0 ? noCandidates : await this.changes.locate(changed.map(keyOf));
+      for (; members.length > 0; first = false) {
+        const { length, bytes } = nextPage(members, candidates, what);
+        const page = members.splice(0, length);
+        if (first) this.pacer.spend(length, bytes);
+        else await nextTurn(this.defer);
         this.changes.check();
-        page = [];
-        bytes = 0;
+        yield await this.#records(page, candidates);
       }
     }
   }
@@ -100,8 +101,12 @@ export class PastView implements StoreView {
     return record !== undefined && record.modRevision <= this.revision;
   }
 
+  #isResolved(member: Member): boolean {
+    return typeof member !== 'string' && this.#isCurrent(member.record);
+  }
+
   #withCachedRecord(member: Member): Member {
-    if (typeof member !== 'string' && this.#isCurrent(member.record)) return member;
+    if (this.#isResolved(member)) return member;
     const record = this.changes.cached(keyOf(member));
     return record === undefined ? member : { key: keyOf(member), record };
   }
@@ -139,17 +144,32 @@ export class PastView implements StoreView {
   async #records(page: readonly Member[], candidates: ReadonlyMap<BinaryKey, Candidate>): Promise<KeyedRecord[]> {
     const { changes } = this;
     const records = new Map<BinaryKey, KeyRecord | undefined>();
-    const uncached = page.flatMap((member) => candidates.get(keyOf(member)) ?? []);
+    const uncached = candidates.size === 0 ? [] : page.flatMap((member) => candidates.get(keyOf(member)) ?? []);
     this.pageQueue.lastReads = uncached.length;
     const read = async (each: Candidate): Promise<unknown> => records.set(each.key, await changes.replaced(each));
     while (uncached.length > 0) await Promise.all(uncached.splice(0, concurrentReads).map(read));
     return page.map((member) => {
-      if (typeof member !== 'string' && this.#isCurrent(member.record)) return member;
+      if (this.#isResolved(member)) return member as KeyedRecord;
       const [key, record] = [keyOf(member), records.get(keyOf(member))];
       invariant(record !== undefined && this.#isCurrent(record), 'the history has every replaced version');
       return { key, record };
     });
   }
+}
+
+/** How many of the members fill a page, and about how many bytes that reads. */
+function nextPage(
+  members: readonly Member[],
+  candidates: ReadonlyMap<BinaryKey, Candidate>,
+  { pageBytes, pageRecords = Infinity }: PageSize,
+): { readonly length: number; readonly bytes: number } {
+  let length = 0;
+  let bytes = 0;
+  do {
+    const member = members[length++]!;
+    bytes += candidates.get(keyOf(member))?.place.bytes ?? sizeOf(member);
+  } while (length < members.length && bytes < pageBytes && length < pageRecords);
+  return { length, bytes };
 }
 
 function keyOf(member: Member): BinaryKey {

@@ -4,12 +4,15 @@ import type { Defer } from '../completion.js';
 const recordsPerTurn = 2048;
 /** What a page costs besides its records. */
 const pageRecords = 16;
+/** The bytes of values that cost a reader as much as a record. */
+const recordBytes = 1024;
 
 /** Makes scans from memory yield to the event loop, as scans of the disk do. Pages start in call order. */
 export class ScanPacer {
   readonly #defer: Defer;
   readonly #waiting: { readonly start: () => void; readonly cost: number }[] = [];
   #used = 0;
+  #deferred = false;
 
   constructor(defer: Defer) {
     this.#defer = defer;
@@ -23,16 +26,25 @@ export class ScanPacer {
     });
   }
 
+  /** Counts work that was done without `take`, so that later pages wait for it. */
+  spend(records: number, bytes: number): void {
+    this.#used += records + bytes / recordBytes;
+  }
+
   #admit(): void {
+    if (this.#waiting.length > 0 && !this.#deferred) {
+      this.#deferred = true;
+      this.#defer(this.#nextTurn);
+    }
     while (this.#waiting.length > 0 && this.#used < recordsPerTurn) {
       const { start, cost } = this.#waiting.shift()!;
-      if (this.#used === 0) this.#defer(this.#nextTurn);
       this.#used += cost;
       start();
     }
   }
 
   readonly #nextTurn = (): void => {
+    this.#deferred = false;
     this.#used = 0;
     this.#admit();
   };
