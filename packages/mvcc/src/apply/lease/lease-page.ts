@@ -202,9 +202,10 @@ export class LeasePage implements HeapItem {
       if (place === ended) continue;
       if (place !== unpacked) {
         // One entry may convert a thousand pages. A plain lease only gains a zero byte, so it is not decoded.
-        const bytes = converts && !this.#plain ? encodeLease(this.#read(slot)!, true) : this.#packed.at(place);
-        base.set(bytes, offset);
-        place = inBase(offset, bytes.length + (converts && this.#plain ? 1 : 0));
+        const encoded = converts && !this.#plain ? encodeLease(this.#read(slot)!, true) : undefined;
+        if (encoded === undefined) this.#packed.copy(place, base, offset);
+        else base.set(encoded, offset);
+        place = inBase(offset, encoded?.length ?? lengthAt(place) + (converts ? 1 : 0));
         offset += lengthAt(place);
       }
       slots.push(this.#slots.generation(slot), this.#slots.dueMs(slot), place);

@@ -205,9 +205,7 @@ export class LeaseTable implements LeaseView {
     const lease = this.#leases.get(id);
     if (lease === undefined) return;
     invariant(keyCount(lease) === 0, 'a lease ends after its keys', { id, keys: keyCount(lease) });
-    this.#leases.delete(lease);
-    this.#queue.remove(lease);
-    if (lease.own) this.#ownCount--;
+    this.#remove(lease);
   }
 
   /**
@@ -218,10 +216,14 @@ export class LeaseTable implements LeaseView {
    */
   committed({ events }: RevisionEvents, jobs?: ReadonlySet<BinaryKey>): void {
     for (const { key, before, after } of events) {
-      if (before !== undefined && before.lease !== 0) this.#detach(before.lease, key, entryBytes(key, before));
+      if (before !== undefined && before.lease !== 0) {
+        const forGood = events.length === 1 && after?.lease !== before.lease;
+        this.#detach(before.lease, key, entryBytes(key, before), forGood);
+      }
       if (after !== undefined && after.lease !== 0) this.#attach(after.lease, key, entryBytes(key, after), jobs);
     }
-    // A second pass, because a put that keeps a key's own lease detaches the key and attaches it again.
+    if (events.length === 1) return;
+    // A second pass, because a later event may attach a key to a lease that has lost its last one.
     for (const { before } of events) {
       if (before !== undefined && before.lease !== 0) this.#endIfEmpty(before.lease);
     }
@@ -243,6 +245,12 @@ export class LeaseTable implements LeaseView {
     else this.#queue.add(lease);
   }
 
+  #remove(lease: LeaseRecord): void {
+    this.#leases.delete(lease);
+    this.#queue.remove(lease);
+    if (lease.own) this.#ownCount--;
+  }
+
   #attach(id: number, key: BinaryKey, bytes: number, jobs: ReadonlySet<BinaryKey> | undefined): void {
     const lease = this.#leases.get(id);
     invariant(lease !== undefined, 'a key comes to a lease that is there', { id });
@@ -256,17 +264,22 @@ export class LeaseTable implements LeaseView {
     this.#keyBytes += key.length;
   }
 
-  #detach(id: number, key: BinaryKey, bytes: number): void {
+  /** @param forGood no key follows in this revision, so a key's own lease can end without being stored again */
+  #detach(id: number, key: BinaryKey, bytes: number, forGood: boolean): void {
     const lease = this.#leases.get(id);
     invariant(lease !== undefined, 'a key leaves a lease that exists', { id });
     invariant(hasKey(lease.attached, key), 'a key leaves a lease that has it', { id });
+    this.#keyBytes -= key.length;
+    if (forGood && lease.own && keyCount(lease) === 1) {
+      this.#remove(lease);
+      return;
+    }
     this.#leases.change(lease, () => {
       keysChanging(lease);
       lease.attached = withoutKey(lease.attached, key);
       lease.jobs = withoutKey(lease.jobs, key);
       lease.bytes -= bytes;
     });
-    this.#keyBytes -= key.length;
   }
 
   #endIfEmpty(id: number): void {

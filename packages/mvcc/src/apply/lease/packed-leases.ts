@@ -27,6 +27,13 @@ export class PackedLeases {
     return (place > 0 ? this.base : this.#added).subarray(offsetAt(place), offsetAt(place) + lengthAt(place));
   }
 
+  /** A view of each lease would cost more than copying its few bytes one by one. */
+  copy(place: Place, to: Uint8Array, offset: number): void {
+    const from = place > 0 ? this.base : this.#added;
+    const start = offsetAt(place);
+    for (let at = lengthAt(place) - 1; at >= 0; at--) to[offset + at] = from[start + at]!;
+  }
+
   canShare(base: Uint8Array): boolean {
     return this.base.length === 0 || this.base === base;
   }
