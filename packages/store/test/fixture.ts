@@ -65,7 +65,10 @@ export class Schedule {
     for (;;) {
       await settled();
       if (done) return promise;
-      if (!this.step()) throw new Error('nothing is due and the promise is pending');
+      if (this.step()) continue;
+      // A read from memory can take more microtasks than `settled` runs.
+      await new Promise((resolve) => setImmediate(resolve));
+      if (!(done as boolean) && !this.step()) throw new Error('nothing is due and the promise is pending');
     }
   }
 }
