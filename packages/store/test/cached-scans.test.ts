@@ -71,6 +71,19 @@ test('a repeated scan that exceeds the cache does not evict the keys that are in
   vi.restoreAllMocks();
 });
 
+test('scans of a store that exceeds the cache stop remembering keys once their records do not fit', async () => {
+  const world = new World(1);
+  const store = await coldStore(world, 200_000);
+  const scan = (range: KeyRange): Promise<string[]> =>
+    world.schedule.until(read(store.view(), { range, pageBytes: 1 << 20 }));
+  for (const digit of '112233') await scan(prefixRange(`k${digit}`));
+  using set = vi.spyOn(ScannedKeys.prototype, 'set');
+  expect(await scan(prefixRange('k4'))).toHaveLength(100);
+  expect(set).not.toHaveBeenCalled();
+  await scan(prefixRange('none'));
+  expect(set).toHaveBeenCalledOnce();
+});
+
 test('the pages of a scan share a cursor, because a new one passes deleted keys again', async () => {
   const world = new World(1);
   const view = (await coldStore(world, 200_000)).view();

@@ -40,7 +40,7 @@ export class CheckedCursor implements OrderedCursor {
   }
 
   next(done: (error: Error | undefined, page: readonly OrderedEntry[]) => void): void {
-    this.#attempt(() => this.#next()).then(
+    (this.#ended ? Promise.resolve([]) : this.#attempt(() => this.#next())).then(
       (page) => done(undefined, page),
       (error: unknown) => done(error as Error, []),
     );
@@ -51,7 +51,6 @@ export class CheckedCursor implements OrderedCursor {
   }
 
   async #next(): Promise<readonly OrderedEntry[]> {
-    if (this.#ended) return [];
     const reader = this.#open(this.#rest);
     try {
       const page = await reader.read();

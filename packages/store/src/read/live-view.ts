@@ -128,6 +128,7 @@ export class LiveView implements StoreView {
     let { pageRecords } = what;
     // What follows the last live record.
     let gap = range;
+    let fits = true;
     // Consecutive pages share it: in an old image, a new cursor would pass all later deletes again.
     let cursor: RecordCursor | undefined;
     const closeCursor = (): void => {
@@ -143,8 +144,13 @@ export class LiveView implements StoreView {
         this.#check();
         if (inMemory !== undefined) closeCursor();
         else this.#cursors.add((cursor ??= image.iterate(rest, reverse, pageBytes, pageRecords)));
-        const { keys, live } =
-          inMemory ?? (await this.#pageOnDisk(cursor!, { ...what, range: rest }, known !== undefined));
+        const page = inMemory ?? (await this.#pageOnDisk(cursor!, known !== undefined));
+        const { keys, live } = page;
+        if (what.cached && image === layers.image) {
+          // The empty end of a range is worth remembering only after a page that is.
+          if (keys.length > 0) fits = page === inMemory || this.#fitsInCache(page);
+          if (fits && page !== inMemory) layers.scanned.set(rest, reverse, keys);
+        }
         if (keys.length === 0) return;
         const deleted = live.length === 0 ? keys.length : keys.indexOf(live[0]!.key);
         if (deleted > 0) image.deletedRuns.remember(gap, reverse, keys[deleted - 1]!, revision);
@@ -181,9 +187,8 @@ export class LiveView implements StoreView {
     return { keys, live };
   }
 
-  async #pageOnDisk(cursor: RecordCursor, what: ViewRange, repeated: boolean): Promise<StoredPage> {
+  async #pageOnDisk(cursor: RecordCursor, repeated: boolean): Promise<StoredPage> {
     const { layers, memtables, image, revision } = this.#source;
-    const { range, reverse, cached } = what;
     const page = await this.#read(cursor.next());
     this.#check();
     // A scan must not evict the keys that are in use, so it only fills free room, and only if it is repeated.
@@ -191,11 +196,14 @@ export class LiveView implements StoreView {
       const bytes = key.length + record.value.length;
       if (bytes < largeValueBytes && layers.cache.hasRoom(bytes)) layers.admit(image, key, record);
     }
-    const keys = page.map(({ key }) => key);
-    // Keys are of no use without their records, and in a large store they would only burden the garbage collector.
-    if (cached && image === layers.image && (layers.cache.hasRoom(0) || !keys.some((key) => layers.needsDisk(key))))
-      layers.scanned.set(range, reverse, keys);
-    return { keys, live: [...memtables.visible(page, revision)] };
+    return { keys: page.map(({ key }) => key), live: [...memtables.visible(page, revision)] };
+  }
+
+  /** Keys are of no use without their records, and in a large store they would only burden the garbage collector. */
+  #fitsInCache({ keys, live }: StoredPage): boolean {
+    const { layers } = this.#source;
+    const bytes = live.reduce((sum, { key, record }) => sum + key.length + record.value.length, 0);
+    return layers.cache.hasRoom(bytes) || !keys.some((key) => layers.needsDisk(key));
   }
 
   /** Ending a view can make its pending reads fail. They then report why the view ended. */
