@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
+import { costFlags, costOptionsOf, type CostOptions } from './costs/options.js';
 import type { Delays } from './delays/delays.js';
 import type { Suite } from './suite.js';
 import type { Target } from './systems/target.js';
@@ -16,6 +17,7 @@ export interface CommandLine {
   readonly clients: readonly number[] | undefined;
   readonly minutes: number | undefined;
   readonly jobs: number | undefined;
+  readonly costs: CostOptions;
   readonly against: string | undefined;
   readonly seconds: number | undefined;
   readonly delays: Partial<Delays>;
@@ -42,7 +44,7 @@ const delayMsMax = 200;
 const clusterSuites = ['overview', 'cluster', 'network'];
 const recipeSuites = ['cache', 'limiter', 'topic', 'adapters'];
 const suitesInTurns = [...clusterSuites, ...recipeSuites, 'compare'];
-const suitesAgainst = [...suitesInTurns, 'queue'];
+const suitesAgainst = [...suitesInTurns, 'queue', 'costs'];
 /** The suites that accept each of these options. */
 const suitesOf = {
   urls: ['overview', 'cluster'],
@@ -71,6 +73,7 @@ const flags = {
   name: { type: 'string' },
   prefix: { type: 'string' },
   insecure: { type: 'boolean' },
+  ...costFlags,
 } as const;
 
 const list = (text: string | undefined): ReadonlySet<string> | undefined =>
@@ -113,7 +116,7 @@ export function readCommandLine(args: readonly string[]): CommandLine {
   const [systems, target] = [list(values.systems), targetOf(values)];
   if (target !== undefined && systems !== undefined) throw new Error('--systems cannot be combined with --urls');
   if (target !== undefined && against !== undefined) throw new Error('--against cannot be combined with --urls');
-  const load = { clients, minutes, jobs, seconds, delays: delaysOf(values) };
+  const load = { clients, minutes, jobs, seconds, delays: delaysOf(values), costs: costOptionsOf(values, suites) };
   return { suites, quick, repeat, systems, cases, ...load, against, target, json, html, data };
 }
 

@@ -5,6 +5,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { CoterieError } from '@coterie/errors';
 import { checkBefore, readCommandLine, type CommandLine } from './command-line.js';
+import { costUsage } from './costs/options.js';
 import { interruption } from './interruption.js';
 import { describeMachine } from './machine.js';
 import type { Run } from './report/run.js';
@@ -35,6 +36,7 @@ const suites: Readonly<Record<string, () => Promise<Suite>>> = {
   queue: async () => (await import('./queue/queue-suite.js')).queueSuite,
   adapters: async () => (await import('./adapters/adapters-suite.js')).adaptersSuite,
   growth: async () => (await import('./growth/growth-suite.js')).growthSuite,
+  costs: async () => (await import('./costs/costs-suite.js')).costsSuite,
   expiry: async () => (await import('./expiry/expiry-suite.js')).expirySuite,
   eventloop: async () => (await import('./eventloop/eventloop-suite.js')).eventloopSuite,
   failover: async () => (await import('./failover/failover-suite.js')).failoverSuite,
@@ -72,7 +74,8 @@ async function usage(): Promise<string> {
     '  --jobs N       jobs per row or turn of the suite queue (backlog-large: ten times as many)',
     '  --minutes N    for how long the case hour goes on (default 60, 2 with --quick)',
     '  --against X    also measures a stored release, such as 0.6.0, or a built checkout',
-    '                 (the suites of --seconds, and queue)',
+    '                 (the suites of --seconds, queue and costs)',
+    ...costUsage,
     '  --json FILE    the figures as JSON as well',
     '  --html FILE    a self-contained report with charts',
     '  --urls A,B     measure your running cluster (overview, cluster), with --cluster ID [--name NAME] [--prefix P] [--insecure]',

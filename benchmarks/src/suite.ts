@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
+import type { CostOptions } from './costs/options.js';
 import type { Delays } from './delays/delays.js';
 import type { Row } from './row.js';
 import type { Target } from './systems/target.js';
@@ -20,6 +21,8 @@ export interface SuiteOptions {
   readonly minutes: number | undefined;
   /** The jobs per row of `queue`; undefined: each row's own number. */
   readonly jobs?: number | undefined;
+  /** The options of `costs`. */
+  readonly costs?: CostOptions | undefined;
   /** A stored release or a built checkout to compare this build with. */
   readonly against?: string | undefined;
   /** A fixed measured time per row, for the suites that alternate in turns. */
