@@ -58,13 +58,16 @@ obeyOrders(async (order: Order): Promise<unknown> => {
   switch (order.type) {
     case 'open':
       kv = await open(order.place);
-      return void (await kv.ready());
+      await kv.ready();
+      return;
     case 'prepare':
-      return void (callers = await prepare(order.call));
+      callers = await prepare(order.call);
+      return;
     case 'run':
       return callers!.run(order.calls, order.callers);
     case 'count':
-      return meter.start(order.counter);
+      meter.start(order.counter);
+      return;
     case 'read':
       return meter.read();
     case 'rounds':

@@ -19,8 +19,10 @@ export interface Case extends StoreSize {
   /** Calls per turn. */
   readonly turnCalls: number;
   readonly warmTurns: number;
-  /** The measured turns of one run. */
-  readonly turns: number;
+  /** The turns whose heap bytes are counted. */
+  readonly countedTurns: number;
+  /** The turns of one run whose CPU time is measured. */
+  readonly timedTurns: number;
   /** Checkpoints of a large store are rare and expensive, so a run must wait for them. */
   readonly isLarge: boolean;
 }
@@ -72,9 +74,12 @@ export function caseOf(name: string, options: CostOptions, callers: number, quic
   const size = sizeOf(options, row.keys);
   const { turnCalls, warmTurns } = callKinds[row.call];
   const common = { name, ...row, ...size };
-  if (quick) return { ...common, turnCalls: Math.max(callers, turnCalls / 10), warmTurns: 1, turns: 3, isLarge: false };
+  if (quick) {
+    const turns = { warmTurns: 1, countedTurns: 2, timedTurns: 2 };
+    return { ...common, ...turns, turnCalls: Math.max(callers, turnCalls / 10), isLarge: false };
+  }
   const isLarge = size.keys >= largeKeysMin;
   // 50 turns of puts are more than one checkpoint at the full budget.
-  const turns = isLarge && row.call === 'put' ? 50 : 12;
-  return { ...common, turnCalls, warmTurns, turns, isLarge };
+  const timedTurns = isLarge && row.call === 'put' ? 50 : 16;
+  return { ...common, turnCalls, warmTurns, countedTurns: isLarge ? timedTurns : 6, timedTurns, isLarge };
 }

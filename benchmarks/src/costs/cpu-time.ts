@@ -1,8 +1,8 @@
 import { digested } from '../load/digested.js';
+import { median } from '../row.js';
 import type { Build } from './builds.js';
 import { fullBudgetBytes, type Case, type StoreSize } from './cases.js';
 import { runAndKill } from './data-dirs.js';
-import { quantile } from './quantile.js';
 import { withSubject, type Setup, type Subject } from './subject.js';
 
 /** The measured build first, then the one that it is compared with. */
@@ -26,10 +26,10 @@ const putOverheadBytes = 200;
 const loggedPutsMax = 140_000;
 
 /** @param runs the CPU time per call of each run */
-export function ratioOf(runs: readonly Pair<number>[]): CpuRatio {
+function ratioOf(runs: readonly Pair<number>[]): CpuRatio {
   const mean = (side: 0 | 1): number => runs.reduce((sum, run) => sum + run[side], 0) / runs.length;
   const ratios = runs.map(([own, other]) => own / other);
-  return { us: [mean(0), mean(1)], ratio: quantile(ratios, 0.5), runs: ratios };
+  return { us: [mean(0), mean(1)], ratio: median(ratios), runs: ratios };
 }
 
 /** The order is A B B A, so that a steady drift of the machine's speed favors neither. */
@@ -45,12 +45,13 @@ async function timeTurns({ callers, signal }: Setup, subjects: Pair<Subject>, ea
     for (let turn = 0; turn < turns; turn++) {
       for (const subject of inTurn(subjects, turn)) await subject.run(each.turnCalls, callers);
     }
+    // Writes to a large store leave a checkpoint and LevelDB's compactions behind, which belong to their cost.
     if (each.isLarge && each.call !== 'get' && each.call !== 'range') await digested(spent, signal, idleSeconds);
     return spent();
   };
   const before = await alternate(each.warmTurns);
-  const after = await alternate(each.turns);
-  const calls = each.turns * each.turnCalls;
+  const after = await alternate(each.timedTurns);
+  const calls = each.timedTurns * each.turnCalls;
   return [(after[0] - before[0]) / calls, (after[1] - before[1]) / calls];
 }
 
@@ -73,7 +74,7 @@ export function loggedPuts({ memoryBytes, valueBytes }: StoreSize): number {
   return Math.min(loggedPutsMax, Math.floor((0.95 * checkpointBytes) / (valueBytes + putOverheadBytes)));
 }
 
-/** Times `openStore` after a kill. Each build replays its own log in a new process, so the code is cold, as it would be. */
+/** Times `openStore` after a kill. Each build replays its own log in a new process, so its code is cold. */
 export async function timeReopening(
   { dirs, signal }: Setup,
   builds: Pair<Build>,

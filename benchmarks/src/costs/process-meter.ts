@@ -41,7 +41,7 @@ export class ProcessMeter {
 
   start(counter: Counter): void {
     if (counter === 'heapBytes') this.#watchHeap();
-    else v8.promiseHooks.onInit(() => void this.#promises++);
+    else v8.promiseHooks.onInit(() => this.#promises++);
   }
 
   read(): Reading {

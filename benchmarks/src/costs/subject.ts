@@ -40,8 +40,10 @@ export class Subject {
 
   /** The sum of all processes. */
   async read(what: keyof Reading): Promise<number> {
-    const readings = await Promise.all(this.#processes.map((worker) => tell<Reading>(worker, { type: 'read' })));
-    return readings.reduce((sum, reading) => sum + reading[what], 0);
+    let sum = 0;
+    // The host is read last, so that it has received what the worker sent after its last call.
+    for (const worker of this.#processes.toReversed()) sum += (await tell<Reading>(worker, { type: 'read' }))[what];
+    return sum;
   }
 
   rounds(): Promise<Rounds> {
