@@ -115,7 +115,7 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', () => {
 
   it('counts failed tests, a run without totals, and failed steps that ran side by side', () => {
     const tests = "test) echo '  Tests  3 failed | 1 passed (4)'; exit 1 ;; *=drill) exit 0 ;; *=released) exit 1 ;;";
-    const { status, summary } = ci(`${tests} *--recipes* | *check) exit 7 ;;`);
+    const { status, summary } = ci(`${tests} *--recipes* | *' check') exit 7 ;;`);
     expect(status).toBe(1);
     expect(summary).toMatch(/sim recipes +FAILED \(7\)[^]* passed, 7 failed\n$/);
   });

@@ -4,6 +4,7 @@ import { caseNames, caseOf, reopenCase, sizeOf, usualCases } from './cases.js';
 import { countCase, type Counts } from './counts.js';
 import { loggedPuts, timeCase, timeReopening, type CpuRatio, type Pair } from './cpu-time.js';
 import { DataDirs } from './data-dirs.js';
+import { checkRecords, recordsFile, writeRecords, type Checked, type RecordsJob } from './records.js';
 import { heading, rowLine, type CostRow } from './report.js';
 import type { Setup } from './subject.js';
 
@@ -29,32 +30,51 @@ async function measure(name: string, setup: Setup, builds: readonly Build[], opt
   return { ...row, counts, cpu: pair && (await timeCase(setup, pair, each, repeat)) };
 }
 
+async function printTable(dirs: DataDirs, builds: readonly Build[], options: SuiteOptions): Promise<object> {
+  const { cases, clients = [usualCallers], signal, print } = options;
+  const names = cases ?? usualCases.filter((name) => name !== reopenCase || builds.length > 1);
+  const rows: CostRow[] = [];
+  const failures: string[] = [];
+  for (const callers of clients) {
+    print(heading(builds, callers));
+    for (const name of names) {
+      try {
+        rows.push(await measure(name, { dirs, callers, signal }, builds, options));
+        print(rowLine(rows.at(-1)!));
+      } catch (error) {
+        signal.throwIfAborted();
+        failures.push(`${name} failed: ${(error as Error).message}`);
+        print(failures.at(-1)!);
+      }
+    }
+  }
+  return { costs: rows, failures };
+}
+
+function useRecords(dirs: DataDirs, build: Build, options: SuiteOptions): Promise<Checked> {
+  const { costs, cases, repeat, signal, print } = options;
+  const setup: Setup = { dirs, callers: usualCallers, signal };
+  const job: RecordsJob = {
+    file: recordsFile,
+    nodeMajor: Number.parseInt(process.versions.node, 10),
+    cases,
+    count: (name) => countCase(setup, build, caseOf(name, {}, usualCallers, false)),
+    print,
+  };
+  return costs?.records === 'record' ? writeRecords(job, repeat) : checkRecords(job);
+}
+
 /** What common calls cost, in counts that do not depend on the machine, and in CPU time relative to another build. */
 export const costsSuite: Suite = {
   summary: 'commits, reads, promises and bytes per call; with --against, also CPU time relative to another build',
   cases: caseNames,
   systems: [],
   async run(options) {
-    const { costs = {}, against, cases, clients = [usualCallers], folder, signal, print } = options;
+    const { costs = {}, against, folder } = options;
     const dirs = new DataDirs(folder);
-    const builds = [await findBuild(costs.build, folder)];
-    if (against !== undefined) builds.push(await findBuild(against, folder));
-    const names = cases ?? usualCases.filter((name) => name !== reopenCase || against !== undefined);
-    const rows: CostRow[] = [];
-    const failures: string[] = [];
-    for (const callers of clients) {
-      print(heading(builds, callers));
-      for (const name of names) {
-        try {
-          rows.push(await measure(name, { dirs, callers, signal }, builds, options));
-          print(rowLine(rows.at(-1)!));
-        } catch (error) {
-          signal.throwIfAborted();
-          failures.push(`${name} failed: ${(error as Error).message}`);
-          print(failures.at(-1)!);
-        }
-      }
-    }
-    return { rows: [], builds: builds.map(({ name }) => name), costs: rows, failures };
+    const build = await findBuild(costs.build, folder);
+    const builds = against === undefined ? [build] : [build, await findBuild(against, folder)];
+    const figures = await (costs.records ? useRecords(dirs, build, options) : printTable(dirs, builds, options));
+    return { rows: [], builds: builds.map(({ name }) => name), ...figures };
   },
 };
