@@ -33,7 +33,7 @@ function figure(value: number): string {
 export function heading(builds: readonly Build[], callers: number): string {
   const titles = [...columns.map(([, title]) => title), ...(builds.length > 1 ? ['CPU µs', 'ratio', 'runs'] : [])];
   const names = builds.map(({ name }) => name).join(' / ');
-  return `Per call: ${names}. Commits, reads and promises have 1 caller, the rest ${callers}.\n${line('case', titles)}`;
+  return `Per call (${names}). Commits, reads and promises have 1 caller, the rest ${callers}.\n${line('case', titles)}`;
 }
 
 /** One row of the table. */
