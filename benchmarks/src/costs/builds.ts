@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { installRelease } from '../method/other-build.js';
 
 /** A build of the package `coterie`. */
 export interface Build {
@@ -9,14 +10,7 @@ export interface Build {
   readonly dist: string;
 }
 
-interface StoredReleases {
-  readonly releases: readonly string[];
-  readonly fixture: (release: string, name: string) => string;
-  readonly installRelease: (release: string, folder: string) => void;
-}
-
 const checkout = fileURLToPath(new URL('../../..', import.meta.url));
-const releasesModule = new URL('../../../packages/coterie/test/released/released-build.mjs', import.meta.url);
 
 const buildAt = (name: string, dist: string): Build => ({ name, dist: `${pathToFileURL(dist).href}/` });
 
@@ -26,22 +20,14 @@ const buildAt = (name: string, dist: string): Build => ({ name, dist: `${pathToF
  */
 export async function findBuild(name: string | undefined, folder: string): Promise<Build> {
   if (name === undefined) return buildAt('this build', path.join(checkout, 'packages/coterie/dist'));
-  const { releases, fixture, installRelease } = (await import(releasesModule.href)) as StoredReleases;
-  const versions = releases.map(
-    (release) =>
-      (JSON.parse(fs.readFileSync(fixture(release, 'manifest.json'), 'utf8')) as { version: string }).version,
-  );
-  if (versions.includes(name)) {
-    const own = fs.mkdtempSync(path.join(folder, 'release-'));
-    installRelease(releases[versions.indexOf(name)]!, own);
-    // An optional peer dependency, which `installRelease` does not link.
-    const sessions = 'node_modules/express-session';
-    if (!fs.existsSync(path.join(own, sessions))) {
-      fs.symlinkSync(path.join(checkout, sessions), path.join(own, sessions), 'junction');
-    }
-    return buildAt(name, path.join(own, 'node_modules/coterie/dist'));
-  }
   const dist = path.resolve(name, 'packages/coterie/dist');
   if (fs.existsSync(path.join(dist, 'index.js'))) return buildAt(name, dist);
-  throw new Error(`"${name}" is neither a built checkout nor a stored release (${versions.join(', ')})`);
+  const own = fs.mkdtempSync(path.join(folder, 'release-'));
+  await installRelease(name, own);
+  // An optional peer dependency, which `installRelease` does not link.
+  const sessions = 'node_modules/express-session';
+  if (!fs.existsSync(path.join(own, sessions))) {
+    fs.symlinkSync(path.join(checkout, sessions), path.join(own, sessions), 'junction');
+  }
+  return buildAt(name, path.join(own, 'node_modules/coterie/dist'));
 }

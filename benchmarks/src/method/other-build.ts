@@ -50,7 +50,8 @@ function link(from: string, to: string, name: string): void {
   fs.symlinkSync(path.resolve(from, name), path.join(to, name), 'junction');
 }
 
-async function installRelease(version: string, build: string): Promise<void> {
+/** Unpacks a stored release into `build`. @throws Error if there is none of this version */
+export async function installRelease(version: string, build: string): Promise<void> {
   const stored = (await import(releasesModule.href)) as StoredReleases;
   const versions = stored.releases.map((release) => {
     const manifest = fs.readFileSync(stored.fixture(release, 'manifest.json'), 'utf8');
