@@ -227,15 +227,14 @@ test('scans from memory yield to the event loop, and start in call order', async
 });
 
 test.each([
-  ['created in memory', { count: 1_000, valueBytes: 1, deleted: false }],
-  ['with large values', { count: 10, valueBytes: 100_000, deleted: false }],
-  ['deleted since', { count: 1_000, valueBytes: 1, deleted: true }],
-])('a loop of one-page scans yields to the event loop: keys %s', async (_, { count, valueBytes, deleted }) => {
+  ['created in memory', { count: 3, deleted: false }],
+  ['deleted since', { count: 3, deleted: true }],
+])('a loop of scans yields to the event loop after each: keys %s', async (_, { count, deleted }) => {
   const world = new World(1);
   const large = { cacheBytes: 1 << 24, undoBytes: 1 << 24, checkpointBytes: 1 << 30, checkpointOperations: 1e6 };
   const writer = new Writer(await world.open({ ...roomy, ...large }));
   const keys = Array.from({ length: count }, (_, at) => `k${at}`);
-  writer.apply(keys.map((key) => [key, bytes('v'.repeat(valueBytes))]));
+  writer.apply(keys.map((key) => [key, bytes('v')]));
   const { revision } = writer.store.view();
   if (deleted) writer.apply(keys.map((key) => [key, undefined]));
   const view = await writer.store.viewAt(revision);
@@ -247,7 +246,7 @@ test.each([
     const before = scans;
     world.schedule.step();
     await Promise.race([loop, new Promise((resolve) => setImmediate(resolve))]);
-    expect(scans - before).toBeLessThanOrEqual(3);
+    expect(scans - before).toBeLessThanOrEqual(1);
   }
 });
 

@@ -86,15 +86,17 @@ export class LiveView implements StoreView {
           more = stored.length > 0;
         }
         const remembered = memtables.created(rest, reverse, this.revision);
-        const { page, taken, bytes } = fillPage(stored, more, remembered, what, pageRecords);
+        const { page, taken } = fillPage(stored, more, remembered, what, pageRecords);
         const last = page.at(-1);
-        if (last === undefined) return;
+        if (last === undefined) {
+          if (!first) pacer.endTurn();
+          return;
+        }
         stored = stored.slice(taken);
         rest = behind(rest, last.key, reverse);
         pageRecords = nextPageRecords(pageRecords);
         // Only between pages. After the last, the results of all concurrent scans would outlive V8's young generation.
-        if (first) pacer.spend(page.length - taken, bytes);
-        else await nextTurn(defer);
+        if (!first) await nextTurn(defer);
         this.#check();
         yield page;
         this.#check();
@@ -224,7 +226,7 @@ export class LiveView implements StoreView {
 /**
  * Merges until the page is full. Also stops at the last stored record if more follow, since their keys are unknown.
  *
- * @returns the page, its size, and how many of its records are stored ones
+ * @returns the page, and how many of its records are stored ones
  */
 function fillPage(
   stored: readonly KeyedRecord[],
@@ -232,7 +234,7 @@ function fillPage(
   remembered: Iterator<KeyedRecord, void>,
   { reverse, pageBytes }: ViewRange & PageSize,
   pageRecords = Infinity,
-): { readonly page: readonly KeyedRecord[]; readonly bytes: number; readonly taken: number } {
+): { readonly page: readonly KeyedRecord[]; readonly taken: number } {
   const page: KeyedRecord[] = [];
   let bytes = 0;
   let taken = 0;
@@ -248,5 +250,5 @@ function fillPage(
     page.push(entry);
     bytes += pageRecordBytes + entry.key.length + entry.record.value.length;
   } while (bytes < pageBytes && page.length < pageRecords && !(more && taken === stored.length));
-  return { page, bytes, taken };
+  return { page, taken };
 }

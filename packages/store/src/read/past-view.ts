@@ -73,14 +73,13 @@ export class PastView implements StoreView {
       const changed = members.filter((member) => !this.#isResolved(member));
       const candidates = changed.length === 0 ? noCandidates : await this.changes.locate(changed.map(keyOf));
       for (; members.length > 0; first = false) {
-        const { length, bytes } = nextPage(members, candidates, what);
-        const page = members.splice(0, length);
-        if (first) this.pacer.spend(length, bytes);
-        else await nextTurn(this.defer);
+        const page = members.splice(0, pageLength(members, candidates, what));
+        if (!first) await nextTurn(this.defer);
         this.changes.check();
         yield await this.#records(page, candidates);
       }
     }
+    if (!first) this.pacer.endTurn();
   }
 
   async count(range: KeyRange, check?: () => void): Promise<number> {
@@ -157,19 +156,19 @@ export class PastView implements StoreView {
   }
 }
 
-/** How many of the members fill a page, and about how many bytes that reads. */
-function nextPage(
+/** How many of the members fill a page. */
+function pageLength(
   members: readonly Member[],
   candidates: ReadonlyMap<BinaryKey, Candidate>,
   { pageBytes, pageRecords = Infinity }: PageSize,
-): { readonly length: number; readonly bytes: number } {
+): number {
   let length = 0;
   let bytes = 0;
   do {
     const member = members[length++]!;
     bytes += candidates.get(keyOf(member))?.place.bytes ?? sizeOf(member);
   } while (length < members.length && bytes < pageBytes && length < pageRecords);
-  return { length, bytes };
+  return length;
 }
 
 function keyOf(member: Member): BinaryKey {

@@ -4,8 +4,6 @@ import type { Defer } from '../completion.js';
 const recordsPerTurn = 2048;
 /** What a page costs besides its records. */
 const pageRecords = 16;
-/** The bytes of values that cost a reader as much as a record. */
-const recordBytes = 1024;
 
 /** Makes scans from memory yield to the event loop, as scans of the disk do. Pages start in call order. */
 export class ScanPacer {
@@ -26,16 +24,22 @@ export class ScanPacer {
     });
   }
 
-  /** Counts work that was done without `take`, so that later pages wait for it. */
-  spend(records: number, bytes: number): void {
-    this.#used += records + bytes / recordBytes;
+  /**
+   * Makes further pages wait for the next iteration. Call it when a scan has ended, because its caller's work on the
+   * result is not counted, and may be followed by the next scan.
+   */
+  endTurn(): void {
+    this.#used = recordsPerTurn;
+    this.#deferNextTurn();
+  }
+
+  #deferNextTurn(): void {
+    if (!this.#deferred) this.#defer(this.#nextTurn);
+    this.#deferred = true;
   }
 
   #admit(): void {
-    if (this.#waiting.length > 0 && !this.#deferred) {
-      this.#deferred = true;
-      this.#defer(this.#nextTurn);
-    }
+    if (this.#waiting.length > 0) this.#deferNextTurn();
     while (this.#waiting.length > 0 && this.#used < recordsPerTurn) {
       const { start, cost } = this.#waiting.shift()!;
       this.#used += cost;

@@ -70,12 +70,13 @@ export class Pacer {
 
   async #mapMany<T, R>(items: readonly T[], fn: (item: T) => R): Promise<R[]> {
     const results: R[] = [];
-    for (const item of items) {
-      if (results.length % stride === stride - 1) {
+    // Indexed, because an iterator that spans an `await` allocates a result for each item.
+    for (let at = 0; at < items.length; at++) {
+      if (at % stride === stride - 1) {
         const pause = this.pause();
         if (pause !== undefined) await pause;
       }
-      results.push(fn(item));
+      results.push(fn(items[at]!));
     }
     return results;
   }
