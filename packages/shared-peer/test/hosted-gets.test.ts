@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { openSharedPeer, type SharedPeer } from 'coterie';
+import { CoterieError, openSharedPeer, type SharedPeer } from 'coterie';
 import { SocketPort } from '../../transport-ws/src/clients/socket-port.js';
 import { hostOptions } from './hosts.js';
 
@@ -50,6 +50,31 @@ it('a failing get yields, and has the error of a message', async () => {
   expect(await failure({})).toEqual(byMessage);
 });
 
+it('a loop of gets that fail at once sends no messages, yields after each, and hides internal causes', async () => {
+  await using kv = await openHost();
+  const refusal = new CoterieError('ERR_NO_LEADER', { message: 'refused', cause: new Error('internal') });
+  vi.spyOn(await engineOf(kv), 'get').mockRejectedValue(refusal);
+  const sent = sentGets();
+  // More than may be pending, so that a failure that kept its slot would show.
+  for (let round = 0; round < 400; round++) {
+    let yielded = false;
+    setImmediate(() => (yielded = true));
+    const error = (await kv.get('k').catch((thrown: unknown) => thrown)) as CoterieError;
+    expect([error.code, error.cause, yielded]).toEqual([refusal.code, undefined, true]);
+  }
+  expect(sent()).toBeLessThan(40);
+});
+
+// After a takeover, the new host's replica may be behind.
+it.each(['serializable', 'lease'] as const)('a %s get asks for the revision that was seen', async (consistency) => {
+  await using kv = await openHost();
+  const get = vi.spyOn(await engineOf(kv), 'get');
+  const { revision } = await kv.put('k', '1');
+  await idle();
+  await kv.get('k', { consistency });
+  expect(get.mock.lastCall![0]).toMatchObject({ minRevision: revision });
+});
+
 it('timeouts and signals end a get that waits', async () => {
   await using kv = await openHost();
   await expect(kv.get('k', { minRevision: 1_000, timeoutMs: 30 })).rejects.toMatchObject({ code: 'ERR_TIMEOUT' });
@@ -97,6 +122,19 @@ it(`no get overtakes an earlier get, write or watch (seed ${seed})`, async () =>
   expect(sent()).toBeLessThan(called);
 });
 
+it('a get waits for a burst of watches that takes several iterations to open', async () => {
+  await using kv = await openHost();
+  const watches = Array.from({ length: 900 }, () => kv.watch('k'));
+  await kv.get('k');
+  const { revision } = await kv.peer!.put('k', '1');
+  const last = watches.at(-1)!;
+  // A watch that has opened too late gets this change instead.
+  await last.ready;
+  await kv.put('k', '2');
+  expect((await last.next()).value).toMatchObject({ revision });
+  await Promise.all(watches.map((watch) => watch.close()));
+});
+
 it('a burst is paced', async () => {
   await using kv = await openHost();
   let returned = 0;
@@ -122,17 +160,36 @@ it.each(consistencies)('%s gets continue while the peer is closed and hosted aga
 it('a waiting get is repeated when its connection is lost', async () => {
   await using kv = await openHost();
   const offered = vi.spyOn(SocketPort.prototype, 'offered', 'get');
-  const get = vi.spyOn(await engineOf(kv, offered), 'get').mockReturnValueOnce(new Promise(() => undefined));
-  await idle();
-  const waiting = kv.get('k');
-  await vi.waitFor(() => expect(get).toHaveBeenCalledOnce());
-  (offered.mock.contexts.at(-1) as SocketPort).terminate('the test has cut it');
-  expect((await waiting)?.value).toBe('0');
+  const get = vi.spyOn(await engineOf(kv, offered), 'get');
+  // Twice, because each connection must end its own gets.
+  for (let losses = 0; losses < 2; losses++) {
+    await idle();
+    get.mockClear().mockReturnValueOnce(new Promise(() => undefined));
+    const waiting = kv.get('k');
+    await vi.waitFor(() => expect(get).toHaveBeenCalledOnce());
+    (offered.mock.contexts.at(-1) as SocketPort).terminate('the test has cut it');
+    expect((await waiting)?.value).toBe('0');
+  }
 });
 
-async function engineOf(kv: SharedPeer, offered: { mock: { results: { value: unknown }[] } }) {
+it('the engine is not offered while a request or an answer is in transit', async () => {
+  await using kv = await openHost();
+  const offered = vi.spyOn(SocketPort.prototype, 'offered', 'get');
+  await engineOf(kv, offered);
+  const port = offered.mock.contexts.at(-1) as SocketPort;
+  const postMessage = Reflect.get(SocketPort.prototype, 'postMessage');
+  const found = new Set<string>();
+  vi.spyOn(SocketPort.prototype, 'postMessage').mockImplementation(function (this: SocketPort, message) {
+    postMessage.call(this, message);
+    found.add(`${this === port ? 'request' : 'answer'}: ${port.offered === undefined ? 'withheld' : 'offered'}`);
+  });
+  await kv.put('k', '1');
+  expect(found).toEqual(new Set(['request: withheld', 'answer: withheld']));
+});
+
+async function engineOf(kv: SharedPeer, offered = vi.spyOn(SocketPort.prototype, 'offered', 'get')) {
   while (offered.mock.results.at(-1)?.value === undefined) await kv.get('k');
-  return offered.mock.results.at(-1)!.value as { get(): Promise<unknown> };
+  return offered.mock.results.at(-1)!.value as { get(request: object): Promise<unknown> };
 }
 
 it('closing ends the gets that wait', async () => {
