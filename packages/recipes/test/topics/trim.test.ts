@@ -1,7 +1,7 @@
 import { createKv, type AnyOp } from '@coterie/kv';
 import { expect, it, vi } from 'vitest';
 import { createTopics } from '../../src/index.js';
-import { threeProcesses } from '../world.js';
+import { threeProcesses, type World } from '../world.js';
 
 const count = 800;
 const step = count / 10;
@@ -14,7 +14,15 @@ function publishers(ms = 86_400_000) {
   const kv = createKv(world.engine);
   const stored = async () =>
     (await kv.range(messages, { keysOnly: true })).entries.toSorted((x, y) => x.modRevision - y.modRevision);
-  return { world, kv, stored, open, processes: [a, b, c], topics: [a, b, c].map(open) };
+  const topics = [a, b, c].map(open);
+  /** Publishes in steps, each of which starts a trim. */
+  const publish = async (at: number, total: number): Promise<void> => {
+    for (let sent = 0; sent < total; sent += step) {
+      await Promise.all(Array.from({ length: step }, () => topics[at]!.publish(0)));
+      await world.settle();
+    }
+  };
+  return { world, kv, stored, open, publish, processes: [a, b, c], topics };
 }
 
 const disturbances = ['none', 'late operations', 'new publishers', 'expiry', 'a restore', 'a clear'] as const;
@@ -67,13 +75,7 @@ it.each(disturbances.map((what, at) => [what, firstSeed + at] as const))(
 );
 
 it('a late message is counted once after the later messages of its publisher are gone', async () => {
-  const { world, stored, processes, topics } = publishers();
-  const publish = async (at: number, total: number): Promise<void> => {
-    for (let sent = 0; sent < total; sent += step) {
-      await Promise.all(Array.from({ length: step }, () => topics[at]!.publish(0)));
-      await world.settle();
-    }
-  };
+  const { stored, processes, topics, publish } = publishers();
   const late = Array.from({ length: 5 }, () => topics[0]!.publishOp('late'));
   await publish(0, step);
   await publish(1, 5 * step);
@@ -84,16 +86,61 @@ it('a late message is counted once after the later messages of its publisher are
   }
 });
 
-it('a busy topic reads few keys per message', async () => {
-  const { world, topics } = publishers();
-  const range = world.engine.range.bind(world.engine);
+it('a topic that stays busy trims its late messages too', async () => {
+  const { stored, processes, topics, publish } = publishers();
+  const late = Array.from({ length: step }, () => topics[0]!.publishOp('late'));
+  await publish(0, count + 2 * step);
+  await processes[0]!.kv.txn({ success: late });
+  await publish(0, 12 * step);
+  expect(await stored()).toHaveLength(count);
+});
+
+it('a publisher trims after another has replaced all messages that it knew', async () => {
+  const { stored, publish } = publishers();
+  await publish(0, count + 2 * step);
+  await publish(1, count + step);
+  await publish(0, step);
+  expect(await stored()).toHaveLength(count);
+});
+
+/** Returns a function that counts the keys that ranges have visited. */
+function visitedKeys({ engine }: World): () => number {
+  const range = engine.range.bind(engine);
   let visited = 0;
-  vi.spyOn(world.engine, 'range').mockImplementation(async (request, control) => {
+  vi.spyOn(engine, 'range').mockImplementation(async (request, control) => {
     const found = await range(request, control);
     visited += found.count ?? found.entries.length;
     return found;
   });
+  return () => visited;
+}
+
+it('a busy topic reads few keys per message', async () => {
+  const { world, topics } = publishers();
+  const visited = visitedKeys(world);
   for (let n = 0; n < 4 * count; n++) await topics[0]!.publish(n);
   // Listing the topic for each trim would visit 22.
-  expect(visited / (4 * count)).toBeLessThan(6);
+  expect(visited() / (4 * count)).toBeLessThan(6);
+});
+
+it('publishers that take turns read only the messages since their last trim', async () => {
+  const { world, publish } = publishers();
+  const rounds = async (total: number): Promise<void> => {
+    for (let turn = 0; turn < 3 * total; turn++) await publish(turn % 3, step);
+  };
+  await rounds(5);
+  const visited = visitedKeys(world);
+  await rounds(3);
+  // Each of the three reads each message once, and checks a few keys.
+  expect(visited() / (9 * step)).toBeLessThan(4);
+});
+
+it('a topic with many publishers is listed instead of read in gaps', async () => {
+  const { world, open, publish } = publishers();
+  await publish(0, count + 2 * step);
+  await Promise.all(Array.from({ length: 50 }, () => open().publish(0)));
+  await publish(0, step);
+  const range = vi.spyOn(world.engine, 'range');
+  await publish(0, step);
+  expect(range.mock.calls.length).toBeLessThan(10);
 });
