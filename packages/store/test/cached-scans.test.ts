@@ -113,8 +113,12 @@ test.each([1, 2, 3, 4, 5, 6])('cached scans of old and new views are exact under
     const within = state
       .filter(([key]) => key >= range.start && key < (range.end ?? 'z'))
       .map((pair) => pair.join('='));
-    const found = await world.schedule.until(read(view, { range, reverse, pageRecords: [1, 4, undefined][n(3)] }));
-    expect(found).toEqual(reverse ? within.reverse() : within);
+    const options = { range, reverse, pageRecords: [1, 4, undefined][n(3)] };
+    expect(await world.schedule.until(read(view, options))).toEqual(reverse ? within.reverse() : within);
+    // A view from the history leaves out the cached values that are too new for it.
+    const past = await world.schedule.until(writer.store.viewAt(view.revision));
+    expect(await world.schedule.until(read(past, options))).toEqual(within);
+    await world.schedule.until(past.close());
   }
   expect(writer.checkpoints.length).toBeGreaterThan(3);
 });
