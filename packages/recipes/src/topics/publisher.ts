@@ -111,8 +111,7 @@ export class Publisher {
     const isBusy = topic.messages >= stepOf(place);
     const trimming = inRootContext(() => trim(place, isBusy ? topic.retained : undefined))
       .then((retained) => {
-        const next = this.#untrimmed.get(prefix);
-        if (isBusy && next !== undefined) next.retained = retained;
+        if (isBusy && retained !== undefined && !scope.closed) this.#scheduleTrim(place).retained = retained;
       })
       .catch((error: unknown) => {
         if (!storeIsClosed(error)) warn(place.logger, { topic: place.name, error: String(error) }, 'trimming failed');

@@ -21,7 +21,7 @@ export interface Retained {
 /**
  * Deletes the oldest messages beyond `retention.count`. Several processes may do so at once.
  *
- * @returns undefined if the topic is not full
+ * @returns undefined if the next trim must list the topic
  */
 export async function trim(place: TopicPlace, before: Retained | undefined): Promise<Retained | undefined> {
   const { kv, retention } = place;
@@ -31,16 +31,18 @@ export async function trim(place: TopicPlace, before: Retained | undefined): Pro
   const key = trimmedOf(place);
   const deletions: Promise<unknown>[] = [];
   for (let at = 0; at < excess.length; at += deletesPerTxn) {
-    const positions = excess.slice(at, at + deletesPerTxn);
-    const last = positions.at(-1)!;
+    const batch = excess.slice(at, at + deletesPerTxn);
+    const last = batch.at(-1)!;
     const record = op.txn({
       compare: [kv.cmp.value(key, '>=', last)],
       failure: [kv.op.put(key, last, { ttlMs: retention.ms })],
     });
-    deletions.push(kv.txn({ success: [record, ...positions.map((each) => kv.op.delete(messageKeyAt(place, each)))] }));
+    deletions.push(kv.txn({ success: [record, ...batch.map((each) => kv.op.delete(messageKeyAt(place, each)))] }));
   }
   await Promise.all(deletions);
-  return { ...found, positions: found.positions.slice(excess.length) };
+  const positions = found.positions.slice(excess.length);
+  const isUseful = found.updates < updatesMax && found.newest.size * messagesPerPublisherMin <= positions.length;
+  return isUseful ? { ...found, positions } : undefined;
 }
 
 async function listed(place: TopicPlace): Promise<Retained | undefined> {
@@ -56,8 +58,6 @@ async function listed(place: TopicPlace): Promise<Retained | undefined> {
  * @returns undefined if the topic must be listed instead
  */
 async function updated(place: TopicPlace, before: Retained): Promise<Retained | undefined> {
-  if (before.updates >= updatesMax || before.newest.size * messagesPerPublisherMin > before.positions.length)
-    return undefined;
   // Other publishers have deleted the messages up to here.
   const trimmed = (await place.kv.get(trimmedOf(place)))?.value ?? '';
   const known = before.positions.filter((position) => position > trimmed);

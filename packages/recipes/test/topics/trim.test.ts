@@ -115,10 +115,13 @@ function visitedKeys({ engine }: World): () => number {
   return () => visited;
 }
 
-it('a busy topic reads few keys per message', async () => {
+it.each([false, true])('a busy topic reads few keys per message, with pauses: %s', async (pauses) => {
   const { world, topics } = publishers();
   const visited = visitedKeys(world);
-  for (let n = 0; n < 4 * count; n++) await topics[0]!.publish(n);
+  for (let n = 0; n < 4 * count; n++) {
+    await topics[0]!.publish(n);
+    if (pauses) await world.settle();
+  }
   // Listing the topic for each trim would visit 22.
   expect(visited() / (4 * count)).toBeLessThan(6);
 });
