@@ -15,7 +15,7 @@ export class ByteReader {
 
   constructor(bytes: Uint8Array) {
     this.#buffer = bytes.buffer;
-    this.#bytes = Buffer.from(this.#buffer, bytes.byteOffset, bytes.byteLength);
+    this.#bytes = Buffer.isBuffer(bytes) ? bytes : Buffer.from(this.#buffer, bytes.byteOffset, bytes.byteLength);
   }
 
   get left(): number {

@@ -28,12 +28,13 @@ import type { Readings } from '../metrics/catalog.js';
 import { collectMetrics } from '../metrics/engine-meter.js';
 import { transfer } from '../replica/leadership-transfer.js';
 import { inMemorySuffix } from '../data-dir/identity.js';
-import { errorForCall, noLeaderError } from '../replica/peer-errors.js';
+import { errorForCall } from '../replica/peer-errors.js';
 import type { Replica } from '../replica/replica.js';
 import { deferredStream } from './deferred-stream.js';
 import { awaitFeatureLevel } from './feature-level-gate.js';
 import { withLeaseId } from './lease-ids.js';
 import { MembershipCalls } from './membership-calls.js';
+import { explainNoLeader } from './no-leader.js';
 import { ReadGate, type Freshness } from './read-gate.js';
 import { resumingWatch } from './rejoin.js';
 import { handoverAnswer } from './trace-calls.js';
@@ -120,8 +121,8 @@ export class PeerEngine implements Engine {
   write(request: WriteRequest, control: CallControl): Promise<WriteResult> {
     const leaderless = this.replica?.node.leader === 0;
     const written = leaderless ? this.#writeAcrossRejoin(request, control) : this.#write(request, control);
-    this.calls?.countWrite(written);
-    return written;
+    // This microtask also lets the watches of this process receive the change first.
+    return written.then(this.calls?.countApplied, this.calls?.countFailed);
   }
 
   /** Repeats an unsent write after a rejoin. New writes are refused during the reset, so they cannot overtake it. */
@@ -136,23 +137,34 @@ export class PeerEngine implements Engine {
     }
   }
 
-  async #write(request: WriteRequest, control: CallControl, next?: Promise<Replica>): Promise<WriteResult> {
-    const replica = this.replica ?? (await (next ?? this.#awaitReplica('a write', control, 'not-applied')));
+  /** Not `async`, because most writes wait for nothing here. */
+  #write(request: WriteRequest, control: CallControl, next?: Promise<Replica>): Promise<WriteResult> {
+    const { replica } = this;
+    if (replica !== undefined) return this.#writeOn(replica, request, control);
+    const member = next ?? this.#awaitReplica('a write', control, 'not-applied');
+    return member.then((awaited) => this.#writeOn(awaited, request, control));
+  }
+
+  #writeOn(replica: Replica, request: WriteRequest, control: CallControl): Promise<WriteResult> {
     const { stage } = this.#lifecycle;
-    const { requestTimeoutMs } = this.#parts;
     const running = stage.name === 'running' ? stage : undefined;
     const refusal = stage.refusal ?? running?.divergence;
-    if (refusal !== undefined) throw errorForCall(refusal, 'not-applied');
+    if (refusal !== undefined) return Promise.reject(errorForCall(refusal, 'not-applied'));
     const level = levelOf(request);
     // Writes of keys wait for their level in the queue, so they keep the order of their calls.
-    if (replica.machine.featureLevel < level && request.kind !== 'add' && request.kind !== 'txn') {
-      const reached = awaitFeatureLevel(level, replica, running?.levels, this.#deadlines, control, requestTimeoutMs);
-      await this.#explainNoLeader(reached, control, 'not-applied');
-    }
+    if (replica.machine.featureLevel >= level || request.kind === 'add' || request.kind === 'txn')
+      return this.#enqueue(replica, request, control);
+    const { requestTimeoutMs } = this.#parts;
+    const reached = awaitFeatureLevel(level, replica, running?.levels, this.#deadlines, control, requestTimeoutMs);
+    return this.#explainNoLeader(reached, control, 'not-applied').then(() => this.#enqueue(replica, request, control));
+  }
+
+  #enqueue(replica: Replica, request: WriteRequest, control: CallControl): Promise<WriteResult> {
     const written = replica.queue.write(withLeaseId(request, this.random), control);
     // With a known leader, the write path skips the extra promise.
     const done = replica.node.leader === 0 ? this.#explainNoLeader(written, control, 'not-applied') : written;
     if (request.kind !== 'compact') return done;
+    const { requestTimeoutMs } = this.#parts;
     return awaitPhysicalCompaction(request, done, replica.machine, this.#deadlines, control, requestTimeoutMs);
   }
 
@@ -384,7 +396,7 @@ export class PeerEngine implements Engine {
         const catchingUp = this.#reads.reach(replica, request, control);
         if (catchingUp !== undefined) await catchingUp;
       } catch (error) {
-        throw this.#explained(error, control);
+        throw explainNoLeader(error, this.#lifecycle, this.#parts, control);
       }
       // Damage may have been found during the wait.
       if (this.#refusal !== undefined) throw errorForCall(this.#refusal, undefined);
@@ -416,27 +428,7 @@ export class PeerEngine implements Engine {
   /** @param outcome the outcome of a write that has not started if `work` fails */
   #explainNoLeader<T>(work: Promise<T>, control: CallControl, outcome?: 'not-applied'): Promise<T> {
     return work.catch((error: unknown) => {
-      throw this.#explained(error, control, outcome);
+      throw explainNoLeader(error, this.#lifecycle, this.#parts, control, outcome);
     });
-  }
-
-  /**
-   * Turns a timeout without a known leader into ERR_NO_LEADER with the cause, for reads and writes alike. A write that
-   * was sent to a former leader keeps ERR_TIMEOUT.
-   */
-  #explained(error: unknown, { timeoutMs }: CallControl, outcome?: 'not-applied'): unknown {
-    if (!(error instanceof CoterieError) || error.outcome === 'unknown') return error;
-    const { replica } = this;
-    const leaderless = replica === undefined || replica.node.leader === 0;
-    // Without a replica, ERR_NO_LEADER comes from the join and already has more detail.
-    if (leaderless && (error.code === 'ERR_TIMEOUT' || (error.code === 'ERR_NO_LEADER' && replica !== undefined)))
-      return noLeaderError(
-        this.#lifecycle.view.problems,
-        error,
-        timeoutMs ?? this.#parts.requestTimeoutMs,
-        outcome,
-        replica !== undefined || (this.#parts.join ?? this.#parts.discovery) !== undefined,
-      );
-    return outcome === undefined || error.outcome !== undefined ? error : errorForCall(error, outcome);
   }
 }

@@ -21,10 +21,18 @@ export class CallMeter {
   /** By error code, of which there is a fixed set. */
   readonly #failed = new Map(commonFailures.map((code) => [code, 0]));
 
-  /** Counts a write of this process when it settles. */
-  countWrite(write: Promise<unknown>): void {
-    write.then(this.#onApplied, this.#onFailed);
-  }
+  /** Counts a write of this process, and passes its result on. */
+  readonly countApplied = <T>(result: T): T => {
+    this.#applied++;
+    return result;
+  };
+
+  /** Counts a write of this process, and throws its error on. */
+  readonly countFailed = (error: unknown): never => {
+    this.onFailure?.(error);
+    this.#fail(error instanceof CoterieError ? error.code : 'other');
+    throw error;
+  };
 
   /** A read that its caller has cancelled is not a failure. */
   countReadFailure(error: unknown): void {
@@ -81,15 +89,6 @@ export class CallMeter {
       coterie_read_failures_total: [sample(this.#readFailures)],
     };
   }
-
-  readonly #onApplied = (): void => {
-    this.#applied++;
-  };
-
-  readonly #onFailed = (error: unknown): void => {
-    this.onFailure?.(error);
-    this.#fail(error instanceof CoterieError ? error.code : 'other');
-  };
 
   #fail(code: string): void {
     this.#failed.set(code, (this.#failed.get(code) ?? 0) + 1);

@@ -46,7 +46,7 @@ export class Layers {
 
   /** Whether `peek` would return 'on-disk'. It creates no record for a cached key. */
   needsDisk(key: BinaryKey): boolean {
-    return !this.cache.has(key) && this.peek(key) === 'on-disk';
+    return this.cache.live !== this.#keys && !this.cache.has(key) && this.peek(key) === 'on-disk';
   }
 
   /** Applies a change to the memtable and the cache. */
