@@ -20,6 +20,8 @@ export interface CpuRatio {
 
 /** An idle store starts its last checkpoint after about four seconds. */
 const idleSeconds = 5;
+/** Counts settle once the hot functions are optimized. The compiler's own CPU time goes on for this many times longer. */
+const timedWarmUps = 4;
 /** What a put adds to the size at which a checkpoint starts, besides its value. */
 const putOverheadBytes = 200;
 /** With 100,000 keys, more puts would start a checkpoint whatever their size. */
@@ -49,7 +51,7 @@ async function timeTurns({ callers, signal }: Setup, subjects: Pair<Subject>, ea
     if (each.isLarge && each.call !== 'get' && each.call !== 'range') await digested(spent, signal, idleSeconds);
     return spent();
   };
-  const before = await alternate(each.warmTurns);
+  const before = await alternate(each.isLarge ? each.warmTurns : timedWarmUps * each.warmTurns);
   const after = await alternate(each.timedTurns);
   const calls = each.timedTurns * each.turnCalls;
   return [(after[0] - before[0]) / calls, (after[1] - before[1]) / calls];
