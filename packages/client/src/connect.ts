@@ -238,6 +238,7 @@ function portsOf(parts: ClientParts, clock: SystemClock, members: () => readonly
         get hosted() {
           return port.offered as MemberLink['hosted'];
         },
+        asMessage: (bytes, receive) => port.asMessage!(bytes, receive),
         close: () => connection.close(),
       };
     },

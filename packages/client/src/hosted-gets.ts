@@ -1,27 +1,28 @@
 import { CoterieError, fromPlainError, toPlainError } from '@coterie/errors';
-import type { CallControl, GetRequest, KvEngine } from '@coterie/kv';
+import type { CallControl, GetRequest, KvClock, KvEngine } from '@coterie/kv';
 import { Deadlines } from '@coterie/session';
-import type { ClientPorts, MemberLink } from './ports.js';
+import type { MemberLink } from './ports.js';
 
 type Answer = Awaited<ReturnType<KvEngine['get']>>;
 
 /** As many as a member starts for a connection in one event-loop iteration. The rest of a burst is paced there. */
 const pendingMax = 256;
+/** Larger answers count against the limits of the connection, so that a burst of them is not decoded at once. */
+const smallBytes = 4 * 1024;
 
 /**
- * Runs the gets of a shared peer's host on the peer itself, which saves two messages each. The caller sees no
- * difference: each takes an event-loop iteration, has the errors of a message, and fails when its connection closes.
- * The value is not copied here, because every codec copies it.
+ * Runs the gets of a shared peer's host on the peer itself, which saves up to two messages each. The caller sees no
+ * difference: each takes an event-loop iteration, overtakes no message, has the errors of one, and fails when its
+ * connection closes. The value is not copied here, because every codec copies it.
  */
 export class HostedGets {
-  readonly #ports: ClientPorts;
+  readonly #clock: KvClock;
   /** The link of the pending gets, and their timeouts. */
   #used: { readonly link: MemberLink; readonly deadlines: Deadlines } | undefined;
   #pending = 0;
-  #nextTurn: Promise<void> | undefined;
 
-  constructor(ports: ClientPorts) {
-    this.#ports = ports;
+  constructor(clock: KvClock) {
+    this.#clock = clock;
   }
 
   /**
@@ -35,19 +36,18 @@ export class HostedGets {
     if (engine === undefined || this.#pending >= pendingMax || rest.timeoutMs === 0) return undefined;
     return this.#deadlinesOf(link).run<Answer>('a get', rest, 0, (resolve, reject) => {
       this.#pending++;
-      // A linearizable read waits for the member's next iteration. A loop of others would block timers and sockets.
-      const answer =
-        request.consistency === 'linearizable'
-          ? engine.get(request, control)
-          : this.#yield().then(() => engine.get(request, control));
-      answer.then(
-        (value) => {
+      engine.get(request, control).then(
+        (answer) => {
           this.#pending--;
-          resolve(value);
+          const bytes = answer.entry?.value.length ?? 0;
+          // Only a linearizable read has waited for an iteration. A loop of others would block timers and sockets.
+          const mayPass = request.consistency === 'linearizable' && bytes <= smallBytes && link.hosted !== undefined;
+          if (mayPass) resolve(answer);
+          else link.asMessage!(bytes, () => resolve(answer));
         },
         (error: unknown) => {
           this.#pending--;
-          void this.#yield().then(() => reject(fromPlainError(toPlainError(error))));
+          link.asMessage!(0, () => reject(fromPlainError(toPlainError(error))));
         },
       );
       return undefined;
@@ -56,19 +56,10 @@ export class HostedGets {
 
   #deadlinesOf(link: MemberLink): Deadlines {
     if (this.#used?.link === link) return this.#used.deadlines;
-    const deadlines = new Deadlines(this.#ports.clock, true);
+    const deadlines = new Deadlines(this.#clock, true);
     const message = 'the engine closed before it answered';
     void link.closed.then(() => deadlines.close(new CoterieError('ERR_CLOSED', { message })));
     this.#used = { link, deadlines };
     return deadlines;
-  }
-
-  #yield(): Promise<void> {
-    return (this.#nextTurn ??= new Promise((resolve) => {
-      this.#ports.scheduler.defer(() => {
-        this.#nextTurn = undefined;
-        resolve();
-      });
-    }));
   }
 }

@@ -16,6 +16,8 @@ export interface MemberLink {
   readonly backlogBytes?: number;
   /** The member's own engine, if it runs in this thread and no message is in transit. */
   readonly hosted?: Pick<KvEngine, 'get'> | undefined;
+  /** With `hosted`: calls `receive` when an answer of this size would arrive, had the member sent it now. */
+  asMessage?(bytes: number, receive: () => void): void;
   close(): void;
 }
 

@@ -87,7 +87,7 @@ export class RemoteEngine implements KvEngine {
     this.#deadlines = new Deadlines(clock, true);
     this.pool = new MemberPool(ports, options, this.#deadlines);
     this.#reads = new RemoteReads(this.pool, ports, this.#deadlines, options.requestTimeoutMs, (at) => this.#shown(at));
-    this.#hosted = new HostedGets(ports);
+    this.#hosted = new HostedGets(clock);
     this.management = new RemoteManagement((...call) => this.#reads.read(...call), this.pool.history);
     const session = (this.#session = new RemoteSession(this.pool, ports, (ask) => this.#recall(ask)));
     const { requestTimeoutMs, patient } = options;

@@ -1,12 +1,19 @@
+import { syncBuiltinESMExports } from 'node:module';
+import v8 from 'node:v8';
+import { PeerEngine } from '@coterie/peer/parts';
 import { afterEach, expect, it, vi } from 'vitest';
 import { CoterieError, openSharedPeer, type SharedPeer } from 'coterie';
+// eslint-disable-next-line coterie/package-borders -- only the port shows whether a get was a message
 import { SocketPort } from '../../transport-ws/src/clients/socket-port.js';
 import { hostOptions } from './hosts.js';
 
 const consistencies = ['linearizable', 'serializable', 'lease'] as const;
 const seed = Number(process.env['SIM_SEED'] ?? 1);
 
-afterEach(() => void vi.restoreAllMocks());
+afterEach(() => {
+  vi.restoreAllMocks();
+  syncBuiltinESMExports();
+});
 
 async function openHost(): Promise<SharedPeer> {
   const kv = await openSharedPeer({ ...(await hostOptions(1))[0]!, logger: false });
@@ -41,7 +48,7 @@ it.each(consistencies)('a loop of %s gets sends no messages, and yields after ea
 
 it('a failing get yields, and has the error of a message', async () => {
   await using kv = await openHost();
-  const failure = (opts: object) => kv.get('k', { revision: 1_000, ...opts }).catch((error: Error) => error);
+  const failure = (opts: object) => kv.get('k', { revision: 1_000, ...opts }).catch((error: unknown) => error);
   const sent = sentGets();
   const byMessage = await failure({ timeoutMs: Infinity });
   expect(sent()).toBe(1);
@@ -53,7 +60,7 @@ it('a failing get yields, and has the error of a message', async () => {
 it('a loop of gets that fail at once sends no messages, yields after each, and hides internal causes', async () => {
   await using kv = await openHost();
   const refusal = new CoterieError('ERR_NO_LEADER', { message: 'refused', cause: new Error('internal') });
-  vi.spyOn(await engineOf(kv), 'get').mockRejectedValue(refusal);
+  vi.spyOn(PeerEngine.prototype, 'get').mockRejectedValue(refusal);
   const sent = sentGets();
   // More than may be pending, so that a failure that kept its slot would show.
   for (let round = 0; round < 400; round++) {
@@ -68,7 +75,7 @@ it('a loop of gets that fail at once sends no messages, yields after each, and h
 // After a takeover, the new host's replica may be behind.
 it.each(['serializable', 'lease'] as const)('a %s get asks for the revision that was seen', async (consistency) => {
   await using kv = await openHost();
-  const get = vi.spyOn(await engineOf(kv), 'get');
+  const get = vi.spyOn(PeerEngine.prototype, 'get');
   const { revision } = await kv.put('k', '1');
   await idle();
   await kv.get('k', { consistency });
@@ -160,7 +167,7 @@ it.each(consistencies)('%s gets continue while the peer is closed and hosted aga
 it('a waiting get is repeated when its connection is lost', async () => {
   await using kv = await openHost();
   const offered = vi.spyOn(SocketPort.prototype, 'offered', 'get');
-  const get = vi.spyOn(await engineOf(kv, offered), 'get');
+  const get = vi.spyOn(PeerEngine.prototype, 'get');
   // Twice, because each connection must end its own gets.
   for (let losses = 0; losses < 2; losses++) {
     await idle();
@@ -175,7 +182,7 @@ it('a waiting get is repeated when its connection is lost', async () => {
 it('the engine is not offered while a request or an answer is in transit', async () => {
   await using kv = await openHost();
   const offered = vi.spyOn(SocketPort.prototype, 'offered', 'get');
-  await engineOf(kv, offered);
+  await kv.get('k');
   const port = offered.mock.contexts.at(-1) as SocketPort;
   const postMessage = Reflect.get(SocketPort.prototype, 'postMessage');
   const found = new Set<string>();
@@ -187,11 +194,6 @@ it('the engine is not offered while a request or an answer is in transit', async
   expect(found).toEqual(new Set(['request: withheld', 'answer: withheld']));
 });
 
-async function engineOf(kv: SharedPeer, offered = vi.spyOn(SocketPort.prototype, 'offered', 'get')) {
-  while (offered.mock.results.at(-1)?.value === undefined) await kv.get('k');
-  return offered.mock.results.at(-1)!.value as { get(request: object): Promise<unknown> };
-}
-
 it('closing ends the gets that wait', async () => {
   const kv = await openHost();
   const waiting = kv.get('k', { minRevision: 1_000 }).catch((error: unknown) => error);
@@ -199,4 +201,41 @@ it('closing ends the gets that wait', async () => {
   await kv.close();
   expect(await waiting).toMatchObject({ code: 'ERR_CLOSED' });
   await expect(kv.get('k')).rejects.toMatchObject({ code: 'ERR_CLOSED' });
+});
+
+it.each(consistencies)('an idle watch receives a change before a %s get returns it', async (consistency) => {
+  await using kv = await openHost();
+  await using watch = kv.watch('k');
+  await watch.ready;
+  let seen = 0;
+  void (async () => {
+    for await (const { revision } of watch) seen = revision;
+  })();
+  for (let round = 1; round <= 20; round++) {
+    await idle();
+    const put = kv.peer!.put('k', String(round));
+    let entry;
+    do entry = await kv.get('k', { consistency });
+    while (entry!.value !== String(round));
+    expect(seen).toBe(entry!.modRevision);
+    await put;
+  }
+});
+
+it('a burst of large values is answered over many iterations, and in order', async () => {
+  const smallHeap = { ...v8.getHeapStatistics(), heap_size_limit: 2 ** 28 };
+  vi.spyOn(v8, 'getHeapStatistics').mockReturnValue(smallHeap);
+  syncBuiltinESMExports();
+  await using kv = await openHost();
+  await kv.put('large', 'v'.repeat(500_000));
+  await idle();
+  const returned: number[] = [];
+  const gets = Array.from({ length: 200 }, (_, at) =>
+    kv.get(at % 10 < 9 ? 'large' : 'k').then(() => returned.push(at)),
+  );
+  for (let before = 0; before < gets.length; before = returned.length) {
+    await turn();
+    expect(returned.length - before).toBeLessThanOrEqual(40);
+  }
+  expect(returned).toEqual([...gets.keys()]);
 });

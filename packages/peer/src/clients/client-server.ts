@@ -54,6 +54,10 @@ export class ClientServer implements ClientService {
       this.#rounds.set(name, new TxnRounds(() => endOfRound(engine.replica)));
     const rights = account && new Rights(name, account);
     const handler = new ClientHandler(engine, rights, passesAsPeer, reads, this.#rounds.get(name));
+    const hosted: Pick<MemberEngine, 'get'> = {
+      get: (request, control) => engine.get(request, control, reads.turns.get),
+    };
+    if (ofHost !== undefined) port.offer?.(hosted);
     const surface = { ...memberSurface, ...(ofHost && hostSurface) };
     serveEngine<MemberEngine>(Object.assign(handler, ofHost), port, {
       surface,

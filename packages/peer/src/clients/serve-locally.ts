@@ -25,7 +25,6 @@ export async function serveLocally(engine: PeerEngine, options: PeerOptions, log
   const server = new LocalServer(options.name, (port) => {
     const calls = hostCalls(engine, (report) => recipes.add(port, report));
     port.on('close', () => recipes.disconnect(port));
-    port.offer?.(engine);
     clients.accept(port, { name: '', address: 'local' }, calls);
   });
   try {

@@ -1,6 +1,6 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import type { Consistency, EngineStream } from '@coterie/kv';
-import { replicatedLimits } from '@coterie/kv/commands';
+import { replicatedLimits, type WriteResult } from '@coterie/kv/commands';
 import type { SessionEvent } from '@coterie/session';
 import { sample, type Readings } from './catalog.js';
 
@@ -22,7 +22,7 @@ export class CallMeter {
   readonly #failed = new Map(commonFailures.map((code) => [code, 0]));
 
   /** Counts a write of this process, and passes its result on. */
-  readonly countApplied = <T>(result: T): T => {
+  readonly countApplied = (result: WriteResult): WriteResult => {
     this.#applied++;
     return result;
   };

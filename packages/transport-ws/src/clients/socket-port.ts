@@ -122,6 +122,13 @@ export class SocketPort implements ClientPort {
     return this.#unsent + twin.#unsent === 0 ? twin.#offer : undefined;
   }
 
+  asMessage(bytes: number, receive: () => void): void {
+    const twin = this.#twin!;
+    const standIn = new CopiedMessage(receive);
+    standIn.length += bytes;
+    if (twin.#why === undefined) twin.#enqueue(standIn);
+  }
+
   /** Undefined while it is open. */
   get whyClosed(): string | undefined {
     return this.#why;
@@ -149,6 +156,10 @@ export class SocketPort implements ClientPort {
     const packed = this.#twin
       ? new CopiedMessage(message)
       : Buffer.from(this.#packr.pack([message], msgpackr().RESET_BUFFER_MODE));
+    this.#enqueue(packed);
+  }
+
+  #enqueue(packed: Buffer | CopiedMessage): void {
     if (this.#outbox.push(packed) === 1) setImmediate(() => this.#flush());
     this.#unsent += packed.length;
     if (packed.length >= smallFrameBytes) this.#options.share?.posted(packed.length);
@@ -289,7 +300,8 @@ export class SocketPort implements ClientPort {
       yield 1 + (bytes >> 10);
       for (const message of messages) {
         if (dropped()) return;
-        for (const listener of this.#listeners.message) listener(message);
+        if (typeof message === 'function') (message as () => void)();
+        else for (const listener of this.#listeners.message) listener(message);
         yield messageSteps;
       }
     } catch (error) {
