@@ -12,7 +12,7 @@ import { trim, type Retained } from './trim.js';
 
 /** A topic that has new messages since it was last trimmed. */
 interface Untrimmed {
-  readonly place: TopicPlace;
+  place: TopicPlace;
   readonly timer: unknown;
   readonly scope: TaskScope;
   messages: number;
@@ -79,7 +79,9 @@ export class Publisher {
   #count(place: TopicPlace): void {
     // Messages in the caller's own transactions never reach `keepUp`.
     if (this.#isDue(place)) void this.#trim(place.prefix);
-    this.#scheduleTrim(place).messages++;
+    const topic = this.#scheduleTrim(place);
+    // The previous trim may have scheduled this one, with the retention of another handle.
+    if (topic.messages++ === 0) topic.place = place;
   }
 
   #isDue(place: TopicPlace): boolean {

@@ -147,3 +147,19 @@ it('a topic with many publishers is listed instead of read in gaps', async () =>
   await publish(0, step);
   expect(range.mock.calls.length).toBeLessThan(10);
 });
+
+it('a raised count applies to the next trim of a busy topic', async () => {
+  const { world, stored, processes } = publishers();
+  const topics = createTopics(processes[0]!.kv, { clock: processes[0]!.clock });
+  for (const [retained, total] of [
+    [count, count + 2 * step],
+    [2 * count, 4 * step],
+  ] as const) {
+    const topic = topics.topic('orders', { retention: { count: retained } });
+    for (let n = 0; n < total; n++) {
+      await topic.publish(n);
+      await world.settle();
+    }
+  }
+  expect(await stored()).toHaveLength(count + 4 * step);
+});
