@@ -20,7 +20,7 @@ export interface CpuRatio {
 
 /** An idle store starts its last checkpoint after about four seconds. */
 const idleSeconds = 5;
-/** Counts settle once the hot functions are optimized. The compiler's own CPU time goes on for this many times longer. */
+/** The counts settle once the hot functions are optimized, but the compiler works on for this many warm-ups. */
 const timedWarmUps = 4;
 /** What a put adds to the size at which a checkpoint starts, besides its value. */
 const putOverheadBytes = 200;

@@ -2,7 +2,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import v8 from 'node:v8';
 import { PeerEngine } from '@coterie/peer/parts';
 import { afterEach, expect, it, vi } from 'vitest';
-import { CoterieError, openSharedPeer, type SharedPeer } from 'coterie';
+import { CoterieError, openSharedPeer, type Entry, type SharedPeer } from 'coterie';
 // eslint-disable-next-line coterie/package-borders -- only the port shows whether a get was a message
 import { SocketPort } from '../../transport-ws/src/clients/socket-port.js';
 import { hostOptions } from './hosts.js';
@@ -214,10 +214,10 @@ it.each(consistencies)('an idle watch receives a change before a %s get returns 
   for (let round = 1; round <= 20; round++) {
     await idle();
     const put = kv.peer!.put('k', String(round));
-    let entry;
+    let entry: Entry | undefined;
     do entry = await kv.get('k', { consistency });
-    while (entry!.value !== String(round));
-    expect(seen).toBe(entry!.modRevision);
+    while (entry?.value !== String(round));
+    expect(seen).toBe(entry.modRevision);
     await put;
   }
 });
