@@ -21,14 +21,14 @@ export class CallMeter {
   /** By error code, of which there is a fixed set. */
   readonly #failed = new Map(commonFailures.map((code) => [code, 0]));
 
-  /** Counts a write of this process, and passes its result on. */
-  readonly countApplied = (result: WriteResult): WriteResult => {
+  /** Counts a write of this process, and passes its result on. Optional, so that released types stay assignable. */
+  readonly countApplied? = (result: WriteResult): WriteResult => {
     this.#applied++;
     return result;
   };
 
   /** Counts a write of this process, and throws its error on. */
-  readonly countFailed = (error: unknown): never => {
+  readonly countFailed? = (error: unknown): never => {
     this.onFailure?.(error);
     this.#fail(error instanceof CoterieError ? error.code : 'other');
     throw error;
