@@ -15,7 +15,7 @@ export const importEntry = <T>({ dist }: ProcessOptions, entry: string): Promise
 export const soloPeer = ({ dataDir }: ProcessOptions) =>
   ({ name: 'a', dataDir, cluster: { id: 'costs', solo: true }, closeTimeoutMs: 120_000 }) as const;
 
-/** Opens with the budget. Releases without that option have fixed sizes, which stand in for the full budget. */
+/** Opens with the budget. Releases without that option have fixed sizes, which match the full budget. */
 export async function withBudget<T>(
   { memoryBytes }: ProcessOptions,
   open: (budget: { readonly memoryBytes?: number }) => Promise<T>,

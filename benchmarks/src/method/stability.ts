@@ -4,7 +4,7 @@ import { totalOf, type TurnResult } from './turn-limit.js';
 
 /** A ratio is stable if its margin is at most this. */
 export const marginPercentMax = 10;
-/** Fewer turns can agree by chance. */
+/** With fewer turns, the sample is too small for a confidence interval. */
 export const turnsMin = 4;
 
 /** What one system did in a round. All systems have the same number of turns, and equal indexes are pairs. */

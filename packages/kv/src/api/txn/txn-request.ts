@@ -19,9 +19,9 @@ export interface TxnPlan {
   readonly failure: readonly ResultPlan[];
 }
 
-/** Where an operation or compare is, for errors. The text is built only for one. */
+/** The list that holds an operation or compare. Its path is built only if there is an error. */
 type List = 'compare' | 'success' | 'failure';
-const placeOf = (path: string, list: List, index: number): string => `${path}${list}[${index}]`;
+const pathOf = (path: string, list: List, index: number): string => `${path}${list}[${index}]`;
 
 /** Adds the operation's path to an error, such as `success[2].key`. */
 function at(place: string, error: unknown): unknown {
@@ -69,13 +69,13 @@ export class TxnCompiler {
   }
 
   #comparison(each: unknown, path: string, index: number): Comparison {
-    if (!isCompare(each)) throw invalid(placeOf(path, 'compare', index), `must be made by cmp, not ${kindOf(each)}`);
+    if (!isCompare(each)) throw invalid(pathOf(path, 'compare', index), `must be made by cmp, not ${kindOf(each)}`);
     this.#charge();
     return this.#compiled(each, path, 'compare', index);
   }
 
   #operation(each: unknown, path: string, list: List, index: number, depth: number): ResultPlan {
-    if (!isOp(each)) throw invalid(placeOf(path, list, index), `must be made by op, not ${kindOf(each)}`);
+    if (!isOp(each)) throw invalid(pathOf(path, list, index), `must be made by op, not ${kindOf(each)}`);
     this.#charge();
     if (each[brand] !== 'txn') {
       const spec = each as OpSpec;
@@ -83,18 +83,17 @@ export class TxnCompiler {
     }
     const { parts, check } = each as TxnOpSpec;
     if (check !== undefined) this.#compiled(check, path, list, index);
-    if (parts instanceof CoterieError) throw at(placeOf(path, list, index), parts);
-    return this.compile(parts as TxnParts, `${placeOf(path, list, index)}.`, depth + 1);
+    if (parts instanceof CoterieError) throw at(pathOf(path, list, index), parts);
+    return this.compile(parts as TxnParts, `${pathOf(path, list, index)}.`, depth + 1);
   }
 
   #compiled<T>(spec: Pick<Spec<T>, 'view' | 'compile'>, path: string, list: List, index: number): T {
     const view = spec.view ?? this.#view;
-    if (view.store !== this.#view.store)
-      throw invalid(placeOf(path, list, index), 'belongs to a view of another store');
+    if (view.store !== this.#view.store) throw invalid(pathOf(path, list, index), 'belongs to a view of another store');
     try {
       return spec.compile(view);
     } catch (error) {
-      throw at(placeOf(path, list, index), error);
+      throw at(pathOf(path, list, index), error);
     }
   }
 }
