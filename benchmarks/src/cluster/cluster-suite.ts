@@ -38,7 +38,7 @@ export const clusterSuite = suiteOf(
 
 /** The main cases only. */
 export const overviewSuite = suiteOf(
-  'the main cases of cluster, once each; about five minutes',
+  'the main cases of cluster, once each; several minutes',
   [coterie, etcdGo, coterieRemote],
   cells.filter(({ main }) => main),
 );
