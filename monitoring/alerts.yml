@@ -1,4 +1,4 @@
-# Prometheus alert rules for Coterie. docs/monitoring.md says what to do for each alert.
+# Prometheus alert rules for Coterie. docs/operations/monitoring.md says what to do for each alert.
 groups:
   - name: coterie-availability
     rules:

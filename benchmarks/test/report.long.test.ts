@@ -51,7 +51,7 @@ const run: Run = {
   method: 'turns',
   rows,
 };
-const pages = ['README.md', 'docs/performance.md'];
+const pages = ['README.md', 'docs/operations/performance.md'];
 
 let root: string;
 const read = (file: string): string => fs.readFileSync(path.join(root, file), 'utf8');
@@ -86,8 +86,11 @@ describe('the benchmark report', () => {
     const first = pages.map(read);
     expect(read('README.md')).toMatch(/Put, 64 clients +\| +30,000 \(3\.0×\) \| +15,000 \(1\.5×\) \| +10,000 \|/);
     expect(read('README.md')).toMatch(/by 2 ms, and each sync by 3 ms[^*]+Contended lock, 3 clients +\| +30,000 \(3/);
-    for (const cell of cells) expect(read('docs/performance.md').split(`| ${labelOf(cell)} `)).toHaveLength(2);
-    expect(read('docs/performance.md')).toContain('in-process 0.75×<br>shared: host 0.50×<br>shared: worker 0.25×');
+    for (const cell of cells)
+      expect(read('docs/operations/performance.md').split(`| ${labelOf(cell)} `)).toHaveLength(2);
+    expect(read('docs/operations/performance.md')).toContain(
+      'in-process 0.75×<br>shared: host 0.50×<br>shared: worker 0.25×',
+    );
     expect(read('docs/charts/put-throughput.svg')).toContain('>30,000<');
     expect(read('docs/charts/put-latency.svg')).toContain('p99');
     await publish(root);
@@ -101,7 +104,7 @@ describe('the benchmark report', () => {
     await publish(root);
     expect(read('README.md')).toMatch(/Put, 64 clients +\| +30,000 \(3\.0×, unresolved\) \| +15,000 \(1\.5×\)/);
     expect(read('README.md')).toMatch(/Cold put, 1 client +\| +30,000/);
-    expect(read('docs/performance.md')).toContain('in-process 3.0× ±25% unresolved<br>connect() 1.5× |');
+    expect(read('docs/operations/performance.md')).toContain('in-process 3.0× ±25% unresolved<br>connect() 1.5× |');
     for (const page of pages) expect(read(page)).toContain('A figure is unresolved if');
     for (const page of pages) expect(read(page)).not.toContain('These figures predate');
   });

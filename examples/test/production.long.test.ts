@@ -81,7 +81,7 @@ async function refuseWithOneHostDown(hosts: Hosts): Promise<void> {
   await outputOf(hosts.deploy('update c'));
 }
 
-/** Follows docs/production.md. Host c returns as a small third voter. */
+/** Follows docs/operations/production.md. Host c returns as a small third voter. */
 async function loseAllDisksAndRestore(hosts: Hosts): Promise<void> {
   const backups = (): string[] => fs.readdirSync(hosts.backups).filter((file) => file.endsWith('.backup'));
   const old = backups();

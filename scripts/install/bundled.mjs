@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { rolldown } from './folder.mjs';
 
-const guide = new URL('../../docs/platforms.md', import.meta.url);
+const guide = new URL('../../docs/operations/platforms.md', import.meta.url);
 
 /** Starting a gateway loads protobufjs and parses the .proto files. The engine's worker must be in the bundle too. */
 const gatewayProgram = `import { openPeer } from 'coterie';

@@ -13,7 +13,7 @@ import { WorldProcess } from './world-process.mjs';
 
 const usage = `Usage: npm run sim -- --mutants [options]
 
-Injects deliberate bugs that the simulator must find. See docs/simulator.md.
+Injects deliberate bugs that the simulator must find. See docs/internals/simulator.md.
 
   --only NAME[,NAME]   run only these mutants (default: all)
   --fresh N            also try N new seeds per mutant and report how many find it (default: 0)

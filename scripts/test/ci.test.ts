@@ -100,7 +100,7 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', () => {
   afterAll(() => fs.rmSync(bin, { recursive: true }));
 
   it('samples every generator that the maturity table cites, and runs the takeovers', () => {
-    const cells = fs.readFileSync(path.join(root, 'docs/maturity.md'), 'utf8').match(/[^|\n]+\|$/gm) ?? [];
+    const cells = fs.readFileSync(path.join(root, 'docs/reference/maturity.md'), 'utf8').match(/[^|\n]+\|$/gm) ?? [];
     expect(new Set(cells.join('').match(/(?<=\]\()[^)]+/g))).toEqual(new Set(Object.keys(generators)));
     expect(missing(usual.commands)).toEqual([]);
   });

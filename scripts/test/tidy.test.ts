@@ -137,7 +137,7 @@ describe('the tree keeps the rules', () => {
   });
 
   it('has a row for every limit', () => {
-    expect(limitPageFaults(read('docs/limits.md').text)).toEqual([]);
+    expect(limitPageFaults(read('docs/reference/limits.md').text)).toEqual([]);
   });
 
   it('has a page for every package', () => {

@@ -117,7 +117,7 @@ export function limitPageFaults(page: string, declarations = limitDeclarations):
     if (names.length === 0) return [`${file} declares no ${name}`];
     return names
       .filter((limit) => !page.includes(`\n| \`${limit}\` `))
-      .map((limit) => `docs/limits.md has no row for ${limit}`);
+      .map((limit) => `docs/reference/limits.md has no row for ${limit}`);
   });
 }
 
@@ -152,16 +152,17 @@ export function packagePageFaults(): string[] {
 
 /** Decisions are numbered without a gap and listed in the index. */
 export function decisionFaults(): string[] {
-  const names = filesBelow('docs/adr', ['.md'])
+  const names = filesBelow('docs/internals/adr', ['.md'])
     .map((file) => path.posix.basename(file))
     .filter((name) => name !== 'README.md');
-  const index = read('docs/adr/README.md').text;
+  const index = read('docs/internals/adr/README.md').text;
   return names.flatMap((name, i) => {
     const faults: string[] = [];
-    if (!/^\d{4}-[a-z0-9-]+\.md$/.test(name)) faults.push(`docs/adr/${name} is not named 0000-what-was-decided.md`);
+    if (!/^\d{4}-[a-z0-9-]+\.md$/.test(name))
+      faults.push(`docs/internals/adr/${name} is not named 0000-what-was-decided.md`);
     else if (Number(name.slice(0, 4)) !== i + 1)
-      faults.push(`docs/adr/${name} should be number ${i + 1}: no gap, no number twice`);
-    if (!index.includes(`(${name})`)) faults.push(`docs/adr/README.md does not list ${name}`);
+      faults.push(`docs/internals/adr/${name} should be number ${i + 1}: no gap, no number twice`);
+    if (!index.includes(`(${name})`)) faults.push(`docs/internals/adr/README.md does not list ${name}`);
     return faults;
   });
 }

@@ -34,7 +34,7 @@ export const cronCases: readonly GrowthCase[] = [
     name: 'cron-processes',
     operation: 'run',
     size: 3,
-    documented: 'docs/recipes/jobs.md',
+    documented: 'docs/recipes/cron.md',
     prepare: async (scene) => dueTogether(scene, await scene.clients(scene.size), 3),
   },
 ];

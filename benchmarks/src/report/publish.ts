@@ -58,7 +58,7 @@ export async function publish(root: string): Promise<string[]> {
     const lines = sectionTable(rows, section);
     blocks[section.id] = lines.length === 0 ? 'This run has no such rows.' : image + markdownTable(lines);
   }
-  const pages = { 'docs/performance.md': blocks, 'README.md': { speed: readmeBlock(run, network) } };
+  const pages = { 'docs/operations/performance.md': blocks, 'README.md': { speed: readmeBlock(run, network) } };
   for (const [page, content] of Object.entries(pages)) {
     const filepath = path.join(root, page);
     const text = withBlocks(page, fs.readFileSync(filepath, 'utf8'), content);

@@ -10,7 +10,7 @@ import { WebSocketServer } from 'ws';
 
 const hosts = process.argv.slice(2);
 
-// The public parameters from docs/protocol.md.
+// The public parameters from docs/reference/protocol.md.
 const psk = Buffer.alloc(32);
 const ciphers = 'TLS_AES_128_GCM_SHA256';
 const listening = { ciphers, pskCallback: () => psk };

@@ -18,7 +18,7 @@ import { listBackups, openDestination } from '../src/parts.js';
 
 process.env['AWS_EC2_METADATA_DISABLED'] = 'true';
 const root = temporaryDirectory();
-const manual = fs.readFileSync(new URL('../../../docs/backup.md', import.meta.url), 'utf8');
+const manual = fs.readFileSync(new URL('../../../docs/operations/backup.md', import.meta.url), 'utf8');
 const credentials = { accessKeyId: 'drill', secretAccessKey: 'the-secret-of-the-drill' };
 const [address, Bucket, hangMs] = [`127.0.0.1:${await freePort()}`, 'bucket', 120_000];
 const env = {

@@ -26,7 +26,7 @@ interface Target {
 
 /**
  * Creates the handler of the web console. Users sign in with one of the peer's `clients` accounts or with the cluster
- * secret, unless `authenticate` or `open` is set. The handler needs no closing. See `docs/console.md`.
+ * secret, unless `authenticate` or `open` is set. The handler needs no closing. See `docs/operations/console.md`.
  *
  * @param peer what `openPeer()` resolved with
  * @throws CoterieError ERR_INVALID_ARGUMENT, also if no user could sign in

@@ -1,4 +1,4 @@
-/** The console's fixed limits. `docs/console.md` lists those that users meet. */
+/** The console's fixed limits. `docs/operations/console.md` lists those that users meet. */
 export const limits = Object.freeze({
   /** Rows in a page of keys, instances, failed jobs, items or audit entries. */
   pageRows: 50,

@@ -4,8 +4,8 @@ import { problemsOf } from '../src/api/problems.js';
 import type { Member } from '../src/protocol.js';
 
 test.each([
-  [{ reason: 'second-cluster' }, 'Why. See docs/backup.md.'],
-  [{}, 'Why. See docs/integrity.md.'],
+  [{ reason: 'second-cluster' }, 'Why. See docs/operations/backup.md.'],
+  [{}, 'Why. See docs/operations/integrity.md.'],
 ])('refused writes with the fields %o point to their own guide', (fields, remedy) => {
   const doubt = { code: 'ERR_CORRUPT', message: 'Why', retryable: false, fields };
   const status = { state: 'ready', quotas: [], doubt } as unknown as PeerStatus;

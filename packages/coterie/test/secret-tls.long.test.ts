@@ -87,7 +87,7 @@ interface Round {
   readonly scheme?: 'ws';
 }
 
-// The rounds of docs/security.md.
+// The rounds of docs/operations/security.md.
 const fromPlain: readonly Round[] = [
   { scheme: 'ws' },
   { tls: 'secret', secret, lenient: true, scheme: 'ws' },

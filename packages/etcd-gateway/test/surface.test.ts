@@ -103,7 +103,7 @@ describe('the surface', () => {
 
   it('answers each call that it lacks with Unimplemented and a reason, and the manual lists them', async () => {
     const { client, gateway } = await serve();
-    const page = read('../../../docs/etcd.md');
+    const page = read('../../../docs/integrations/etcd.md');
     const same = (bytes: Buffer): Buffer => bytes;
     for (const { name, path } of unimplementedCalls()) {
       const method = name.split('/')[1]!;

@@ -35,7 +35,7 @@ export type MemberChange =
   | { readonly kind: 'update'; readonly name: string; readonly url: string };
 
 /**
- * The members of the cluster. See `docs/membership.md`.
+ * The members of the cluster. See `docs/operations/membership.md`.
  *
  * A change can be requested on any member, and resolves once that member has applied it. Every change is idempotent, so
  * it is safe to retry after a timeout. All changes can reject with `ERR_FEATURE_LEVEL` (a member's build is too old),

@@ -38,7 +38,7 @@ function attachments(): Map<string, Attachment> {
 
 /**
  * Opens the one peer that all processes of this host share, such as the workers of `node:cluster` or PM2. Call it with
- * the same options in each of them. See `docs/process-managers.md`.
+ * the same options in each of them. See `docs/operations/process-managers.md`.
  *
  * The process that locks the data directory hosts the peer, and the others attach through a local socket. When the host
  * exits, another process takes over. Writes are applied exactly once, and watches, leases and locks continue. Calls in

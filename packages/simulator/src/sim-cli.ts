@@ -10,7 +10,7 @@ import type { SimTask } from './sim-worker.js';
 
 const usage = `Usage: npm run sim -- [options]
 
-Runs clusters under faults in virtual time. See docs/simulator.md.
+Runs clusters under faults in virtual time. See docs/internals/simulator.md.
 
   --world W     static (default) has a fixed member list; in membership, members join and leave;
                 in operations, an operator follows the manual's runbooks;

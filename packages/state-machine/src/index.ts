@@ -1,5 +1,5 @@
 /**
- * A durable, replicated state machine from three functions. Experimental: see `docs/state-machine.md`.
+ * A durable, replicated state machine from three functions. Experimental: see `docs/guides/state-machine.md`.
  *
  * @packageDocumentation
  * @example

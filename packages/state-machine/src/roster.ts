@@ -99,7 +99,7 @@ export class Roster {
   }
 
   #refuse(why: string): never {
-    const message = `the data directory ${this.disk.dir} ${why} (docs/state-machine.md#replace-a-lost-member)`;
+    const message = `the data directory ${this.disk.dir} ${why} (docs/guides/state-machine.md#replace-a-lost-member)`;
     throw new CoterieError('ERR_DATA_DIR_MISMATCH', { message });
   }
 }

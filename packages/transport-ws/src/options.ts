@@ -34,7 +34,7 @@ export interface ListenOnPort<Tls extends 'secret' = never> {
 
 /**
  * A network of ordered, reliable byte streams, used instead of TCP. TLS, authentication and the limits run over it.
- * Coterie handles the errors of each stream that it receives, and destroys it. See `docs/implementing-ports.md`.
+ * Coterie handles the errors of each stream that it receives, and destroys it. See `docs/guides/implementing-ports.md`.
  */
 export interface Streams {
   /**

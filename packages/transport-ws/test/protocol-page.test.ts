@@ -11,7 +11,7 @@ import { bytesFrame } from '../src/wire/bytes-frame.js';
 import { formatOffer, parseOffer, type Offer } from '../src/wire/protocol-header.js';
 import { encodeBegin, encodeChunk, encodeEnd, encodeReceiverMessage } from '../src/snapshot/snapshot-wire.js';
 
-const page = readFileSync(new URL('../../../docs/protocol.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../../docs/reference/protocol.md', import.meta.url), 'utf8');
 
 /** The bytes of a block of the page, ```` ```hex NAME ````; what stands behind a `#` is for people. */
 function shown(name: string): string {

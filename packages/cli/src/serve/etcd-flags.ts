@@ -73,7 +73,7 @@ const ignored: ReadonlyMap<string, string> = new Map([
 
 /** Flags that cannot be ignored, because the member would be less secure or would form the wrong cluster. */
 const refused: ReadonlyMap<string, string> = new Map([
-  ...each('create certificates as in docs/security.md, or use http:// URLs', 'auto-tls peer-auto-tls'),
+  ...each('create certificates as in docs/operations/security.md, or use http:// URLs', 'auto-tls peer-auto-tls'),
   ...each('revocation lists are not checked; replace the CA instead', 'client-crl-file peer-crl-file'),
   ...each(
     "a member's certificate must have its name or host in the SAN; use a CA that signs only for this cluster",

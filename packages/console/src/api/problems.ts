@@ -22,8 +22,11 @@ const ofState: Partial<Record<PeerStatus['state'], Problem>> = {
 
 function refusalProblem({ message, fields }: NonNullable<PeerStatus['doubt']>): Problem {
   return fields['reason'] === 'second-cluster'
-    ? { title: 'A second cluster exists, and writes are refused', remedy: `${message}. See docs/backup.md.` }
-    : { title: 'Members have diverged, and writes are refused', remedy: `${message}. See docs/integrity.md.` };
+    ? { title: 'A second cluster exists, and writes are refused', remedy: `${message}. See docs/operations/backup.md.` }
+    : {
+        title: 'Members have diverged, and writes are refused',
+        remedy: `${message}. See docs/operations/integrity.md.`,
+      };
 }
 
 /** A cluster of one gets no warning, because it was never meant to survive a failure. */

@@ -11,7 +11,7 @@ import { loadRecording, saveRecording } from './recordings.js';
 
 // The program uses every recipe and adapter with 1 and 100 callers: without a fault, in an outage, across a compacted
 // gap, and while one or all handles close, with and without a quorum. Tours without faults cover further methods.
-// See "The same scenario on two releases" in docs/testing.md.
+// See "The same scenario on two releases" in docs/internals/testing.md.
 const { COTERIE_COMPARE_SUBJECT: subjectVersion, COTERIE_COMPARE_CELLS: pattern = '' } = process.env;
 const shouldRecord = process.env['COTERIE_COMPARE_RECORD'] === '1';
 const isComplete = subjectVersion === undefined && pattern === '';

@@ -1,4 +1,4 @@
-// The migration that docs/coming-from-etcd.md describes, in both directions.
+// The migration that docs/guides/coming-from-etcd.md describes, in both directions.
 import { Etcd3 } from 'etcd3';
 import { execFile } from 'node:child_process';
 import fs from 'node:fs';
@@ -28,7 +28,7 @@ async function contents(client: Etcd3): Promise<string[]> {
 
 type Side = Awaited<ReturnType<typeof start>>;
 
-const page = fs.readFileSync(new URL('../../../../docs/coming-from-etcd.md', import.meta.url), 'utf8');
+const page = fs.readFileSync(new URL('../../../../docs/guides/coming-from-etcd.md', import.meta.url), 'utf8');
 
 /** The page's shell block that contains these words, with the endpoints of this test. */
 function commands(words: string, from: Side, to: Side): string {

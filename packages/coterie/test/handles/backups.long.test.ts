@@ -40,7 +40,7 @@ test('an offline backup includes the time that a killed store had noted', async 
 
 test.skipIf(lacks('shell'))("the manual's program works from any folder, and names only a whole backup", async () => {
   await using site = await Site.of(1);
-  const page = fs.readFileSync(new URL('../../../../docs/backup.md', import.meta.url), 'utf8');
+  const page = fs.readFileSync(new URL('../../../../docs/operations/backup.md', import.meta.url), 'utf8');
   const [, program] = /`backup\.mjs`.*?```js.*?\n(.*?)```/s.exec(page)!;
   const [app, build] = [`${site.dir}/app`, new URL('../../dist/index.js', import.meta.url).href];
   const cluster = { id: 'shop', solo: true } as const;

@@ -215,7 +215,7 @@ test('the version of a configuration is reported while it has a client', async (
 
 test('the manual lists every metric and every alert', async () => {
   const text = (file: string) => fs.readFileSync(new URL(`../../../../${file}`, import.meta.url), 'utf8');
-  const manual = text('docs/monitoring.md');
+  const manual = text('docs/operations/monitoring.md');
   const metrics = Object.keys((await (await openSolo()).metrics()).metrics);
   expect(metrics.filter((name) => !manual.includes(`\`${name.slice('coterie_'.length)}\``))).toEqual([]);
   const alerts = text('monitoring/alerts.yml').match(/(?<=alert: )\w+/g)!;

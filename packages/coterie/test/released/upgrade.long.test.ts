@@ -70,7 +70,7 @@ class Upgrade {
     this.cluster = cluster;
   }
 
-  /** As docs/upgrading.md says: one member, then it is waited until that one has caught up and serves. */
+  /** As docs/operations/upgrading.md says: one member, then it is waited until that one has caught up and serves. */
   async restart(name: string, build: Build): Promise<void> {
     expect(await this.cluster.at(name).call('rebuilds'), name).toBe(0);
     const { exit } = await this.cluster.close(name);

@@ -51,7 +51,7 @@ export function mustComplete({ handle, interruption, read }: Cell): boolean {
   if (interruption === 'snapshot install') return true;
   if (interruption === 'close' || handle === 'gateway') return false;
   if (interruption === 'compaction') return read !== 'iterate the past in reverse' && !read.endsWith('reconnect');
-  // A backup does not fail over (docs/backup.md).
+  // A backup does not fail over (docs/operations/backup.md).
   return !((handle === 'client' || handle === 'shared peer') && read === 'backup');
 }
 

@@ -109,7 +109,7 @@ class CoterieCronModule {
   }
 }
 
-/** A global module that provides the store, a health indicator and cron jobs. See `docs/frameworks.md`. */
+/** A global module that provides the store, a health indicator and cron jobs. See `docs/integrations/frameworks.md`. */
 export class CoterieModule {
   /** Invalid options fail the application's start with ERR_INVALID_ARGUMENT. */
   static forRoot(options: CoterieModuleOptions): DynamicModule {

@@ -49,7 +49,7 @@ export interface OpenStoreOptions {
    */
   readonly featureLevelMax?: number | undefined;
   /**
-   * The memory for caches and buffers, at least 64 MiB (`docs/production.md`). Default: an eighth of the container's
+   * The memory for caches and buffers, at least 64 MiB (`docs/operations/production.md`). Default: an eighth of the container's
    * limit or the machine's memory, from 64 to 512 MiB.
    */
   readonly memoryBytes?: number | undefined;
@@ -57,7 +57,7 @@ export interface OpenStoreOptions {
   readonly logger?: Logger | undefined;
   /** Monotonic time, in ms. Default: `performance.now` and timers. */
   readonly clock?: Clock | undefined;
-  /** See `docs/limits.md`. */
+  /** See `docs/reference/limits.md`. */
   readonly limits?: Readonly<Record<string, number | undefined>> | undefined;
 }
 

@@ -14,7 +14,7 @@ export interface RestoreStoreOptions extends CallOptions {
   readonly dir: string;
   /**
    * How far to advance the revision beyond the backup's. Default: 1,000,000,000 plus 1,000 per millisecond of the
-   * backup's age. See `docs/backup.md`.
+   * backup's age. See `docs/operations/backup.md`.
    */
   readonly bumpRevisions?: number | undefined;
 }

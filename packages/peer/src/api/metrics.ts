@@ -20,7 +20,7 @@ export interface HistogramMetric {
 /** One metric with all its series. It has no samples where it does not apply, such as certificates without TLS. */
 export type Metric = ValueMetric | HistogramMetric;
 
-/** The metrics of one peer at one moment, as plain JSON data. `docs/monitoring.md` lists them. */
+/** The metrics of one peer at one moment, as plain JSON data. `docs/operations/monitoring.md` lists them. */
 export interface PeerMetrics {
   /** Exporters add it to every series as the label `cluster_id`. */
   readonly clusterId: string;

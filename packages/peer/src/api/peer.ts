@@ -86,7 +86,7 @@ export interface Peer extends CoterieKv, AsyncDisposable {
    * Writes a consistent online backup, at one revision, to a stream and ends the stream. It respects backpressure and
    * keeps one page in memory. On failure, the stream is destroyed.
    *
-   * Restore it with `restoreBackup` or `restoreStore`. `docs/backup-format.md` describes the format.
+   * Restore it with `restoreBackup` or `restoreStore`. `docs/reference/backup-format.md` describes the format.
    *
    * @throws CoterieError ERR_STORAGE for a stream error; ERR_TIMEOUT, also if the stream accepts nothing for a minute;
    *   ERR_OVERLOADED if writes during the backup retain too much memory; ERR_ABORTED, ERR_CORRUPT, ERR_CLOSED
@@ -94,7 +94,7 @@ export interface Peer extends CoterieKv, AsyncDisposable {
   backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport>;
   /**
    * Returns the counters, gauges and histograms of this peer and of the recipes that run on it. It needs no quorum, and
-   * works in every state. See `docs/monitoring.md`.
+   * works in every state. See `docs/operations/monitoring.md`.
    */
   metrics(opts?: CallOptions): Promise<PeerMetrics>;
   /** Returns internal metrics for tests, benchmarks and support, such as the state hash, syncs and pending writes. */

@@ -55,7 +55,8 @@ export class MembershipCalls {
   async change(given: MemberChange, control: CallControl): Promise<null> {
     const change = checkedChange(given, (address) => this.#lifecycle.checkAddress(address));
     if (this.#parts.transport === undefined && (change.kind === 'add' || change.kind === 'update')) {
-      const message = 'a solo peer does not listen: reopen it with listen and cluster.peers (docs/membership.md)';
+      const message =
+        'a solo peer does not listen: reopen it with listen and cluster.peers (docs/operations/membership.md)';
       throw new CoterieError('ERR_INVALID_ARGUMENT', { message, argument: 'cluster.solo', outcome: 'not-applied' });
     }
     const { ports, requestTimeoutMs } = this.#parts;

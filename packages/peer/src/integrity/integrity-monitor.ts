@@ -127,7 +127,7 @@ export class IntegrityMonitor {
     if (verdict.kind === 'split' && this.#splitSince === splitTicks) {
       const message =
         `the members' states differ at entry ${verdict.index}, and no majority of them agrees: writes are refused ` +
-        `until one does (docs/integrity.md)`;
+        `until one does (docs/operations/integrity.md)`;
       this.#divergence = new CoterieError('ERR_CORRUPT', { message });
       logger.error({ index: verdict.index }, message);
       this.#host.changed();

@@ -83,8 +83,8 @@ export function checkIdentity(
   if (founders !== undefined && identity.book === undefined && !hasJoin && !peers.isSameList(founders)) {
     throw mismatch(
       `${directory} belongs to a cluster that was bootstrapped with ${founders.join(', ')}; cluster.peers lists ${peers.names.join(', ')}. ` +
-        'Editing the list does not change the members: list the original ones, and see docs/membership.md. ' +
-        'To continue with other members after a forced recovery, replace cluster.peers with cluster.join (docs/recovery.md)',
+        'Editing the list does not change the members: list the original ones, and see docs/operations/membership.md. ' +
+        'To continue with other members after a forced recovery, replace cluster.peers with cluster.join (docs/operations/recovery.md)',
     );
   }
 }

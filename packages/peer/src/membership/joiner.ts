@@ -227,7 +227,7 @@ export class Joiner {
     this.#problem(
       `the cluster '${this.#identity.clusterId}' has lost its quorum: the disks of ${lost.join(', ')} are gone, ` +
         `${voters.length - lost.length} of ${voters.length} voters remain. Nothing was bootstrapped. Bring back the data directories ` +
-        `of a majority; if they are gone for good, run 'coterie recover' on the best survivor (docs/recovery.md)`,
+        `of a majority; if they are gone for good, run 'coterie recover' on the best survivor (docs/operations/recovery.md)`,
       'wiped',
     );
   }

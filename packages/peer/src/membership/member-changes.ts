@@ -232,6 +232,6 @@ function beforeGrowthError(): CoterieError {
   const message =
     'the data directory of this peer is from a time when it was the only voter, but the cluster has changed since: was ' +
     'a snapshot or a copy restored? Writes that it has accepted since are not in the cluster. Empty the directory, ' +
-    'and start the peer with cluster.join (docs/membership.md)';
+    'and start the peer with cluster.join (docs/operations/membership.md)';
   return new CoterieError('ERR_CORRUPT', { message, retryable: false });
 }

@@ -286,7 +286,7 @@ export class MembershipManager {
     if (former.some((member) => member.incarnation === incarnation)) return;
     const message =
       'its data directory is new, so it cannot vote until a majority of members with intact data admits it: bring the old ' +
-      'directory back, or see docs/recovery.md';
+      'directory back, or see docs/operations/recovery.md';
     this.#host.problem(new CoterieError('ERR_NO_LEADER', { message }), { name, reason: 'wiped' });
   }
 

@@ -46,6 +46,6 @@ function replacement(
   const message =
     `the data directory of this peer belongs to member ${memberId}, but '${name}' has since become member ${successor}: was a ` +
     'snapshot or a copy restored? It is treated as empty, and the peer rejoins as a new member once no other process ' +
-    `runs as '${name}' (docs/recovery.md)`;
+    `runs as '${name}' (docs/operations/recovery.md)`;
   return new CoterieError('ERR_CORRUPT', { message, retryable: true });
 }

@@ -207,7 +207,7 @@ export class RollbackDetector {
   #onDifference({ name, leads }: LogReport, why: string): void {
     const message =
       `${why}: a member's disk was rolled back, and a majority continued without entries that it had acknowledged. ` +
-      'Nothing was discarded; an operator must choose which history to keep (docs/recovery.md)';
+      'Nothing was discarded; an operator must choose which history to keep (docs/operations/recovery.md)';
     const error = new CoterieError('ERR_CORRUPT', { message, retryable: false });
     if (this.#host.transport.held || leads) this.#host.diverged(error);
     else this.#host.problems.report({ name, reason: 'rolled-back' }, error);
@@ -224,7 +224,7 @@ export class RollbackDetector {
     if (!transport.floor.isAbove({ term: node.termAt(lastIndex) ?? 0, index: lastIndex })) return;
     const message =
       `it knows of committed entries after ${lastIndex}, where this peer's log ends, and no member that has them can ` +
-      'be elected. Bring it back; if its disk is lost, restart the others (docs/recovery.md)';
+      'be elected. Bring it back; if its disk is lost, restart the others (docs/operations/recovery.md)';
     problems.report(
       { name: this.#commitSource, reason: 'rolled-back' },
       new CoterieError('ERR_NO_LEADER', { message }),
@@ -246,6 +246,6 @@ function rolledBackError(name: string, status: CoreStatus, term: number, index: 
   const message =
     `the data directory of this peer is older than what it has acknowledged: it ends at term ${status.term}, entry ` +
     `${status.lastIndex}, but '${name}' saw it at term ${term}, entry ${index}. Was a snapshot or a copy ` +
-    'restored? It is treated as empty, and the peer rejoins as a new member (docs/recovery.md)';
+    'restored? It is treated as empty, and the peer rejoins as a new member (docs/operations/recovery.md)';
   return new CoterieError('ERR_CORRUPT', { message, retryable: true });
 }

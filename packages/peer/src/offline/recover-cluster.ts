@@ -41,7 +41,7 @@ export async function inspectDataDir(options: { readonly dataDir: string }): Pro
  *
  * Every entry in the survivor's log becomes committed. Acknowledged writes that never reached it are lost, so choose
  * the survivor with {@link inspectDataDir}. Empty every other data directory of the old cluster before you restart its
- * peer. `docs/recovery.md` has the steps. If it fails, the directory is still that of the old member.
+ * peer. `docs/operations/recovery.md` has the steps. If it fails, the directory is still that of the old member.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_DATA_DIR_IN_USE, ERR_REMOVED, ERR_FEATURE_LEVEL, ERR_CORRUPT,
  *   ERR_STORAGE

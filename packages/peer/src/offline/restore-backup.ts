@@ -36,7 +36,7 @@ export interface RestoreOptions extends CallOptions {
   };
   /**
    * How far to advance the revision beyond the backup's. Default: 1,000,000,000 plus 1,000 per millisecond of the
-   * backup's age. See `docs/backup.md`.
+   * backup's age. See `docs/operations/backup.md`.
    */
   readonly bumpRevisions?: number | undefined;
 }

@@ -213,7 +213,7 @@ function checkReach({ name, advertise, cluster, listen, transport }: PeerOptions
   if (transport !== undefined || cluster.insecure === true || cluster.lenient === true) return;
   const proves = cluster.secret !== undefined || asksForCertificates(listen);
   const missing = proves ? 'without TLS' : 'without a cluster.secret to authenticate peers';
-  const open = `beyond this machine, ${missing}: see docs/security.md, or set cluster.insecure to allow it`;
+  const open = `beyond this machine, ${missing}: see docs/operations/security.md, or set cluster.insecure to allow it`;
   const isLocal = (url: string): boolean => listen?.streams === undefined && isLoopback(new URL(url).hostname);
   const isOpen = (url: string): boolean => !isLocal(url) && !(proves && /^wss:/i.test(url));
   for (const [peer, url] of Object.entries(cluster.peers ?? {}))

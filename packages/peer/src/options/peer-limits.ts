@@ -46,7 +46,7 @@ const ownNames = [
 ] as const;
 
 /**
- * Distributes the `limits` option to the components that enforce them. See `docs/limits.md`.
+ * Distributes the `limits` option to the components that enforce them. See `docs/reference/limits.md`.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT for an unknown name, so that a misspelled limit is not silently ignored
  */

@@ -17,7 +17,7 @@ interface ClusterBase {
    */
   secret?: string | readonly string[] | undefined;
   /**
-   * Also accepts peers without TLS or the secret, for securing a running cluster (`docs/security.md`). Default false.
+   * Also accepts peers without TLS or the secret, for securing a running cluster (`docs/operations/security.md`). Default false.
    */
   lenient?: boolean | undefined;
   /** Allows non-loopback addresses without TLS or without a secret. Default false. */
@@ -33,7 +33,7 @@ interface ClusterBase {
 /**
  * The cluster to belong to: a static list (`peers`), the addresses of members to join through (`join`), a DNS name
  * (`dns`), a discovery service (`discovery`), or a single peer (`solo`). With `join`, also beside `peers`, an empty
- * data directory never bootstraps a cluster. See `docs/cluster-formation.md` for `dns` and `discovery`.
+ * data directory never bootstraps a cluster. See `docs/operations/cluster-formation.md` for `dns` and `discovery`.
  */
 export type ClusterOptions = ClusterBase &
   (
@@ -63,7 +63,7 @@ interface ListenBase<Tls> {
   tls?: (SecureContextOptions & CertificateFiles) | Tls | undefined;
   /** Browser origins that may connect, such as `https://app.example`. Default: none. */
   origins?: readonly string[] | undefined;
-  /** The transport's limits, such as `maxClients`. See `docs/limits.md`. */
+  /** The transport's limits, such as `maxClients`. See `docs/reference/limits.md`. */
   limits?: WsTransportOptions['limits'];
 }
 
@@ -75,7 +75,7 @@ export type ListenOptions<Tls extends 'secret' = 'secret', On = ListenOnStreams>
     | (On & { server?: undefined; path?: undefined; port?: undefined; host?: undefined })
   );
 
-/** Options of a peer whose engine runs in a worker thread. See `docs/engine-thread.md`. */
+/** Options of a peer whose engine runs in a worker thread. See `docs/operations/engine-thread.md`. */
 export interface ThreadOptions {
   /**
    * The path or `file:` URL of `coterie/engine-worker`, from the same version of Coterie. It is needed only if a
@@ -102,7 +102,7 @@ export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStrea
   cluster: ClusterOptions;
   /**
    * Named remote clients and their permissions. Must be identical on all members. A client without a name authenticates
-   * like a peer and has full access. See `docs/clients.md`.
+   * like a peer and has full access. See `docs/guides/clients.md`.
    */
   clients?: Readonly<Record<string, ClientAccount>> | undefined;
   /** The leader's heartbeat interval, in ms. Default: a tenth of `electionTimeoutMs`. */
@@ -114,7 +114,7 @@ export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStrea
    * Default false.
    *
    * This assumes that clocks run at about the same rate and never pause, as they can on suspend or in a paused virtual
-   * machine (see `docs/adr/0005-leases-and-preference.md`). Before you disable it or shorten the election timeout, keep
+   * machine (see `docs/internals/adr/0005-leases-and-preference.md`). Before you disable it or shorten the election timeout, keep
    * the peer stopped for the old election timeout.
    */
   leaseReads?: boolean | undefined;
@@ -130,7 +130,7 @@ export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStrea
   /** `close()` always resolves within this many ms. Default 5,000. */
   closeTimeoutMs?: number | undefined;
   /**
-   * Caps the feature level so that an upgrade can be rolled back (`docs/upgrading.md`). The cluster does not rise above
+   * Caps the feature level so that an upgrade can be rolled back (`docs/operations/upgrading.md`). The cluster does not rise above
    * the lowest `featureLevelMax` of its members. A level already reached is never lowered. Default: the newest level
    * that this build supports.
    */
@@ -142,11 +142,11 @@ export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStrea
   autoCompact?: boolean | undefined;
   /**
    * Runs Raft, the store and the network in a worker thread, so that a blocked event loop does not stall the cluster.
-   * Default false. See `docs/engine-thread.md`.
+   * Default false. See `docs/operations/engine-thread.md`.
    */
   thread?: boolean | ThreadOptions | undefined;
   /**
-   * The memory for caches and buffers, at least 64 MiB (`docs/production.md`). Default: an eighth of the container's
+   * The memory for caches and buffers, at least 64 MiB (`docs/operations/production.md`). Default: an eighth of the container's
    * limit or the machine's memory, from 64 to 512 MiB.
    */
   memoryBytes?: number | undefined;
@@ -155,7 +155,7 @@ export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStrea
   clock?: Clock | undefined;
   limits?: Readonly<Record<string, number | undefined>> | undefined;
   /**
-   * Maintains the set of voters, and removes dead members (`docs/autopilot.md`). Default: on with `cluster.dns` and
+   * Maintains the set of voters, and removes dead members (`docs/operations/autopilot.md`). Default: on with `cluster.dns` and
    * `cluster.discovery`, otherwise off. With a static list, invalid values only cause a warning.
    */
   autopilot?: boolean | AutopilotOptions | Readonly<Record<string, unknown>> | undefined;

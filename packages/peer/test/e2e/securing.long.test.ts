@@ -58,7 +58,7 @@ test('a running cluster is secured, and changes its secret and its authority, wi
     ['ca', 'other-ca'].map((name) => fs.readFileSync(`${fixtures}${name}.crt`, 'utf8')).join(''),
   );
 
-  /** As docs/security.md says: one member after the other, each when the one before serves again. */
+  /** As docs/operations/security.md says: one member after the other, each when the one before serves again. */
   const roll = async (certificate: string, more: Partial<PeerOptions['cluster']>, ca = 'ca'): Promise<void> => {
     for (const name of names) {
       const { listen, cluster: own } = cluster.options(name);

@@ -14,7 +14,7 @@ const control = { timeoutMs: 20_000 };
 const nextMachineMs = 3000;
 
 /**
- * The procedures of `docs/membership.md`. The operator waits only for what the manual says, changes options only where
+ * The procedures of `docs/operations/membership.md`. The operator waits only for what the manual says, changes options only where
  * it says so, and repeats no call: without faults, each must succeed.
  */
 export class Procedures implements Record<Beginning | Addition | Change, (member: Intent) => Promise<unknown>> {

@@ -1,4 +1,4 @@
-// The intended differences that random programs would otherwise hit. Each is listed in docs/etcd.md. The functions turn
+// The intended differences that random programs would otherwise hit. Each is listed in docs/integrations/etcd.md. The functions turn
 // a request into the nearest one on which etcd and the gateway must agree.
 import type * as etcd from 'etcd3';
 
