@@ -84,7 +84,7 @@ export type { BackgroundOptions } from './kernel/background.js';
 export type { FencedKv } from './kernel/fenced-kv.js';
 export type { SessionOptions } from './kernel/sessions.js';
 export type { RecipeClock } from './kernel/system-clock.js';
-export { createRateLimiter, type RateLimiter } from './limiter/create-rate-limiter.js';
+export { createRateLimiter, type ExtendedRateLimiter, type RateLimiter } from './limiter/create-rate-limiter.js';
 export type { TakeResult } from './limiter/key-limiter.js';
 export type { RateLimiterOptions } from './limiter/limiter-options.js';
 export type { Acquirer } from './locks/acquirer.js';
@@ -94,9 +94,10 @@ export type { LockState, SemaphoreState } from './locks/observe.js';
 export type { Acquired } from './locks/release.js';
 export type { RwLock, WriteLock } from './locks/rw-lock.js';
 export type { PermitOptions, Semaphore } from './locks/semaphore.js';
-export type { QueueJob } from './queues/attempt.js';
-export { createQueue, type Queue, type QueueCounts } from './queues/create-queue.js';
+export type { ExtendedQueueJob, QueueJob } from './queues/attempt.js';
+export { createQueue, type ExtendedQueue, type Queue, type QueueCounts } from './queues/create-queue.js';
 export type { FailedJob } from './queues/failed-jobs.js';
+export type { QueueJobStatus } from './queues/job-status.js';
 export type { AddedJob } from './queues/producer.js';
 export type {
   FailedJobOptions,
@@ -107,6 +108,7 @@ export type {
   QueueRetryOptions,
   QueueWorkerOptions,
 } from './queues/queue-options.js';
+export { UnrecoverableError } from './queues/unrecoverable-error.js';
 export type { QueueWorker } from './queues/worker.js';
 export type { Balancer, PickHints, PickOutcome } from './registry/balancers/balancer.js';
 export { consistentHash, sticky, subset } from './registry/balancers/hash.js';

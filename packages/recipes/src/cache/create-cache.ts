@@ -1,4 +1,4 @@
-import type { AnyKv, CallOptions, Closable } from '@coterie/kv';
+import type { AnyKv, CallOptions, Closable, OrSilent } from '@coterie/kv';
 import { checkKv } from '../kernel/arguments.js';
 import { cacheSettings, type CacheOptions } from './cache-options.js';
 import { TwoLevelCache } from './two-level-cache.js';
@@ -48,7 +48,7 @@ export interface Cache<V> extends Closable {
  * }
  * ```
  */
-export function createCache<V = unknown>(kv: AnyKv, opts: CacheOptions<V>): Cache<V> {
+export function createCache<V = unknown>(kv: AnyKv, opts: OrSilent<CacheOptions<V>>): Cache<V> {
   checkKv(kv);
   return new TwoLevelCache(kv, cacheSettings(kv, opts)) as Cache<V>;
 }

@@ -1,4 +1,12 @@
-import { guardedLogger, type AnyKv, type CallOptions, type Kv, type Logger } from '@coterie/kv';
+import {
+  guardedLogger,
+  loggerFor,
+  type AnyKv,
+  type CallOptions,
+  type Kv,
+  type Logger,
+  type OrSilent,
+} from '@coterie/kv';
 import { callOptions, checkFlag, checkFunction, endlessOptions, optionsOf } from '../kernel/arguments.js';
 import { loggerOf } from '../kernel/background.js';
 import { Deadline } from '../kernel/call.js';
@@ -105,13 +113,14 @@ async function listNamespaces(kv: Kv, clock: RecipeClock, opts: CallOptions | un
  * }
  * ```
  */
-export function createConfig(kv: AnyKv, opts?: ConfigOptions): ConfigCentre {
+export function createConfig(kv: AnyKv, opts?: OrSilent<ConfigOptions>): ConfigCentre {
   const checked = optionsOf(opts, ['ttlMs', 'logger', 'clock', 'randomBytes', ...policyOptions]);
   const { ttlMs, logger, clock: ownClock, randomBytes = systemRandomBytes, ...defaults } = checked;
   const sessions = sessionsOf(kv, { ttlMs, logger, clock: ownClock });
   checkFunction(randomBytes, 'randomBytes');
   checkPolicy(defaults);
   const clock = ownClock ?? sessions.clock;
+  const ownLogger = logger === false ? loggerFor(false) : logger;
   const view: Kv = kv.withEncoding({ key: 'utf8', value: 'utf8' });
   const shared = {
     kv: view,
@@ -130,7 +139,7 @@ export function createConfig(kv: AnyKv, opts?: ConfigOptions): ConfigCentre {
     if (schema !== undefined) checkSchema(schema);
     const policy = { authorize, twoPerson: given.twoPerson ?? defaults.twoPerson ?? false };
     const secrets = new Secrets(name, cipher, randomBytes);
-    const readerId = JSON.stringify([placeIn(kv).namespace, name, ...[schema, cipher, logger, clock].map(idOf)]);
+    const readerId = JSON.stringify([placeIn(kv).namespace, name, ...[schema, cipher, ownLogger, clock].map(idOf)]);
     return new Namespace<C>({ ...shared, name, readerId, keys: keysOf(name), schema, secrets, policy, keep });
   }
 

@@ -48,7 +48,7 @@ export interface ElectionParts<T extends AnyKv> {
   readonly kv: T;
   readonly sessions: Sessions;
   readonly queue: Queue;
-  readonly logger: Logger | undefined;
+  readonly logger: Logger | false | undefined;
   readonly isService?: boolean;
 }
 

@@ -97,9 +97,10 @@ export function checkObject(value: unknown, argument: string, methods: readonly 
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function checkKv(kv: unknown): asserts kv is AnyKv {
-  const { txn, withEncoding } = (kv ?? {}) as Partial<AnyKv>;
-  if (typeof txn !== 'function' || typeof withEncoding !== 'function')
-    throw invalidWrite('kv', `must be a Kv: a peer, a store or a view of one, not ${kindOf(kv)}`);
+  const { txn, withEncoding, then } = (kv ?? {}) as Partial<AnyKv & PromiseLike<unknown>>;
+  if (typeof txn === 'function' && typeof withEncoding === 'function') return;
+  const given = typeof then === 'function' ? 'a promise: await it first' : kindOf(kv);
+  throw invalidWrite('kv', `must be a Kv: a peer, a store or a view of one, not ${given}`);
 }
 
 /**

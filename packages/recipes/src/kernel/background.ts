@@ -1,4 +1,4 @@
-import type { AnyKv, Logger } from '@coterie/kv';
+import { loggerFor, type AnyKv, type Logger, type OrSilent } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { checkObject } from './arguments.js';
 import { startTimer, unref, type RecipeClock } from './system-clock.js';
@@ -6,7 +6,7 @@ import { clockOf, placeIn } from './unfenced.js';
 
 /** Options of recipes that work in the background without a session. */
 export interface BackgroundOptions {
-  /** Receives background errors. Default: the logger of the `Kv`. */
+  /** Receives background errors; `false` silences them. Default: the logger of the `Kv`. */
   logger?: Logger | undefined;
   /** Default: the clock of the `Kv`. */
   clock?: RecipeClock | undefined;
@@ -19,14 +19,15 @@ export interface Background {
 }
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
-export function backgroundOf(kv: AnyKv, { logger, clock = clockOf(kv) }: BackgroundOptions): Background {
+export function backgroundOf(kv: AnyKv, { logger, clock = clockOf(kv) }: OrSilent<BackgroundOptions>): Background {
   checkObject(clock, 'clock', ['now', 'setInterval', 'clearInterval']);
-  if (logger !== undefined) checkObject(logger, 'logger', ['warn', 'error']);
+  if (logger !== undefined && logger !== false) checkObject(logger, 'logger', ['warn', 'error']);
   return { logger: loggerOf(kv, logger), clock };
 }
 
 /** Where a recipe reports its errors. */
-export const loggerOf = (kv: AnyKv, own?: Logger): Logger | undefined => own ?? placeIn(kv).logger;
+export const loggerOf = (kv: AnyKv, own?: Logger | false): Logger | undefined =>
+  own === false ? loggerFor(false) : (own ?? placeIn(kv).logger);
 
 /** Starts an interval for housekeeping. It keeps neither the process nor the caller's async context alive. */
 export function startIdleTimer(clock: RecipeClock, fn: () => void, ms: number): unknown {

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import type { AnyKv, CallOptions, Kv, Logger } from '@coterie/kv';
+import { loggerFor, type AnyKv, type CallOptions, type Kv, type Logger, type OrSilent } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { checkKv, optionsOf } from './arguments.js';
 import { backgroundOf, type Background } from './background.js';
@@ -15,7 +15,7 @@ export interface SessionOptions {
    * its locks and leaderships.
    */
   ttlMs?: number | undefined;
-  /** Receives background errors and retries. Default: the logger of the `Kv`. */
+  /** Receives background errors and retries; `false` silences them. Default: the logger of the `Kv`. */
   logger?: Logger | undefined;
   /** Default: the clock of the `Kv`. */
   clock?: RecipeClock | undefined;
@@ -103,7 +103,7 @@ export class Sessions {
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
-export function sessionsOf(kv: AnyKv, opts?: SessionOptions): Sessions {
+export function sessionsOf(kv: AnyKv, opts?: OrSilent<SessionOptions>): Sessions {
   checkKv(kv);
   const { ttlMs = defaultTtlMs, ...given } = optionsOf(opts, ['ttlMs', 'logger', 'clock']);
   checkInteger('ttlMs', ttlMs, 100, ttlMsMax);
@@ -112,7 +112,8 @@ export function sessionsOf(kv: AnyKv, opts?: SessionOptions): Sessions {
   const known = byStore.get(store) ?? new Map<number, Sessions>();
   byStore.set(store, known);
   const sessions = known.get(ttlMs) ?? new Sessions(kv, ttlMs, background);
-  sessions.logger ??= background.logger;
+  // One silent recipe does not silence the others that share its session.
+  if (sessions.logger === undefined || sessions.logger === loggerFor(false)) sessions.logger = background.logger;
   known.delete(ttlMs);
   known.set(ttlMs, sessions);
   // Recipes that use the dropped entry keep it. Later ones with its TTL get a lease of their own.

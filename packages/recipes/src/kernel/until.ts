@@ -19,14 +19,14 @@ export interface UntilOptions {
 }
 
 /**
- * Follows a range until `look` returns a result.
+ * Follows one or more ranges until `look` returns a result.
  *
  * @param look called with the state of each revision; returns undefined to keep waiting
  * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED, ERR_PERMISSION, and what `look` throws
  */
 export async function until<V, R extends object | boolean>(
   kv: Kv<string, V>,
-  range: Range,
+  ranges: Range | Range[],
   look: (entries: Entries<V>) => R | undefined,
   call: Call,
   clock: RecipeClock,
@@ -35,7 +35,7 @@ export async function until<V, R extends object | boolean>(
   const over = new AbortController();
   const loop = { clock: forCalls(clock), signal: over.signal, logger: loggerOf(kv), isFatal: isForbidden };
   const find = async (): Promise<R> => {
-    for await (const state of statesOf(kv, [range], { ...loop, since, what: 'a wait for other processes' })) {
+    for await (const state of statesOf(kv, [ranges].flat(), { ...loop, since, what: 'a wait for other processes' })) {
       const found = state.revision < minRevision ? undefined : look(state);
       if (found !== undefined) return found;
     }

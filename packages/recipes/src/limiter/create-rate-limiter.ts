@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import type { AnyKv, CallOptions } from '@coterie/kv';
+import type { AnyKv, CallOptions, OrSilent } from '@coterie/kv';
 import { callOptions, checkKv } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { integerIn } from '../kernel/numbers.js';
@@ -9,6 +9,7 @@ import { Availability } from './availability.js';
 import { KeyLimiter, type LimiterContext, type TakeResult } from './key-limiter.js';
 import { limiterSettings, type RateLimiterOptions } from './limiter-options.js';
 import type { BucketRecord } from './shared-bucket.js';
+import { WaitLine } from './wait-line.js';
 
 /** A rate limit per key, shared by all processes. It needs no closing. */
 export interface RateLimiter {
@@ -22,6 +23,17 @@ export interface RateLimiter {
    *   ERR_ABORTED or ERR_TIMEOUT from `opts`, in which case the permits may be consumed
    */
   take(key: string, cost?: number, opts?: CallOptions): Promise<TakeResult>;
+}
+
+/** A {@link RateLimiter} with `wait`. `RateLimiter` lacks it, so that an application's own limiters stay valid. */
+export interface ExtendedRateLimiter extends RateLimiter {
+  /**
+   * Like `take`, but waits until the permits are granted. A process serves the waits of a key in call order. There is
+   * no default timeout.
+   *
+   * @throws CoterieError as `take`; ERR_OVERLOADED if 100,000 calls are waiting
+   */
+  wait(key: string, cost?: number, opts?: CallOptions): Promise<TakeResult>;
 }
 
 /** Memory holds two generations of this many keys. A forgotten key is read from the store again. */
@@ -42,7 +54,7 @@ const waitingMax = 100_000;
  * }
  * ```
  */
-export function createRateLimiter(kv: AnyKv, opts: RateLimiterOptions): RateLimiter {
+export function createRateLimiter(kv: AnyKv, opts: OrSilent<RateLimiterOptions>): ExtendedRateLimiter {
   checkKv(kv);
   const settings = limiterSettings(kv, opts);
   const records = kv.withEncoding({ key: 'utf8' }).withEncoding<BucketRecord>({ value: 'json' });
@@ -65,20 +77,36 @@ export function createRateLimiter(kv: AnyKv, opts: RateLimiterOptions): RateLimi
     return limiter;
   }
 
-  return {
-    name: settings.name,
-    async take(key, cost = 1, limits) {
-      const id = idOfKey(key);
-      integerIn(cost, 'cost', 1, settings.burst);
-      const call = limits === undefined ? undefined : new Call(callOptions(limits), settings.clock);
-      const limiter = limiterOf(id);
-      const result = limiter.tryTake(cost);
-      if (result !== undefined) return result;
-      if (context.waiting >= waitingMax) {
-        const message = `${waitingMax} takes of the rate limiter '${settings.name}' are waiting for the cluster`;
-        throw new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied' });
-      }
-      return call === undefined ? limiter.take(cost) : call.wait(limiter.take(cost));
-    },
-  };
+  function overloaded(what: string): CoterieError {
+    const message = `${waitingMax} takes of the rate limiter '${settings.name}' are waiting for ${what}`;
+    return new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied' });
+  }
+
+  async function take(key: string, cost = 1, limits?: CallOptions): Promise<TakeResult> {
+    const id = idOfKey(key);
+    integerIn(cost, 'cost', 1, settings.burst);
+    const call = limits === undefined ? undefined : new Call(callOptions(limits), settings.clock);
+    const limiter = limiterOf(id);
+    const result = limiter.tryTake(cost);
+    if (result !== undefined) return result;
+    if (context.waiting >= waitingMax) throw overloaded('the cluster');
+    return call === undefined ? limiter.take(cost) : call.wait(limiter.take(cost));
+  }
+
+  const lines = new Map<string, WaitLine>();
+  let waits = 0;
+
+  async function wait(key: string, cost = 1, limits?: CallOptions): Promise<TakeResult> {
+    const id = idOfKey(key);
+    integerIn(cost, 'cost', 1, settings.burst);
+    const call = new Call(callOptions(limits), settings.clock);
+    if (waits >= waitingMax) throw overloaded('permits');
+    const takeOfKey = (each: number): Promise<TakeResult> => take(key, each);
+    const line = lines.get(id) ?? new WaitLine(kv, settings, takeOfKey, () => lines.delete(id));
+    lines.set(id, line);
+    waits++;
+    return line.join(cost, call).finally(() => waits--);
+  }
+
+  return { name: settings.name, take, wait };
 }

@@ -26,7 +26,7 @@ export class Degrading {
   readonly #prefix: string;
 
   /** @param prefix the prefix of the lock's queue */
-  constructor(kv: AnyKv, sessions: Sessions, prefix: string, logger: Logger | undefined) {
+  constructor(kv: AnyKv, sessions: Sessions, prefix: string, logger: Logger | false | undefined) {
     this.#kv = unfenced(kv);
     this.#sessions = sessions;
     this.#logger = loggerOf(kv, logger);

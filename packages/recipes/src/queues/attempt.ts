@@ -6,6 +6,7 @@ import { ofHandler, stackOf, warn } from '../kernel/report.js';
 import { isClosing } from '../kernel/task-scope.js';
 import type { Claim, Failure } from './claim.js';
 import type { QueuePlace } from './job-record.js';
+import { isUnrecoverable } from './unrecoverable-error.js';
 
 /** One attempt of a job, as its handler sees it. */
 export interface QueueJob<T> {
@@ -28,7 +29,18 @@ export interface QueueJob<T> {
   ): Promise<TxnResult<S, F, unknown, unknown>>;
 }
 
-export type Handler = (job: QueueJob<unknown>) => unknown;
+/** A {@link QueueJob} with `progress`. Every job is one. `QueueJob` lacks it, so that typed fakes stay valid. */
+export interface ExtendedQueueJob<T> extends QueueJob<T> {
+  /**
+   * Stores a JSON value of up to 4 KiB for `queue.get`. Awaiting it is optional, and calls in quick succession share a
+   * write. A failed write is only logged, and a job that this worker has lost is not changed.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_TOO_LARGE
+   */
+  progress(value: unknown): Promise<void>;
+}
+
+export type Handler = (job: ExtendedQueueJob<unknown>) => unknown;
 
 const errorLengthMax = 2_000;
 const stackLengthMax = 4_000;
@@ -37,9 +49,11 @@ const stackLengthMax = 4_000;
 export async function attempt(place: QueuePlace, claim: Claim, handler: Handler, timeoutMs: number): Promise<void> {
   const { clock, member, name: queue } = place;
   const { attempts, backoffMs, trace: parent } = claim.head;
-  const used = (claim.head.used ?? 0) + 1;
+  const used = claim.attempt;
   const startedMs = clock.now();
   let timer: unknown;
+  // Not the value of `run`, which traces would show.
+  let result: unknown;
   let timeout: CoterieError | undefined;
   const run = (): Promise<void> =>
     new Promise((resolve, reject) => {
@@ -48,34 +62,39 @@ export async function attempt(place: QueuePlace, claim: Claim, handler: Handler,
           (timeout = new CoterieError('ERR_TIMEOUT', { message: `the job did not finish within ${timeoutMs} ms` })),
         );
       if (timeoutMs !== Infinity) timer = startIdleTimer(clock, expire, timeoutMs);
-      callHandler(claim, used, handler).then(resolve, reject);
+      callHandler(claim, used, handler).then((value) => resolve(void (result = value)), reject);
     });
   try {
     await (callChannel.hasSubscribers ? traceCall({ operation: 'queue.process', member, queue, parent }, run) : run());
     place.meter.attempts.record(true, clock.now() - startedMs);
-    claim.complete();
+    claim.complete(result);
   } catch (thrown) {
     place.meter.attempts.record(false, clock.now() - startedMs);
     const failure = describe(thrown);
     if (!claim.abort.aborted)
       warn(place.logger, { ...ofHandler, queue, id: claim.id, attempt: used, ...failure }, 'a job threw');
     if (isClosing(place.kv)) void claim.release();
-    else if (used < attempts) claim.retry(used, backoffDelay(...backoffMs, used - 1));
-    else claim.fail({ ...failure, used });
+    else if (used < attempts && !isUnrecoverable(thrown)) claim.retry(used, backoffDelay(...backoffMs, used - 1));
+    else claim.fail({ ...failure, used }, thrown);
   }
   if (timer !== undefined) clock.clearInterval(timer);
   // Only now, so that a listener cannot complete the job.
   if (timeout !== undefined) claim.abort.abort(() => timeout);
 }
 
-async function callHandler(claim: Claim, number: number, handler: Handler): Promise<void> {
+async function callHandler(claim: Claim, number: number, handler: Handler): Promise<unknown> {
   let committing: Promise<unknown> | undefined;
-  await handler({
+  const result: unknown = await handler({
     id: claim.id,
     data: JSON.parse(claim.text) as unknown,
     attempt: number,
     get signal() {
       return claim.signal;
+    },
+    progress(value) {
+      const written = claim.progress(value);
+      written.catch(() => undefined);
+      return written;
     },
     complete(spec) {
       committing = claim.completeWith(spec);
@@ -85,6 +104,7 @@ async function callHandler(claim: Claim, number: number, handler: Handler): Prom
   });
   // The handler may not have awaited `complete`. If that failed, the job must not complete without its effects.
   if (committing !== undefined) await committing;
+  return result;
 }
 
 function describe(thrown: unknown): Failure {

@@ -1,4 +1,4 @@
-import { invalidWrite } from '@coterie/errors';
+import { describeThrown, invalidWrite } from '@coterie/errors';
 import {
   enqueueOp,
   isPlainObject,
@@ -16,7 +16,7 @@ import {
 } from '@coterie/kv';
 import { jobKey, jobOrder, jobPriority, parseJobKey, type JobKey } from '@coterie/kv/commands';
 import type { Settlements } from '../claims/settlements.js';
-import { batchIsRefused, lockLost } from '../kernel/errors.js';
+import { batchIsRefused, lockLost, storeIsClosed } from '../kernel/errors.js';
 import { LazySignal } from '../kernel/lazy-signal.js';
 import { escaped, unescaped } from '../kernel/names.js';
 import { ttlMsMin } from '../kernel/numbers.js';
@@ -30,10 +30,13 @@ import {
   idKey,
   loopOf,
   paddedLike,
+  progressKey,
   putId,
   type JobHead,
   type QueuePlace,
 } from './job-record.js';
+import { JobProgress } from './job-progress.js';
+import { OutcomeWriter } from './outcome-writer.js';
 import { asSuccessor } from './producer.js';
 
 /** What the claims of one worker share. */
@@ -48,7 +51,17 @@ export interface ClaimContext {
 /** Why a job failed. */
 export type Failure = Pick<JobHead, 'used' | 'stack'> & { readonly error: string };
 
+/** How a job has ended. `value` is what its handler returned or threw. */
+export interface Ending {
+  readonly attempt: number;
+  readonly error?: string;
+  readonly value?: unknown;
+}
+
 export type AnyTxnResult = TxnResult<AnyOp[], AnyOp[], unknown, unknown>;
+
+/** Builds a write, given how often it was refused for its size. */
+type Operations = (refusals: number) => AnyOp[];
 
 /** How long a failed job that has no room among the failed ones waits, so that it does not occupy its slot. */
 const failAgainMs = 60_000;
@@ -62,6 +75,8 @@ export class Claim {
   readonly abort = new LazySignal();
   /** Resolves when the job is settled or lost. */
   readonly ended: Promise<void>;
+  /** Set before `ended` resolves, if this claim has completed or failed the job. */
+  ending: Ending | undefined;
   readonly #context: ClaimContext;
   readonly #lease: Lease;
   readonly #key: string;
@@ -70,6 +85,7 @@ export class Claim {
   readonly #revision: number;
   #end: (() => void) | undefined;
   #settling = false;
+  #progress: JobProgress | undefined;
 
   /** @param waiting the job's entry before the claim at `revision` */
   constructor(context: ClaimContext, lease: Lease, waiting: Entry, revision: number) {
@@ -88,6 +104,10 @@ export class Claim {
     const unlisten = onceAborted(lease.signal, () => this.#lose());
     this.ended = new Promise<void>((resolve) => (this.#end = resolve)).then(unlisten);
     if (lease.signal.aborted) this.#lose();
+  }
+
+  get attempt(): number {
+    return (this.head.used ?? 0) + 1;
   }
 
   get held(): boolean {
@@ -111,24 +131,42 @@ export class Claim {
     // A job that is added under this one's id takes over its key in `ids/`.
     const effects = given.map((each) => (this.head.unique && asSuccessor(each, place, this.id)) ?? each);
     const keepsId = effects.some((each, at) => each !== given[at]);
-    const inner = op.txn({ ...spec, success: [...effects, ...this.#removal().slice(0, keepsId ? 1 : 2)] });
-    // Not in a batch, whose compares see none of each other's writes, and which may not write a key twice. Without a
-    // timeout, so that the outcome is known.
-    const outer = await this.#context.view.txn(
-      { compare: [this.#isHeld()], success: [inner] },
-      { timeoutMs: Infinity },
-    );
+    const removal = this.#removal().slice(0, keepsId ? 1 : 2);
+    const record = keepsId ? undefined : this.#completion(undefined);
+    let outer;
+    while (outer === undefined) {
+      const inner = op.txn({ ...spec, success: [...effects, ...removal, ...this.#extras(record)] });
+      try {
+        // Not in a batch, whose compares see none of each other's writes, and which may not write a key twice. Without
+        // a timeout, so that the outcome is known.
+        outer = await this.#context.view.txn({ compare: [this.#isHeld()], success: [inner] }, { timeoutMs: Infinity });
+      } catch (error) {
+        if (record?.shrinkAfter(error) !== true) throw error;
+      }
+    }
     if (!outer.succeeded) {
       this.#lose();
       throw this.#lostError();
     }
     const { succeeded, revision, results } = outer.results[0];
-    if (succeeded) this.#finish();
+    if (succeeded) this.#finish({ attempt: this.attempt });
     return { succeeded, revision, results: succeeded ? results.slice(0, success.length) : results };
   }
 
-  complete(): void {
-    void this.#settle(() => this.#removal());
+  complete(result: unknown): void {
+    // After `completeWith`, the result is not stored, so it must not cause a warning either.
+    const record = this.#end === undefined ? undefined : this.#completion(result);
+    void this.#settle(
+      () => this.#removal(),
+      record,
+      () => ({ attempt: this.attempt, value: result }),
+    );
+  }
+
+  /** @throws CoterieError ERR_INVALID_ARGUMENT, ERR_TOO_LARGE */
+  async progress(value: unknown): Promise<void> {
+    this.#progress ??= new JobProgress((text) => this.#writeProgress(text));
+    await this.#progress.report(value);
   }
 
   /** Goes to the end of the queue, or a few failing jobs would starve the others. It does not kill workers. */
@@ -139,7 +177,7 @@ export class Claim {
     void this.#settle(() => [remove, enqueueOp(put), ...renewId]);
   }
 
-  fail(failure: Failure): void {
+  fail(failure: Failure, thrown?: unknown): void {
     const { place, failedRetentionMs: ttlMs } = this.#context;
     const key = failedKey(place, this.id, this.#parts.order);
     const head = { ...this.head, ...failure, strikes: undefined, failedAt: Math.round(wallTime(place.clock)) };
@@ -151,7 +189,18 @@ export class Claim {
       if (!isStored) return this.#putBack(value, 0, failAgainMs);
       return [...this.#removal(), place.kv.op.put(key, value, ttlMs === Infinity ? {} : { ttlMs })];
     };
-    void this.#settle(operations).then((written) => (place.meter.failed += Number(written && isStored)));
+    const { used: attempt = 0, error } = head;
+    const texts = {
+      attempt,
+      error,
+      failed: key.slice(`${place.prefix}failed/`.length),
+      progress: this.#progress?.text,
+    };
+    const record = this.#resultMs === undefined ? undefined : new OutcomeWriter(place, this.id, ttlMs, texts);
+    const ending = (): Ending | undefined => (isStored ? { attempt, error, value: thrown } : undefined);
+    void this.#settle(operations, record, ending).then(
+      (written) => (place.meter.failed += Number(written && isStored)),
+    );
   }
 
   /** Returns the job as it was before this claim. */
@@ -174,28 +223,25 @@ export class Claim {
   }
 
   /** Only the first settlement counts. */
-  async #settle(operations: (refusals: number) => AnyOp[]): Promise<boolean> {
+  async #settle(operations: Operations, record?: OutcomeWriter, ending?: () => Ending | undefined): Promise<boolean> {
     if (this.#settling) return false;
     this.#settling = true;
-    const written = await this.#write(operations);
-    this.#finish();
+    const written = await this.#write(operations, record);
+    this.#finish(written ? ending?.() : undefined);
     return written;
   }
 
-  /**
-   * Tries for as long as the job is held. Giving up earlier would leave it on a lease that is still renewed.
-   *
-   * @param operations receives how often the write was refused for its size
-   */
-  async #write(operations: (refusals: number) => AnyOp[]): Promise<boolean> {
+  /** Tries for as long as the job is held. Giving up earlier would leave it on a lease that is still renewed. */
+  async #write(operations: Operations, record?: OutcomeWriter): Promise<boolean> {
     const { place, settlements } = this.#context;
     let refusals = 0;
     const write = async (): Promise<boolean> => {
       if (!this.held) return false;
       try {
-        const txn = op.txn({ compare: [this.#isHeld()], success: operations(refusals) });
+        const txn = op.txn({ compare: [this.#isHeld()], success: operations(refusals).concat(this.#extras(record)) });
         return (await settlements.write(this.#key, txn)).succeeded;
       } catch (error) {
+        if (record?.shrinkAfter(error) === true) return write();
         if (batchIsRefused(error) && ++refusals <= 2) return write();
         throw error;
       }
@@ -203,6 +249,37 @@ export class Claim {
     if (await retry(loopOf(place, `updating the job '${this.id}'`, this.#lease.signal), write)) return true;
     this.#lose();
     return false;
+  }
+
+  /** Tried once, because the next value replaces it anyway. The lease deletes it if this worker dies. */
+  async #writeProgress(text: string): Promise<void> {
+    const { kv, logger, name: queue } = this.#context.place;
+    if (this.#settling || !this.held) return;
+    try {
+      const put = kv.op.put(progressKey(this.#context.place, this.#parts.order), text, { lease: this.#lease.id });
+      await kv.txn({ compare: [this.#isHeld()], success: [put] }, { signal: this.#lease.signal });
+    } catch (error) {
+      if (this.held && !storeIsClosed(error))
+        warn(logger, { queue, id: this.id, error: describeThrown(error) }, "a job's progress was not stored");
+    }
+  }
+
+  get #resultMs(): number | undefined {
+    return this.#context.place.resultRetentionMs ?? this.head.resultMs;
+  }
+
+  #completion(result: unknown): OutcomeWriter | undefined {
+    if (this.#resultMs === undefined) return undefined;
+    const texts = { attempt: this.attempt, progress: this.#progress?.text, data: this.text };
+    return new OutcomeWriter(this.#context.place, this.id, this.#resultMs, texts, result);
+  }
+
+  /** What the write that ends this claim does for `get` and `result`. */
+  #extras(record: OutcomeWriter | undefined): AnyOp[] {
+    const { place } = this.#context;
+    const extras = record?.operations ?? [];
+    if (this.#progress !== undefined) extras.push(place.kv.op.delete(progressKey(place, this.#parts.order)));
+    return extras;
   }
 
   #isHeld(): Compare {
@@ -233,7 +310,8 @@ export class Claim {
     if (!this.#lease.held) this.#lose();
   }
 
-  #finish(): void {
+  #finish(ending?: Ending): void {
+    this.ending ??= ending;
     this.#end?.();
     this.#end = undefined;
   }

@@ -1,4 +1,4 @@
-import type { AnyKv, AnyOp, CallOptions, Kv } from '@coterie/kv';
+import type { AnyKv, AnyOp, CallOptions, Kv, OrSilent } from '@coterie/kv';
 import { Settlements } from '../claims/settlements.js';
 import { callOptions, checkFunction, checkKv, optionsOf } from '../kernel/arguments.js';
 import { backgroundOf } from '../kernel/background.js';
@@ -7,10 +7,11 @@ import { keyOf } from '../kernel/names.js';
 import { integerIn, ttlMsMin } from '../kernel/numbers.js';
 import { systemRandomBytes } from '../kernel/system-random.js';
 import { placeIn, unfenced } from '../kernel/unfenced.js';
-import type { Handler, QueueJob } from './attempt.js';
+import type { ExtendedQueueJob, Handler, QueueJob } from './attempt.js';
 import { cancelJob } from './cancel-job.js';
 import { listFailed, removeFailed, retryFailed, type FailedJob } from './failed-jobs.js';
 import { pausedKey, type QueuePlace } from './job-record.js';
+import { awaitResult, getJob, type QueueJobStatus } from './job-status.js';
 import { Producer, type AddedJob } from './producer.js';
 import { defaultRetries, delayMsMax, retriesOf, workerSettings } from './queue-options.js';
 import type {
@@ -79,6 +80,35 @@ export interface Queue<T> {
   remove(id: string, opts?: FailedJobOptions): Promise<boolean>;
 }
 
+/**
+ * A {@link Queue} with results of the type `R`. `createQueue` returns one. `Queue` lacks these methods, so that an
+ * application's own implementations of it stay valid.
+ */
+export interface ExtendedQueue<T, R = unknown> extends Queue<T> {
+  /**
+   * Starts a worker. A job completes when the handler returns, and uses up an attempt when it throws. With
+   * `resultRetentionMs`, the returned value is stored in the commit that completes the job.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_CLOSED
+   */
+  process(handler: (job: ExtendedQueueJob<T>) => unknown, opts?: QueueWorkerOptions<T, R>): QueueWorker;
+  /**
+   * Reads the newest job with this id. Without `resultRetentionMs`, it finds no completed job, and searches the queue
+   * for a generated id.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT; and the errors of any read
+   */
+  get(id: string, opts?: CallOptions): Promise<QueueJobStatus<T, R> | undefined>;
+  /**
+   * Waits until the newest job with this id has ended, and returns its result. It needs `resultRetentionMs`. There is
+   * no default timeout, and an outage does not end the wait.
+   *
+   * @throws CoterieError ERR_JOB_FAILED; ERR_JOB_UNKNOWN without a job or a record; ERR_TIMEOUT, ERR_ABORTED,
+   *   ERR_CLOSED, ERR_PERMISSION, ERR_INVALID_ARGUMENT
+   */
+  result(id: string, opts?: CallOptions): Promise<R>;
+}
+
 const weekMs = 7 * 86_400_000;
 const textView = (kv: AnyKv): Kv => kv.withEncoding({ key: 'utf8', value: 'utf8' });
 
@@ -108,22 +138,33 @@ async function countJobs({ kv, prefix, meter }: QueuePlace, opts: CallOptions | 
  * }
  * ```
  */
-export function createQueue<T = unknown>(kv: AnyKv, opts: QueueOptions): Queue<T> {
+export function createQueue<T = unknown, R = unknown>(kv: AnyKv, opts: OrSilent<QueueOptions>): ExtendedQueue<T, R> {
   checkKv(kv);
-  const given = optionsOf(opts, ['name', 'attempts', 'backoff', 'failedRetentionMs', 'logger', 'clock', 'randomBytes']);
-  const { name = '', failedRetentionMs = weekMs, randomBytes = systemRandomBytes } = given;
+  const retentions = ['failedRetentionMs', 'resultRetentionMs'] as const;
+  const given = optionsOf(opts, ['name', 'attempts', 'backoff', ...retentions, 'logger', 'clock', 'randomBytes']);
+  const { name = '', failedRetentionMs = weekMs, resultRetentionMs, randomBytes = systemRandomBytes } = given;
   const prefix = `${keyOf('queue', name)}/`;
   if (failedRetentionMs !== Infinity) integerIn(failedRetentionMs, 'failedRetentionMs', ttlMsMin, delayMsMax);
+  if (resultRetentionMs !== undefined) integerIn(resultRetentionMs, 'resultRetentionMs', ttlMsMin, delayMsMax);
   checkFunction(randomBytes, 'randomBytes');
   const retries = retriesOf(given, defaultRetries);
   const background = backgroundOf(kv, given);
   const { member, namespace } = placeIn(kv);
   const meter = meterOf(kv).queues.of(name);
-  const place: QueuePlace = { ...background, kv: textView(kv), name, prefix, member, namespace, meter };
+  const place: QueuePlace = {
+    ...background,
+    kv: textView(kv),
+    name,
+    prefix,
+    member,
+    namespace,
+    meter,
+    resultRetentionMs,
+  };
   const producer = new Producer(place, retries, Buffer.from(randomBytes(9)).toString('base64url'));
   return {
     name,
-    add: (data, options) => producer.add(data, options),
+    add: (data, options, surplus?: unknown) => producer.add(data, options, surplus),
     addBulk: (jobs, options) => producer.addBulk(jobs, options),
     addOp: (data, options) => producer.addOp(data, options),
     process(handler, options) {
@@ -132,8 +173,11 @@ export function createQueue<T = unknown>(kv: AnyKv, opts: QueueOptions): Queue<T
       const view = unfenced(kv);
       const own = { ...place, kv: textView(view) };
       const context = { place: own, view, settlements: new Settlements(own.kv), failedRetentionMs };
-      return new Worker(context, handler as Handler, workerSettings(options), () => randomBytes(1)[0]! / 256);
+      const settings = workerSettings(options as QueueWorkerOptions | undefined);
+      return new Worker(context, handler as Handler, settings, () => randomBytes(1)[0]! / 256);
     },
+    get: (id, options) => getJob(place, id, options) as Promise<QueueJobStatus<T, R> | undefined>,
+    result: (id, options) => awaitResult(place, id, options) as Promise<R>,
     cancel: (id, options) => cancelJob(place, id, options),
     counts: (options) => countJobs(place, options),
     async pause(options) {

@@ -3,7 +3,8 @@ import { clear, type CallOptions } from '@coterie/kv';
 import { callOptions } from '../kernel/arguments.js';
 import { unescaped } from '../kernel/names.js';
 import { integerIn } from '../kernel/numbers.js';
-import { decodeJob, failedPrefix, idKey, priorityOfFailed, type QueuePlace } from './job-record.js';
+import { decodeJob, failedPrefix, idKey, priorityOfFailed, resultKey, type QueuePlace } from './job-record.js';
+import { decodeOutcome, jsonOrText } from './outcome-record.js';
 import { addOperation } from './producer.js';
 import { checkJobId, type FailedJobOptions, type FailedJobsOptions } from './queue-options.js';
 
@@ -24,15 +25,6 @@ export interface FailedJob<T> {
 /** Jobs of the largest size then fit in one read. */
 const pageJobsMax = 200;
 
-/** A job that was edited by hand fails if its data is not JSON, and must not make the list fail too. */
-function dataOf(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return text;
-  }
-}
-
 export async function listFailed<T>(place: QueuePlace, opts: FailedJobsOptions | undefined): Promise<FailedJob<T>[]> {
   const { limit = 100, after = '', ...limits } = callOptions(opts, ['limit', 'after']);
   if (typeof after !== 'string') throw invalidWrite('after', 'must be the cursor of a failed job');
@@ -44,7 +36,7 @@ export async function listFailed<T>(place: QueuePlace, opts: FailedJobsOptions |
     const cursor = key.slice(prefix.length);
     const failure = { failedAt: new Date(head.failedAt ?? 0), error: head.error ?? '', stack: head.stack };
     const id = unescaped(cursor.split('/')[0]!);
-    return { id, data: dataOf(text) as T, attempts: head.used ?? 0, ...failure, cursor };
+    return { id, data: jsonOrText(text) as T, attempts: head.used ?? 0, ...failure, cursor };
   });
 }
 
@@ -64,9 +56,11 @@ export async function retryFailed(place: QueuePlace, id: string, opts: FailedJob
   const [entry] = (await kv.range({ prefix }, { ...limits, limit: 1 })).entries;
   if (entry === undefined) return false;
   const { head, text } = decodeJob(entry.value);
-  const { attempts, backoffMs, unique, trace } = head;
+  const { attempts, backoffMs, trace } = head;
+  const resultMs = place.resultRetentionMs ?? head.resultMs;
+  const unique = resultMs === undefined ? head.unique : true;
   const priority = priorityOfFailed(entry.key);
-  const job = { id, priority, delayMs: 0, head: { attempts, backoffMs, unique, trace }, text };
+  const job = { id, priority, delayMs: 0, head: { attempts, backoffMs, unique, resultMs, trace }, text };
   const compare = [kv.cmp.modRevision(entry.key, '==', entry.modRevision), kv.cmp.version(idKey(place, id), '==', 0)];
   return (await kv.txn({ compare, success: [kv.op.delete(entry.key), addOperation(place, job)] }, limits)).succeeded;
 }
@@ -77,5 +71,13 @@ export async function removeFailed(
   opts: FailedJobOptions | undefined,
 ): Promise<boolean> {
   const [prefix, limits] = selected(place, id, opts);
-  return (await clear(place.kv, { prefix }, limits)).deleted > 0;
+  const [{ deleted }, record] = await Promise.all([
+    clear(place.kv, { prefix }, limits),
+    place.kv.get(resultKey(place, id), limits),
+  ]);
+  // Like its job, the record may have no TTL.
+  const cursor = decodeOutcome(record?.value)?.failed;
+  if (deleted > 0 && cursor !== undefined && `${place.prefix}failed/${cursor}`.startsWith(prefix))
+    await place.kv.delete(record!.key, { ...limits, ifRevision: record!.modRevision });
+  return deleted > 0;
 }

@@ -8,6 +8,8 @@ import { Retries } from '../kernel/retry.js';
 import { Arrivals } from './arrivals.js';
 import { Claim, type ClaimContext } from './claim.js';
 import { loopOf, pausedKey } from './job-record.js';
+import type { WorkerSettings } from './queue-options.js';
+import { Throttle } from './throttle.js';
 
 /** One claim takes at most so many jobs, and aims at this size. */
 const batch = { jobs: 128, bytes: 2 << 20 } as const;
@@ -29,6 +31,8 @@ function inLane<T>(store: object, claim: () => Promise<T>): Promise<T> {
   return running;
 }
 
+type Claimed = readonly Claim[] | 'lost';
+
 const ignore = (): void => undefined;
 
 /** Claims jobs for one worker, under a lease that it has only while there is work. */
@@ -42,28 +46,63 @@ export class JobClaims implements ClaimLayout<Claim> {
   readonly #signal: AbortSignal;
   readonly #arrivals: Arrivals;
   readonly #retries: Retries;
+  readonly #throttle: Throttle | undefined;
   #lease: Lease | undefined;
   #wasUsed = false;
   #misses = 0;
 
   /** @param signal aborts when the worker stops taking jobs */
-  constructor(context: ClaimContext, ttlMs: number, random: () => number, signal: AbortSignal) {
+  constructor(context: ClaimContext, { ttlMs, limiter }: WorkerSettings, random: () => number, signal: AbortSignal) {
     this.#context = context;
     this.#ttlMs = ttlMs;
     this.#signal = signal;
     this.#retries = new Retries(loopOf(context.place, 'claiming jobs', signal));
+    this.#throttle = limiter && new Throttle(context.place, limiter, signal);
     this.loop = new ClaimLoop(this, context.place.clock, random);
     this.#arrivals = new Arrivals(context.place, signal, () => this.loop.wake());
   }
 
-  async claim(wanted: () => number): Promise<readonly Claim[] | 'lost'> {
+  claim(wanted: () => number): Promise<Claimed> {
+    return this.#throttle === undefined ? this.#claim(wanted) : this.#claimWithPermits(wanted, this.#throttle);
+  }
+
+  /**
+   * A permit cannot be returned, and every idle worker sees a new job. So a job that arrives in an empty queue is
+   * claimed first, and only the winner takes a permit. If that is denied, the job is released. From then on permits
+   * come first, until the queue is empty again, so that a backlog stays waiting.
+   */
+  async #claimWithPermits(wanted: () => number, throttle: Throttle): Promise<Claimed> {
+    let claimed: Claimed = [];
+    try {
+      if (this.#arrivals.state === 'unknown') {
+        await throttle.ready();
+        const jobs = this.#signal.aborted ? 0 : await this.#arrivals.look(this.#signal, wanted());
+        if (jobs === 0) return [];
+        const permits = await throttle.take(jobs);
+        if (permits > 0) return await this.#claim(() => Math.min(permits, wanted()));
+      } else {
+        claimed = await this.#claim(() => Math.min(1, wanted()));
+        if (claimed === 'lost' || claimed.length === 0 || (await throttle.take(1)) === 1) return claimed;
+      }
+    } catch (error) {
+      for (const claim of claimed as Claim[]) void claim.release();
+      if (isForbidden(error) || storeIsClosed(error) || hasCode(error, 'ERR_TOO_LARGE')) throw error;
+      await this.#retries.failed(error);
+    }
+    this.#arrivals.stop();
+    await Promise.all((claimed as Claim[]).map((claim) => claim.release()));
+    this.loop.wake();
+    return [];
+  }
+
+  async #claim(wanted: () => number): Promise<Claimed> {
     const [{ place }, { state }] = [this.#context, this.#arrivals];
     if (state === 'none') return [];
     let limit = 0;
     this.uses++;
     try {
       if (this.#lease?.held !== true) {
-        if (state === 'unknown' && !(await this.#arrivals.look(this.#signal))) return [];
+        if (state === 'unknown' && (await this.#arrivals.look(this.#signal)) === 0) return [];
         await this.#grant();
       }
       return await inLane(placeOf(place.kv).store, async () => {
@@ -98,7 +137,7 @@ export class JobClaims implements ClaimLayout<Claim> {
     });
   }
 
-  async #take(lease: Lease, limit: number): Promise<readonly Claim[] | 'lost'> {
+  async #take(lease: Lease, limit: number): Promise<Claimed> {
     const { place } = this.#context;
     const waiting = place.kv.op.delete({ prefix: `${place.prefix}waiting/` }, { prev: true });
     const compare = [place.kv.cmp.version(pausedKey(place), '==', 0)];

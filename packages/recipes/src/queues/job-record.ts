@@ -10,8 +10,10 @@ import type { Retries } from './queue-options.js';
  *
  * - `waiting/`, `delayed/`, `running/`: jobs, under the keys that `jobKey` describes
  * - `failed/<id>/<revision><index><priority>`: failed jobs, with their retention as the TTL
- * - `ids/<id>`: the ids that the application gave to unfinished jobs. Its revision and value, the priority, locate the
- *   job
+ * - `ids/<id>`: the ids that the application gave to unfinished jobs, and with a result retention all ids. Its revision
+ *   and value, the priority, locate the job
+ * - `results/<id>`: how the id's newest job ended, with its retention as the TTL
+ * - `progress/<priority><revision><index>`: the progress of a running job, on its worker's lease
  * - `waiting-paused`: exists while the queue is paused
  */
 export interface QueuePlace extends Background {
@@ -22,6 +24,7 @@ export interface QueuePlace extends Background {
   readonly member: string | undefined;
   readonly namespace: string;
   readonly meter: QueueMeter;
+  readonly resultRetentionMs: number | undefined;
 }
 
 const priorityDigits = 6;
@@ -31,6 +34,8 @@ export const pausedKey = ({ prefix }: QueuePlace): string => `${prefix}waiting-p
 export const idKey = ({ prefix }: QueuePlace, id: string): string => `${prefix}ids/${escaped(id)}`;
 export const putId = (place: QueuePlace, id: string, priority: number): AnyOp =>
   place.kv.op.put(idKey(place, id), String(priority));
+export const resultKey = ({ prefix }: QueuePlace, id: string): string => `${prefix}results/${escaped(id)}`;
+export const progressKey = ({ prefix }: QueuePlace, order: string): string => `${prefix}progress/${order}`;
 export const failedPrefix = ({ prefix }: QueuePlace, id: string): string => `${prefix}failed/${escaped(id)}/`;
 /** Failed jobs of one id sort by age, so the priority comes last. */
 export const failedKey = (place: QueuePlace, id: string, order: string): string =>
@@ -43,6 +48,8 @@ export interface JobHead extends Retries {
   readonly used?: number | undefined;
   /** Whether the job has a key in `ids/`. */
   readonly unique?: true | undefined;
+  /** Its producer's `resultRetentionMs`, for workers that have none. */
+  readonly resultMs?: number | undefined;
   /** How often it was started in isolation and did not end. See `isolation.ts`. */
   readonly strikes?: number | undefined;
   readonly trace?: TraceContext | undefined;

@@ -7,8 +7,9 @@ import { overLimit } from '../kernel/errors.js';
 import { escaped } from '../kernel/names.js';
 import { ttlMsMin } from '../kernel/numbers.js';
 import { nextTurn } from '../kernel/pacing.js';
+import { warn } from '../kernel/report.js';
 import { wallTime } from '../kernel/system-clock.js';
-import { encodeNewJob, idKey, putId, type JobRecord, type QueuePlace } from './job-record.js';
+import { encodeNewJob, idKey, putId, resultKey, type JobRecord, type QueuePlace } from './job-record.js';
 import { jobOptionNames, jobSettings, type JobSettings, type QueueJobOptions, type Retries } from './queue-options.js';
 
 /** The result of adding a job. */
@@ -43,7 +44,8 @@ export function addOperation(place: QueuePlace, job: NewJob): AnyOp {
   const put = enqueueOp(kv.op.put(key, encodeNewJob(job), delayMs > 0 ? { ttlMs: Math.max(delayMs, ttlMsMin) } : {}));
   if (job.head.unique === undefined) return put;
   const taken = idKey(place, id);
-  const success = [putId(place, id, job.priority), put];
+  const dropResult = job.head.resultMs === undefined ? [] : [kv.op.delete(resultKey(place, id))];
+  const success = [putId(place, id, job.priority), put, ...dropResult];
   const operation = op.txn({ compare: [kv.cmp.version(taken, '==', 0)], success });
   return Object.assign(operation, { [unique]: { key: place.namespace + taken, success } });
 }
@@ -56,6 +58,18 @@ export function asSuccessor(operation: AnyOp | undefined, place: QueuePlace, id:
 
 /** Whether an id has the form of generated ones. */
 export const isGenerated = (id: string): boolean => /^[0-9a-z]{9}-[\w-]{12}-[0-9a-z]{4,}$/.test(id);
+
+type AddOptions = QueueJobOptions & CallOptions;
+const jobsHaveNoName = 'Call add(data, options), and put the name of the job in its data';
+
+function addOptions(data: unknown, opts: AddOptions | undefined): AddOptions {
+  try {
+    return callOptions(opts, jobOptionNames);
+  } catch (error) {
+    if (typeof data === 'string' && error instanceof CoterieError) error.message += `. ${jobsHaveNoName}`;
+    throw error;
+  }
+}
 
 const wasAdded = (result: unknown): boolean => (result as { succeeded?: boolean }).succeeded !== false;
 
@@ -73,8 +87,11 @@ export class Producer {
     this.#unique = unique;
   }
 
-  async add(data: unknown, opts: (QueueJobOptions & CallOptions) | undefined): Promise<AddedJob> {
-    const { signal, timeoutMs, ...given } = callOptions(opts, jobOptionNames);
+  /** @param surplus is passed by callers who are used to BullMQ */
+  async add(data: unknown, opts: AddOptions | undefined, surplus?: unknown): Promise<AddedJob> {
+    const { logger, name: queue } = this.#place;
+    if (surplus !== undefined) warn(logger, { queue, remedy: jobsHaveNoName }, 'add ignores its third argument');
+    const { signal, timeoutMs, ...given } = addOptions(data, opts);
     const job = this.#check(data, jobSettings(given, this.#defaults));
     const { results } = await this.#traced((trace) =>
       this.#place.kv.txn({ success: [this.#operation(job, trace)] }, { signal, timeoutMs }),
@@ -129,7 +146,8 @@ export class Producer {
   #bytesOf({ id, text, head }: NewJob): number {
     const keyBytes = Buffer.byteLength(this.#place.prefix + escaped(id)) + this.#place.namespace.length;
     const traceBytes = callChannel.hasSubscribers ? 600 : 0;
-    return Buffer.byteLength(text) + keyBytes * (head.unique ? 4 : 1) + traceBytes + jobOverheadBytes;
+    const keys = head.unique ? (head.resultMs === undefined ? 4 : 5) : 1;
+    return Buffer.byteLength(text) + keyBytes * keys + traceBytes + jobOverheadBytes;
   }
 
   #checkInBulk(given: unknown, at: number): NewJob {
@@ -148,7 +166,9 @@ export class Producer {
     const bytes = Buffer.byteLength(text);
     if (bytes > dataBytesMax)
       throw tooLarge(`a job of the queue '${this.#place.name}' has ${bytes} bytes`, dataBytesMax);
-    const head = { attempts, backoffMs, unique: id === undefined ? undefined : (true as const) };
+    const resultMs = this.#place.resultRetentionMs;
+    const unique = id === undefined && resultMs === undefined ? undefined : (true as const);
+    const head = { attempts, backoffMs, unique, resultMs };
     return { id: id ?? this.#nextId(), priority, delayMs, head, text };
   }
 

@@ -1,9 +1,10 @@
 import { invalidWrite } from '@coterie/errors';
 import { isPlainObject, kindOf, type CallOptions } from '@coterie/kv';
-import { checkFlag, optionsOf } from '../kernel/arguments.js';
+import { checkFlag, checkFunction, optionsOf } from '../kernel/arguments.js';
 import type { BackgroundOptions } from '../kernel/background.js';
 import { wellFormed } from '../kernel/names.js';
 import { integerIn, numberIn, ttlMsMin, yearMs } from '../kernel/numbers.js';
+import type { RateLimiter } from '../limiter/create-rate-limiter.js';
 
 /** The wait before another attempt. A number is a fixed wait in ms. */
 export type QueueBackoff =
@@ -39,12 +40,25 @@ export interface QueueOptions extends QueueRetryOptions, BackgroundOptions {
   name: string;
   /** How long this handle's workers keep a failed job. Default: 7 days. `Infinity` keeps it until it is removed. */
   failedRetentionMs?: number | undefined;
+  /** How long `get` and `result` find a completed job. By default, it is deleted at once. */
+  resultRetentionMs?: number | undefined;
   /** The source of job ids and jitter, for simulations. Ids must never repeat. Default: `crypto.randomBytes`. */
   randomBytes?: ((length: number) => Uint8Array) | undefined;
 }
 
+/**
+ * A job that has ended.
+ *
+ * @inline
+ */
+export interface EndedJob<T> {
+  readonly id: string;
+  readonly data: T;
+  readonly attempt: number;
+}
+
 /** Options of `process`. */
-export interface QueueWorkerOptions {
+export interface QueueWorkerOptions<T = unknown, R = unknown> {
   /** The most jobs that run at once, up to 2,000. Default 1. */
   concurrency?: number | undefined;
   /** The TTL of the worker's lease. Jobs of a worker that is silent for longer run again. Default 10,000. */
@@ -58,6 +72,12 @@ export interface QueueWorkerOptions {
    * handler, as hot reload needs. Workers that start in one synchronous run never replace each other. Default true.
    */
   replace?: boolean | undefined;
+  /** Each attempt takes one permit, with the queue's name as the key. Jobs stay waiting until there is one. */
+  limiter?: RateLimiter | undefined;
+  /** Called once this worker has stored a job's completion. It is not awaited, and its errors are logged. */
+  onCompleted?: ((job: EndedJob<T>, result: R) => unknown) | undefined;
+  /** Like `onCompleted`, for a job that has failed for good. A thrown value that is not an `Error` is its `cause`. */
+  onFailed?: ((job: EndedJob<T>, error: Error) => unknown) | undefined;
 }
 
 /** Options of `failed`. */
@@ -136,16 +156,35 @@ export function jobSettings(opts: QueueJobOptions, defaults: Retries): JobSettin
 
 /** Checked {@link QueueWorkerOptions}. */
 export type WorkerSettings = Readonly<
-  Record<Exclude<keyof QueueWorkerOptions, 'replace'>, number> & { replace: boolean }
+  Record<'concurrency' | 'ttlMs' | 'timeoutMs' | 'closeTimeoutMs', number> & { replace: boolean } & Pick<
+      QueueWorkerOptions,
+      'limiter' | 'onCompleted' | 'onFailed'
+    >
 >;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function workerSettings(opts: QueueWorkerOptions | undefined): WorkerSettings {
-  const given = optionsOf(opts, ['concurrency', 'ttlMs', 'timeoutMs', 'closeTimeoutMs', 'replace']);
+  const hooks = ['onCompleted', 'onFailed'] as const;
+  const given = optionsOf(opts, [
+    'concurrency',
+    'ttlMs',
+    'timeoutMs',
+    'closeTimeoutMs',
+    'replace',
+    'limiter',
+    ...hooks,
+  ]);
+  const { limiter, onCompleted, onFailed } = given;
+  for (const hook of hooks) if (given[hook] !== undefined) checkFunction(given[hook], hook);
+  if (limiter !== undefined && typeof limiter?.take !== 'function')
+    throw invalidWrite('limiter', 'must be the result of createRateLimiter(kv, { name, rate, perMs })');
   const { concurrency = 1, ttlMs = 10_000, timeoutMs = Infinity, closeTimeoutMs = 30_000, replace = true } = given;
   checkFlag(replace, 'replace');
   return {
     replace,
+    limiter,
+    onCompleted,
+    onFailed,
     // A slot holds up to two jobs, and a lease up to 5,000.
     concurrency: integerIn(concurrency, 'concurrency', 1, 2_000),
     ttlMs: integerIn(ttlMs, 'ttlMs', ttlMsMin, 2 ** 31 - 1),

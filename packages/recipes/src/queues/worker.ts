@@ -12,6 +12,7 @@ import { attempt, type Handler } from './attempt.js';
 import type { Claim, ClaimContext } from './claim.js';
 import { hasAllStrikes, isSuspect, takeTurn } from './isolation.js';
 import { JobClaims } from './job-claims.js';
+import { callHook } from './job-hooks.js';
 import type { WorkerSettings } from './queue-options.js';
 
 /** Runs the jobs of one queue in this process. */
@@ -79,7 +80,7 @@ export class Worker implements QueueWorker {
       void older.close();
     }
     workers.set(this, { queue, handler, run });
-    this.#claims = new JobClaims(context, settings.ttlMs, random, this.#stop.signal);
+    this.#claims = new JobClaims(context, settings, random, this.#stop.signal);
     this.closed = inRootContext(() => this.#live()).finally(() => {
       workers.delete(this);
       scope.detach();
@@ -166,6 +167,8 @@ export class Worker implements QueueWorker {
   async #runNext(): Promise<Pick<Claim, 'ended'>> {
     const claim = await this.#claims.loop.next(this.#stop.signal);
     this.#running.add(claim);
+    const { onCompleted, onFailed } = this.#settings;
+    if (onCompleted ?? onFailed) void callHook(this.#context.place, claim, this.#settings);
     await this.#run(claim);
     this.#running.delete(claim);
     return { ended: claim.ended };

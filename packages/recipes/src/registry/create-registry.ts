@@ -1,5 +1,5 @@
 import { invalidWrite } from '@coterie/errors';
-import type { AnyKv, CallOptions, Kv } from '@coterie/kv';
+import type { AnyKv, CallOptions, Kv, OrSilent } from '@coterie/kv';
 import { callOptions, checkDuration, checkObject, isDuration, optionsOf } from '../kernel/arguments.js';
 import { loggerOf } from '../kernel/background.js';
 import { Call } from '../kernel/call.js';
@@ -80,7 +80,7 @@ const byStore = new WeakMap<object, Map<string, Shared>>();
  * }
  * ```
  */
-export function createRegistry(kv: AnyKv, opts?: SessionOptions): Registry {
+export function createRegistry(kv: AnyKv, opts?: OrSilent<SessionOptions>): Registry {
   const sessions = sessionsOf(kv, opts);
   const records = recordsOf(kv);
   const logger = loggerOf(kv, opts?.logger);

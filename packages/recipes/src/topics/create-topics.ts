@@ -1,4 +1,4 @@
-import { clear, jsonText, type AnyKv, type AnyOp, type CallOptions, type Kv } from '@coterie/kv';
+import { clear, jsonText, type AnyKv, type AnyOp, type CallOptions, type Kv, type OrSilent } from '@coterie/kv';
 import { callOptions, checkFunction, checkKv, optionsOf } from '../kernel/arguments.js';
 import { backgroundOf, type BackgroundOptions } from '../kernel/background.js';
 import { Call } from '../kernel/call.js';
@@ -112,7 +112,7 @@ function topicAt<T>(place: TopicPlace, publisher: Publisher, random: () => numbe
  * }
  * ```
  */
-export function createTopics(kv: AnyKv, opts?: TopicsOptions): Topics {
+export function createTopics(kv: AnyKv, opts?: OrSilent<TopicsOptions>): Topics {
   checkKv(kv);
   const { randomBytes = systemRandomBytes, ...given } = optionsOf(opts, ['logger', 'clock', 'randomBytes']);
   checkFunction(randomBytes, 'randomBytes');

@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { CoterieError, invalid } from '@coterie/errors';
-import { guardedLogger, systemClock, type Closable, type Logger } from '@coterie/kv';
+import { guardedLogger, systemClock, type Closable, type Logger, type OrSilent } from '@coterie/kv';
 import { discardBody, limitPipelining } from '@coterie/system';
 import { checkFlag, checkFunction, checkObject, optionsOf } from '../../kernel/arguments.js';
 import { checkInteger } from '../../kernel/numbers.js';
@@ -46,7 +46,7 @@ export interface ConfigHandler extends Closable {
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
-export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOptions): ConfigHandler {
+export function createConfigHandler(config: ConfigCentre, opts?: OrSilent<ConfigHandlerOptions>): ConfigHandler {
   checkObject(config, 'config', ['namespace']);
   const { prefix, authenticate, allowSecrets, waitersMax, waitMsMax, namespacesMax, logger, clock } = settingsOf(
     config,
@@ -139,7 +139,7 @@ function refuseAsClosed(exchange: Exchange): void {
   exchange.fail(503, 'ERR_CLOSED', 'the configuration handler is closed');
 }
 
-function settingsOf(config: ConfigCentre, opts: ConfigHandlerOptions | undefined) {
+function settingsOf(config: ConfigCentre, opts: OrSilent<ConfigHandlerOptions> | undefined) {
   const limits = ['waitersMax', 'waitMsMax', 'namespacesMax'] as const;
   const given = optionsOf(opts, ['prefix', 'authenticate', 'allowSecrets', 'logger', 'clock', ...limits]);
   const { prefix = '/v1/config', authenticate, allowSecrets = false, clock = systemClock } = given;
@@ -152,6 +152,6 @@ function settingsOf(config: ConfigCentre, opts: ConfigHandlerOptions | undefined
   for (const name of limits) if (given[name] !== undefined) checkInteger(name, given[name], 1);
   checkObject(clock, 'clock', ['now', 'setInterval', 'clearInterval']);
   const path = prefix.endsWith('/') ? prefix : `${prefix}/`;
-  const logger = guardedLogger(given.logger ?? loggers.get(config));
+  const logger = guardedLogger(given.logger === false ? undefined : (given.logger ?? loggers.get(config)));
   return { prefix: path, authenticate, allowSecrets, waitersMax, waitMsMax, namespacesMax, logger, clock };
 }

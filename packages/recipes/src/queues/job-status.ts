@@ -1,0 +1,105 @@
+import { CoterieError } from '@coterie/errors';
+import type { CallOptions, GetOptions } from '@coterie/kv';
+import { jobKey, type JobKey } from '@coterie/kv/commands';
+import { callOptions } from '../kernel/arguments.js';
+import { Call, Deadline } from '../kernel/call.js';
+import { until, type Entries } from '../kernel/until.js';
+import { findJob } from './find-job.js';
+import { decodeJob, failedPrefix, idKey, progressKey, resultKey, type QueuePlace } from './job-record.js';
+import { decodeOutcome, jsonOrText, type OutcomeRecord } from './outcome-record.js';
+import { isGenerated } from './producer.js';
+import { checkJobId } from './queue-options.js';
+
+/** The newest job of an id, at one revision. */
+export interface QueueJobStatus<T, R = unknown> {
+  /** A job that waits for its next attempt is `'delayed'`, or `'waiting'` once that is due. */
+  readonly state: 'waiting' | 'delayed' | 'active' | 'completed' | 'failed';
+  readonly data: T;
+  /** The number of the running or last attempt, and 0 before the first. */
+  readonly attempt: number;
+  /** The last value that the running or final attempt has passed to `job.progress`. */
+  readonly progress: unknown;
+  /** What the handler of a completed job returned. */
+  readonly result: R | undefined;
+  /** The error of a failed job, or why the result of a completed one was not stored. */
+  readonly error: string | undefined;
+}
+
+type Status = QueueJobStatus<unknown>;
+
+const nothing = { progress: undefined, result: undefined, error: undefined };
+const only = (key: string) => ({ gte: key, lte: key });
+
+export async function getJob(place: QueuePlace, id: string, opts?: CallOptions): Promise<Status | undefined> {
+  checkJobId(id);
+  const { kv, clock, resultRetentionMs } = place;
+  const call = new Deadline(callOptions(opts), clock);
+  const { entries, revision } = await kv.range(only(idKey(place, id)), call.rest());
+  const read = (): GetOptions => ({ ...call.rest(), revision });
+  const [taken] = entries;
+  const outcome = taken ? undefined : decodeOutcome((await kv.get(resultKey(place, id), read()))?.value);
+  if (outcome?.failed !== undefined)
+    return failedStatus(place, `${place.prefix}failed/${outcome.failed}`, read(), outcome);
+  if (outcome !== undefined) return { state: 'completed', data: outcome.data, ...nothing, ...outcome };
+  // With a retention, the index and the records are complete. An older failed job may have had this id.
+  if (taken === undefined && resultRetentionMs !== undefined) return undefined;
+  const job = taken !== undefined || isGenerated(id) ? await findJob(place, id, taken, read()) : undefined;
+  return job === undefined
+    ? failedStatus(place, failedPrefix(place, id), read())
+    : unfinishedStatus(place, job, read());
+}
+
+async function unfinishedStatus(place: QueuePlace, job: JobKey, read: GetOptions): Promise<Status> {
+  const { kv, prefix } = place;
+  const isActive = job.state === 'running';
+  const [entry, progress] = await Promise.all([
+    kv.get(jobKey({ ...job, queue: prefix }), read),
+    isActive ? kv.get(progressKey(place, job.order), read) : undefined,
+  ]);
+  const { head, text } = decodeJob(entry!.value);
+  return {
+    state: isActive ? 'active' : job.state,
+    data: jsonOrText(text),
+    attempt: (head.used ?? 0) + Number(isActive),
+    ...nothing,
+    progress: progress && jsonOrText(progress.value),
+  };
+}
+
+/** The newest failed job under a prefix. */
+async function failedStatus(
+  { kv }: QueuePlace,
+  prefix: string,
+  read: GetOptions,
+  outcome?: OutcomeRecord,
+): Promise<Status | undefined> {
+  const [entry] = (await kv.range({ prefix }, { ...read, reverse: true, limit: 1 })).entries;
+  if (entry === undefined) return undefined;
+  const { head, text } = decodeJob(entry.value);
+  const { used: attempt = 0, error } = head;
+  return { state: 'failed', data: jsonOrText(text), attempt, ...nothing, progress: outcome?.progress, error };
+}
+
+/** Follows the id's two keys. The commit that ends a job deletes one and writes the other. */
+export async function awaitResult(place: QueuePlace, id: string, opts?: CallOptions): Promise<unknown> {
+  checkJobId(id);
+  const { kv, clock, name } = place;
+  const call = new Call(callOptions(opts), clock);
+  const [taken, stored] = [idKey(place, id), resultKey(place, id)];
+  let addedAt = 0;
+  const look = (entries: Entries<string>): OutcomeRecord | false | undefined => {
+    addedAt = entries.get(taken)?.modRevision ?? addedAt;
+    if (entries.has(taken)) return undefined;
+    const entry = entries.get(stored);
+    // An add without a retention leaves the record of an older job in place.
+    return (entry !== undefined && entry.modRevision > addedAt && decodeOutcome(entry.value)) || false;
+  };
+  const outcome = await until(kv, [only(taken), only(stored)], look, call, clock, { since: 'now' });
+  const job = `job '${id}' of the queue '${name}'`;
+  if (outcome === false) {
+    const causes = 'it was never added, was canceled, has expired, or ran without resultRetentionMs';
+    throw new CoterieError('ERR_JOB_UNKNOWN', { message: `the ${job} has no result: ${causes}` });
+  }
+  if (outcome.failed === undefined) return outcome.result;
+  throw new CoterieError('ERR_JOB_FAILED', { message: `the ${job} failed: ${outcome.error}` });
+}

@@ -1,0 +1,52 @@
+import { describeThrown } from '@coterie/errors';
+import type { AnyOp } from '@coterie/kv';
+import { warn } from '../kernel/report.js';
+import type { QueuePlace } from './job-record.js';
+import { limitedJson, putOutcome, recordIsRefused, type OutcomeTexts } from './outcome-record.js';
+
+/** The record in the commit that ends a job. It never holds that commit up: if refused, it loses its result, then all. */
+export class OutcomeWriter {
+  readonly #place: QueuePlace;
+  readonly #id: string;
+  readonly #ttlMs: number;
+  #texts: OutcomeTexts | undefined;
+
+  constructor(place: QueuePlace, id: string, ttlMs: number, texts: OutcomeTexts, result?: unknown) {
+    this.#place = place;
+    this.#id = id;
+    this.#ttlMs = ttlMs;
+    this.#texts = texts;
+    try {
+      if (result !== undefined) this.#texts = { ...texts, result: limitedJson(result, 'result') };
+    } catch (error) {
+      this.#dropResult(error);
+    }
+  }
+
+  get operations(): AnyOp[] {
+    return this.#texts === undefined ? [] : [putOutcome(this.#place, this.#id, this.#texts, this.#ttlMs)];
+  }
+
+  /** @returns whether the commit that failed with this error is now smaller */
+  shrinkAfter(error: unknown): boolean {
+    if (this.#texts === undefined || !recordIsRefused(error)) return false;
+    if (this.#texts.result === undefined) {
+      this.#texts = undefined;
+      this.#warn('a job ends without a record for get and result', error);
+    } else this.#dropResult(error);
+    return true;
+  }
+
+  #dropResult(error: unknown): void {
+    // Short, so that the record fits in the space that its job frees.
+    const { code = 'ERR_INVALID_ARGUMENT' } = Object(error) as { code?: string };
+    this.#texts = { ...this.#texts!, result: undefined, error: `the result was refused: ${code}` };
+    this.#warn('a job completes without its result', error);
+  }
+
+  #warn(message: string, error: unknown): void {
+    const { logger, name: queue } = this.#place;
+    const remedy = 'Return a small JSON value, and leave space in the store for it';
+    warn(logger, { queue, id: this.#id, error: describeThrown(error), remedy }, message);
+  }
+}

@@ -1,0 +1,34 @@
+import { sleep } from '../kernel/waiting.js';
+import type { RateLimiter } from '../limiter/create-rate-limiter.js';
+import type { QueuePlace } from './job-record.js';
+
+/** Takes a worker's permits from the application's limiter. */
+export class Throttle {
+  readonly #place: QueuePlace;
+  readonly #limiter: RateLimiter;
+  readonly #signal: AbortSignal;
+  #retryAtMs = -Infinity;
+
+  /** @param signal aborts when the worker stops taking jobs */
+  constructor(place: QueuePlace, limiter: RateLimiter, signal: AbortSignal) {
+    this.#place = place;
+    this.#limiter = limiter;
+    this.#signal = signal;
+  }
+
+  /** Waits until the permit that was last denied may be available. */
+  async ready(): Promise<void> {
+    const { clock } = this.#place;
+    const waitMs = this.#retryAtMs - clock.now();
+    if (waitMs > 0) await sleep(Math.ceil(waitMs), clock, this.#signal);
+  }
+
+  /** Single takes, because a larger cost is denied as a whole. They share a commit. @returns how many were granted */
+  async take(wanted: number): Promise<number> {
+    const { name, clock } = this.#place;
+    const take = () => this.#limiter.take(name, 1, { signal: this.#signal });
+    const denied = (await Promise.all(Array.from({ length: wanted }, take))).filter(({ ok }) => !ok);
+    if (denied.length > 0) this.#retryAtMs = clock.now() + denied[0]!.retryAfterMs;
+    return wanted - denied.length;
+  }
+}
