@@ -114,3 +114,21 @@ it('an instance is drained', async () => {
   await registration.drain({ timeoutMs: 3_000 });
   await expect.poll(() => service.instances, patient).toEqual([]);
 });
+
+it.each([
+  ['', 'small', 'small'],
+  ['', 'x'.repeat(5_000), undefined],
+  ['~recipes/queue/q/results/', 'small', 'ERR_JOB_UNKNOWN'],
+])("a full quota on '%s' does not keep a job with a result from completing, %#", async (prefix, value, expected) => {
+  const { peer, fill } = await open();
+  const queue = createQueue<string>(peer, { name: 'q', resultRetentionMs: 60_000, logger: false });
+  const added = await queue.addBulk(['returns', 'commits'].map((data) => ({ data })));
+  const results = Promise.all(added.map(({ id }) => queue.result(id).catch(({ code }) => code)));
+  await (prefix === '' ? fill() : peer.quotas.set({ prefix, bytes: 1 }));
+  queue.process(async (job) => {
+    await job.progress(1);
+    return job.data === 'returns' ? value : job.complete({});
+  });
+  expect(await results).toEqual([expected, prefix === '' ? undefined : expected]);
+  expect(await queue.counts()).toEqual({ waiting: 0, delayed: 0, active: 0, failed: 0 });
+});
