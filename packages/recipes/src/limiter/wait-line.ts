@@ -37,6 +37,7 @@ export class WaitLine {
   }
 
   async join(cost: number, call: Call): Promise<TakeResult> {
+    if (this.#scope.closed) throw closedError('the store');
     let waiter!: Waiter;
     try {
       return await call.wait(new Promise((resolve, reject) => this.#waiters.add((waiter = { cost, resolve, reject }))));

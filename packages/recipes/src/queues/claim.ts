@@ -149,7 +149,7 @@ export class Claim {
       throw this.#lostError();
     }
     const { succeeded, revision, results } = outer.results[0];
-    if (succeeded) this.#finish({ attempt: this.attempt });
+    if (succeeded) this.#finish({ attempt: this.attempt }, record);
     return { succeeded, revision, results: succeeded ? results.slice(0, success.length) : results };
   }
 
@@ -227,7 +227,7 @@ export class Claim {
     if (this.#settling) return false;
     this.#settling = true;
     const written = await this.#write(operations, record);
-    this.#finish(written ? ending?.() : undefined);
+    this.#finish(written ? ending?.() : undefined, record);
     return written;
   }
 
@@ -310,7 +310,8 @@ export class Claim {
     if (!this.#lease.held) this.#lose();
   }
 
-  #finish(ending?: Ending): void {
+  #finish(ending?: Ending, record?: OutcomeWriter): void {
+    if (ending !== undefined) record?.committed();
     this.ending ??= ending;
     this.#end?.();
     this.#end = undefined;

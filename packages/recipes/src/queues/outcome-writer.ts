@@ -10,6 +10,7 @@ export class OutcomeWriter {
   readonly #id: string;
   readonly #ttlMs: number;
   #texts: OutcomeTexts | undefined;
+  #refusal: string | undefined;
 
   constructor(place: QueuePlace, id: string, ttlMs: number, texts: OutcomeTexts, result?: unknown) {
     this.#place = place;
@@ -20,6 +21,7 @@ export class OutcomeWriter {
       if (result !== undefined) this.#texts = { ...texts, result: limitedJson(result, 'result') };
     } catch (error) {
       this.#dropResult(error);
+      this.#refusal = describeThrown(error);
     }
   }
 
@@ -30,23 +32,24 @@ export class OutcomeWriter {
   /** @returns whether the commit that failed with this error is now smaller */
   shrinkAfter(error: unknown): boolean {
     if (this.#texts === undefined || !recordIsRefused(error)) return false;
-    if (this.#texts.result === undefined) {
-      this.#texts = undefined;
-      this.#warn('a job ends without a record for get and result', error);
-    } else this.#dropResult(error);
+    if (this.#texts.result === undefined) this.#texts = undefined;
+    else this.#dropResult(error);
+    this.#refusal = describeThrown(error);
     return true;
+  }
+
+  /** Warns only now, because a refusal may have been caused by another part of the commit. */
+  committed(): void {
+    if (this.#refusal === undefined) return;
+    const { logger, name: queue } = this.#place;
+    const remedy = 'Return a small JSON value, and leave space in the store for it';
+    const lost = this.#texts === undefined ? 'a record for get and result' : 'its result';
+    warn(logger, { queue, id: this.#id, error: this.#refusal, remedy }, `a job has ended without ${lost}`);
   }
 
   #dropResult(error: unknown): void {
     // Short, so that the record fits in the space that its job frees.
     const { code = 'ERR_INVALID_ARGUMENT' } = Object(error) as { code?: string };
     this.#texts = { ...this.#texts!, result: undefined, error: `the result was refused: ${code}` };
-    this.#warn('a job completes without its result', error);
-  }
-
-  #warn(message: string, error: unknown): void {
-    const { logger, name: queue } = this.#place;
-    const remedy = 'Return a small JSON value, and leave space in the store for it';
-    warn(logger, { queue, id: this.#id, error: describeThrown(error), remedy }, message);
   }
 }

@@ -184,14 +184,15 @@ describe('result', () => {
     ['circular', circular, 'ERR_INVALID_ARGUMENT'],
     ['a BigInt', 1n, 'ERR_INVALID_ARGUMENT'],
   ])('is left out with a warning if it is %s', async (_, value, code) => {
-    const { a } = threeProcesses();
+    const { world, a } = threeProcesses();
     const log = logger();
     const queue = keeping(a, { logger: log });
     queue.process(() => value);
     const { id } = await queue.add(1);
     expect(await queue.result(id)).toBeUndefined();
     expect(await queue.get(id)).toMatchObject({ state: 'completed', error: expect.stringContaining(code) });
-    expect(log.warn.mock.calls.map(([, message]) => message)).toEqual(['a job completes without its result']);
+    await world.settle();
+    expect(log.warn.mock.calls.map(([, message]) => message)).toEqual(['a job has ended without its result']);
   });
 
   it.each([true, false])(
