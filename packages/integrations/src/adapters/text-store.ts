@@ -23,11 +23,23 @@ const keysPerRead = 64;
  */
 export function adapterView(kv: AnyKv, options: unknown, known: Record<string, true>, defaultPrefix: string): Kv {
   if (typeof kv !== 'object' || kv === null) throw invalid('kv', `must be a peer, client or store, not ${kindOf(kv)}`);
-  checkMethods('kv', kv, ['get', 'put', 'withEncoding']);
+  checkKv(kv);
   if (!isPlainObject(options)) throw invalid('options', `must be an object, not ${kindOf(options)}`);
   checkOptionNames('', options, known);
   const { prefix = defaultPrefix } = options;
   return kv.withEncoding({ key: 'utf8', value: 'utf8' }).namespace(prefix as string);
+}
+
+/** Explains the usual mistakes of those who come from a Redis store. */
+function checkKv(kv: object): void {
+  const { get, then } = kv as Record<string, unknown>;
+  if (typeof get !== 'function') {
+    const lacks = (remedy: string) => invalid('kv.get', `must be a function: ${remedy}`);
+    if (typeof then === 'function') throw lacks('kv is a promise, so await the call that opens or connects it');
+    if (isPlainObject(kv))
+      throw lacks('pass a Coterie peer, client or store as the first argument, and options as the second');
+  }
+  checkMethods('kv', kv, ['get', 'put', 'withEncoding']);
 }
 
 /**
