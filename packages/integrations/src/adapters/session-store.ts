@@ -1,8 +1,9 @@
 import session, { type SessionData } from 'express-session';
 import { invalid } from '@coterie/errors';
-import { clear, type AnyKv, type Entry, type Kv } from '@coterie/kv';
+import { clear, type AnyKv, type Entry, type ExtendedKv } from '@coterie/kv';
 import { systemWall } from '@coterie/system';
 import { CallOrder } from './call-order.js';
+import { HeldSaves } from './held-saves.js';
 import { adapterView, storedTtlMs } from './text-store.js';
 
 const dayMs = 86_400_000;
@@ -17,6 +18,11 @@ export interface CoterieStoreOptions {
   ttlMs?: number | undefined;
   /** Skips the write that extends an unchanged session on each request. Default false. */
   disableTouch?: boolean | undefined;
+  /**
+   * Extends an unchanged session at most this often, in ms, so it may end that much earlier. At most half of a
+   * session's lifetime is used. Default 0: each request extends it.
+   */
+  touchAfterMs?: number | undefined;
 }
 
 /** The part of a session that the store reads. Both Express and Fastify sessions have it. */
@@ -32,10 +38,14 @@ export type SessionCallback<T = any> = (error: any, result?: T) => void;
  * A session store for express-session and `@fastify/session`. Reads are linearizable, so a logout applies everywhere.
  */
 export class CoterieStore extends session.Store {
-  readonly #kv: Kv;
+  readonly #kv: ExtendedKv;
   readonly #ttlMs: number;
   readonly #disableTouch: boolean;
+  readonly #touchAfterMs: number;
   readonly #order: CallOrder;
+  /** Only with `touchAfterMs`: the saves that reread their session, and the text from which a session was loaded. */
+  readonly #saves: HeldSaves<[Entry | undefined, number | undefined]> | undefined;
+  readonly #texts: WeakMap<object, string | undefined> | undefined;
   /** For the session object of each request, its last known cookie in JSON. */
   readonly #loaded = new WeakMap<object, string>();
   /** By session, the first revision that concurrent touches have read. Touches join until one of them has ended. */
@@ -44,19 +54,28 @@ export class CoterieStore extends session.Store {
   /** @throws CoterieError ERR_INVALID_ARGUMENT */
   constructor(kv: AnyKv, options: CoterieStoreOptions = {}) {
     super();
-    this.#kv = adapterView(kv, options, { prefix: true, ttlMs: true, disableTouch: true }, 'sessions/');
+    const known = { prefix: true, ttlMs: true, disableTouch: true, touchAfterMs: true } as const;
+    this.#kv = adapterView(kv, options, known, 'sessions/') as ExtendedKv;
     this.#order = new CallOrder(this.#kv);
-    const { ttlMs = dayMs, disableTouch = false } = options;
+    const { ttlMs = dayMs, disableTouch = false, touchAfterMs = 0 } = options;
     if (typeof ttlMs !== 'number' || !(ttlMs > 0)) throw invalid('ttlMs', 'must be a positive number');
     if (typeof disableTouch !== 'boolean') throw invalid('disableTouch', 'must be true or false');
+    if (typeof touchAfterMs !== 'number' || !(touchAfterMs >= 0))
+      throw invalid('touchAfterMs', 'must be a number of ms, 0 or more');
     this.#ttlMs = ttlMs;
     this.#disableTouch = disableTouch;
+    this.#touchAfterMs = touchAfterMs;
+    if (touchAfterMs === 0) return;
+    this.#saves = new HeldSaves(this.#kv, this.#order);
+    this.#texts = new WeakMap();
   }
 
   /** Loads a session. The result is null if it does not exist or has expired. */
   override get(id: string, callback: SessionCallback): void {
     settle(callback, async () => {
-      const data = liveSession((await this.#order.run('read', [id], () => this.#kv.get(id)))?.value);
+      const text = (await this.#order.run('read', [id], () => this.#kv.get(id)))?.value;
+      const data = liveSession(text);
+      if (data !== undefined) this.#texts?.set(data, text);
       return data === undefined ? null : this.#remember(data, data.cookie);
     });
   }
@@ -64,7 +83,9 @@ export class CoterieStore extends session.Store {
   /** Called by express-session to turn loaded data into `req.session`. */
   override createSession(...args: Parameters<session.Store['createSession']>): session.Session & SessionData {
     const { cookie } = args[1];
-    return this.#remember(super.createSession(...args), cookie);
+    const created = super.createSession(...args);
+    this.#texts?.set(created, this.#texts.get(args[1]));
+    return this.#remember(created, cookie);
   }
 
   /** Saves a session until its cookie expires. The last save wins, also over a logout. */
@@ -75,9 +96,18 @@ export class CoterieStore extends session.Store {
       // cookie itself also resets `originalMaxAge`. An error here would make Express cut off the response.
       if (leftMs <= 0 && data.cookie instanceof session.Cookie && (data.cookie.originalMaxAge ?? 0) > 0) return;
       this.#remember(data, data.cookie);
-      await this.#order.run<unknown>('write', [id], () =>
-        leftMs <= 0 ? kv.delete(id) : kv.put(id, text, { ttlMs: storedTtlMs(leftMs) }),
-      );
+      const write = () =>
+        this.#order.run<unknown>('write', [id], () =>
+          leftMs <= 0 ? kv.delete(id) : kv.put(id, text, { ttlMs: storedTtlMs(leftMs) }),
+        );
+      // Express tells what a request has loaded, so a new or changed session needs no read.
+      if (
+        this.#saves === undefined ||
+        (data instanceof session.Session && !sameContent(this.#texts!.get(data), text))
+      ) {
+        this.#saves?.send(id);
+        await write();
+      } else await this.#writeIfNeeded(id, text, write);
     });
   }
 
@@ -92,6 +122,8 @@ export class CoterieStore extends session.Store {
       const [loaded, own] = [this.#loaded.get(data), JSON.stringify(data.cookie ?? {})];
       if (this.#disableTouch && sameSettings(loaded ?? own, own)) return;
       const cookie = JSON.parse(own) as StoredSession['cookie'];
+      const maySkip = this.#touchAfterMs > 0 && loaded !== undefined && sameSettings(loaded, own);
+      if (maySkip && this.#isRecent(JSON.parse(loaded) as StoredSession['cookie'], cookie)) return;
       const leftMs = (of: StoredSession): number => timeLeftMs(of) ?? this.#ttlMs;
       const burst = this.#bursts.get(id) ?? {};
       const extend = (text: string | undefined, entry: Entry | undefined): string | undefined => {
@@ -107,7 +139,9 @@ export class CoterieStore extends session.Store {
       };
       const ttlMs = storedTtlMs(leftMs({ cookie }));
       this.#bursts.set(id, burst);
-      const touched = this.#order.run('refresh', [id], () => this.#kv.update(id, extend, { ttlMs }));
+      const update = () => this.#kv.update(id, extend, { ttlMs });
+      const updateIfDue = async () => this.#isRecent(cookie, cookie, await this.#kv.ttl(id)) || update();
+      const touched = this.#order.run<unknown>('refresh', [id], maySkip && !cookie?.expires ? updateIfDue : update);
       await touched.finally(() => this.#bursts.get(id) === burst && this.#bursts.delete(id));
     });
   }
@@ -115,6 +149,7 @@ export class CoterieStore extends session.Store {
   /** Deletes a session. */
   override destroy(id: string, callback?: SessionCallback<void>): void {
     settle(callback, async () => {
+      this.#saves?.send(id);
       await this.#order.run('write', [id], () => this.#kv.delete(id));
     });
   }
@@ -140,7 +175,31 @@ export class CoterieStore extends session.Store {
 
   /** Deletes all sessions. */
   override clear(callback?: SessionCallback<void>): void {
+    this.#saves?.send();
     settle(callback, () => this.#order.clear(() => clear(this.#kv, { all: true })));
+  }
+
+  /** Rereads a session, and skips a write that would only extend it a little. */
+  #writeIfNeeded(id: string, text: string, write: () => Promise<unknown>): Promise<unknown> {
+    const { cookie } = JSON.parse(text) as StoredSession;
+    const read = () => Promise.all([this.#kv.get(id), cookie?.expires ? undefined : this.#kv.ttl(id)]);
+    return this.#saves!.hold(id, read, {
+      write,
+      isNeeded: ([entry, ttlMs]) =>
+        !sameContent(entry?.value, text) || !this.#isRecent(liveSession(entry!.value)?.cookie, cookie, ttlMs),
+    });
+  }
+
+  /**
+   * Whether storing a cookie would extend its session by less than `touchAfterMs`, and not shorten it.
+   *
+   * @param ttlMs the key's remaining time, which is the only record of when a cookie without an expiry was stored
+   */
+  #isRecent(stored: StoredSession['cookie'], cookie: StoredSession['cookie'], ttlMs = NaN): boolean {
+    const ageMs = ttlMs === this.#ttlMs ? 0 : this.#ttlMs - ttlMs; // Both may be infinite.
+    const gainMs = cookie?.expires ? expiryMs(cookie) - expiryMs(stored) : stored?.expires ? NaN : ageMs;
+    // With more than half, the session of an active user could end between two requests.
+    return gainMs >= 0 && gainMs < Math.min(this.#touchAfterMs, (timeLeftMs({ cookie }) ?? this.#ttlMs) / 2);
   }
 
   #remember<T extends object>(data: T, cookie: StoredSession['cookie']): T {
@@ -157,6 +216,19 @@ function sameSettings(first: string, second: string): boolean {
     return name === 'expires' || JSON.stringify(a[name]) === JSON.stringify(b[name]);
   });
 }
+
+/** Whether two sessions, in JSON, differ in nothing but the time at which they were extended. */
+function sameContent(first: string | undefined, second: string): boolean {
+  if (first === undefined) return false;
+  const [a, b] = [first, second].map((text) => {
+    const { cookie, ...data } = JSON.parse(text) as StoredSession;
+    // Fastify also records the expiry with which it has loaded the session.
+    return { data: JSON.stringify(data), cookie: JSON.stringify({ ...cookie, originalExpires: undefined }) };
+  });
+  return a!.data === b!.data && sameSettings(a!.cookie, b!.cookie);
+}
+
+const expiryMs = (cookie: StoredSession['cookie']): number => new Date(cookie?.expires ?? NaN).getTime();
 
 function timeLeftMs({ cookie }: StoredSession): number | undefined {
   return cookie?.expires ? new Date(cookie.expires).getTime() - systemWall.wallMs() : undefined;
