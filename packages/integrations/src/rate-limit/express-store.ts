@@ -2,7 +2,8 @@ import { invalid } from '@coterie/errors';
 import type { AnyKv, Logger } from '@coterie/kv';
 import { loggerOf, reportVisibly } from '@coterie/recipes/runtime';
 import { wallNow } from '@coterie/system';
-import { keyPart, WindowCounters, type RateLimitStoreOptions, type Window } from './window-counters.js';
+import { createCounters, type Counters } from './slack-counters.js';
+import { keyPart, type RateLimitStoreOptions, type Window } from './window-counters.js';
 
 const infoOf = ({ hits, remainingMs }: Window) => ({
   totalHits: hits,
@@ -15,15 +16,15 @@ export class CoterieRateLimitStore {
   prefix: string;
   /** Tells the middleware that other processes share the counters. */
   readonly localKeys = false;
-  readonly #counters: WindowCounters;
+  readonly #counters: Counters;
   readonly #base: string;
   readonly #logger: Logger | undefined;
   #warned = false;
-  #limiter: { readonly windowMs: number; readonly scope: string } | undefined;
+  #limiter: { readonly windowMs: number; readonly limit: number; readonly scope: string } | undefined;
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT */
   constructor(kv: AnyKv, options: RateLimitStoreOptions = {}) {
-    this.#counters = new WindowCounters(kv, options);
+    this.#counters = createCounters(kv, options);
     this.#logger = loggerOf(kv);
     this.prefix = this.#base = options.prefix ?? 'rate-limit/';
   }
@@ -36,13 +37,15 @@ export class CoterieRateLimitStore {
     const scope = `express/${windowMs}-${typeof limit === 'number' ? limit : ''}/`;
     if ((this.#limiter?.scope ?? scope) !== scope)
       throw invalid('store', 'is used by another limiter: create one for each');
-    this.#limiter = { windowMs, scope };
+    this.#limiter = { windowMs, limit: typeof limit === 'number' ? limit : Infinity, scope };
     this.prefix = this.#base + this.#limiter.scope;
   }
 
   /** Counts a request. */
   async increment(key: string): Promise<{ totalHits: number; resetTime: Date }> {
-    return infoOf(await this.#counters.hit(this.#scope + keyPart(key), this.#limiter!.windowMs));
+    const stored = this.#scope + keyPart(key);
+    const { windowMs, limit } = this.#limiter!;
+    return infoOf(await this.#counters.hit(stored, windowMs, '', undefined, limit));
   }
 
   /** Takes a request back. A failure is only logged, because older middlewares do not catch it. */

@@ -1,5 +1,6 @@
 import type { AnyKv } from '@coterie/kv';
-import { keyPart, WindowCounters, type Penalty, type RateLimitStoreOptions, type Window } from './window-counters.js';
+import { createCounters } from './slack-counters.js';
+import { keyPart, type Penalty, type RateLimitStoreOptions, type Window } from './window-counters.js';
 
 /** What `@fastify/rate-limit` passes to a store and to each of its children. */
 interface LimitSettings {
@@ -45,7 +46,7 @@ export function createFastifyRateLimitStore(
   kv: AnyKv,
   options: RateLimitStoreOptions = {},
 ): new (settings: object) => FastifyRateLimitStore {
-  const counters = new WindowCounters(kv, options);
+  const counters = createCounters(kv, options);
   return class Store implements FastifyRateLimitStore {
     readonly #settings: LimitSettings;
     readonly #scope: string;
@@ -67,7 +68,7 @@ export function createFastifyRateLimitStore(
         const factor = continueExceeding ? 1 : 2 ** (hits - max - 1);
         return [hits, Math.min(timeWindow * factor, Number.MAX_SAFE_INTEGER)];
       };
-      answer(counters.hit(this.#scope + keyPart(key), timeWindow, String(max), penalty), done);
+      answer(counters.hit(this.#scope + keyPart(key), timeWindow, String(max), penalty, max), done);
     }
 
     read(key: string, done: Done): void {

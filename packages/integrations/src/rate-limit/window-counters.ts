@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { CoterieError, invalid } from '@coterie/errors';
+import { CoterieError, hasCode, invalid } from '@coterie/errors';
 import { clear, type AnyKv, type CallOptions, type ExtendedKv } from '@coterie/kv';
 import { adapterView, storedTtlMs } from '../adapters/text-store.js';
 
@@ -9,6 +9,11 @@ export interface RateLimitStoreOptions {
   prefix?: string | undefined;
   /** How long a request waits for each commit, in ms. Default: the `requestTimeoutMs` of the `Kv`. */
   timeoutMs?: number | undefined;
+  /**
+   * How many hits per key this process may answer from memory before they are committed. A client can then exceed its
+   * limit by that many requests per process and window. Default 0: each request waits for a commit.
+   */
+  slack?: number | undefined;
 }
 
 /** A counter's value, and the time until it starts again. */
@@ -40,28 +45,28 @@ export function keyPart(given: unknown): string {
 
 /** Fixed-window counters. A key has one round of writes in flight, and calls that arrive meanwhile share the next. */
 export class WindowCounters {
-  readonly #kv: ExtendedKv;
-  readonly #call: CallOptions;
+  protected readonly kv: ExtendedKv;
+  protected readonly call: CallOptions;
   readonly #waiting = new Map<string, Merged[]>();
   #calls = 0;
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT */
   constructor(kv: AnyKv, options: RateLimitStoreOptions) {
-    this.#kv = adapterView(kv, options, { prefix: true, timeoutMs: true }, 'rate-limit/') as ExtendedKv;
+    this.kv = adapterView(kv, options, { prefix: true, timeoutMs: true, slack: true }, 'rate-limit/') as ExtendedKv;
     const { timeoutMs } = options;
     if (timeoutMs !== undefined && !(typeof timeoutMs === 'number' && timeoutMs > 0))
       throw invalid('timeoutMs', 'must be a positive number of ms');
-    this.#call = { timeoutMs };
+    this.call = { timeoutMs };
   }
 
   /** Counts a hit. @param rule names the penalty, because hits with different ones cannot share a commit */
   async hit(key: string, windowMs: number, rule = '', penalty?: Penalty): Promise<Window> {
     const { result, index, merged } = this.#merge(key, `hit ${windowMs} ${rule}`, async (calls) => {
-      const added = await this.#kv.add(key, calls, { ...this.#call, ttlMs: lifetime(windowMs) });
+      const added = await this.kv.add(key, calls, { ...this.call, ttlMs: lifetime(windowMs) });
       // A counter without a TTL, which only another writer can create, would block its client forever.
       const hits = added.remainingMs === undefined ? calls : added.value;
       const [value, ms] = penalty?.(hits) ?? (added.remainingMs === undefined ? [hits, windowMs] : []);
-      if (ms !== undefined) await this.#kv.put(key, String(value), { ...this.#call, ttlMs: lifetime(ms) });
+      if (ms !== undefined) await this.kv.put(key, String(value), { ...this.call, ttlMs: lifetime(ms) });
       return { hits, remainingMs: ms ?? added.remainingMs! };
     });
     const { hits, remainingMs } = await result;
@@ -72,13 +77,13 @@ export class WindowCounters {
   async refund(key: string): Promise<void> {
     await this.#merge(key, 'refund', async (calls) => {
       // One by one, so that those above zero succeed. They still share a commit.
-      await Promise.all(Array.from({ length: calls }, () => this.#kv.add(key, -1, { ...this.#call, min: 0 })));
+      await Promise.all(Array.from({ length: calls }, () => this.kv.add(key, -1, { ...this.call, min: 0 })));
       return none;
     }).result;
   }
 
   async reset(key: string): Promise<void> {
-    await this.#merge(key, 'reset', () => this.#kv.delete(key, this.#call).then(() => none)).result;
+    await this.#merge(key, 'reset', () => this.kv.delete(key, this.call).then(() => none)).result;
   }
 
   /** Reads a counter after this process's earlier calls. It has 0 hits if it does not exist. */
@@ -86,13 +91,25 @@ export class WindowCounters {
     // A read does not keep its place among the writes of its round, so it starts after that round.
     if (this.#waiting.has(key)) await this.#merge(key, 'wait', () => Promise.resolve(none)).result;
     return this.#merge(key, 'read', async () => {
-      const [entry, ttl] = await Promise.all([this.#kv.get(key, this.#call), this.#kv.ttl(key, this.#call)]);
+      const [entry, ttl] = await Promise.all([this.kv.get(key, this.call), this.kv.ttl(key, this.call)]);
       return entry === undefined || !ttl || ttl === Infinity ? none : { hits: Number(entry.value), remainingMs: ttl };
     }).result;
   }
 
   async clear(prefix: string): Promise<void> {
-    await clear(this.#kv, { prefix }, this.#call);
+    await clear(this.kv, { prefix }, this.call);
+  }
+
+  /** Whether calls on the key are waiting or in flight. */
+  protected isBusy(key: string): boolean {
+    return this.#waiting.has(key);
+  }
+
+  /** Makes a write the current round of a key that is not busy. @param write resolves with its error, if any */
+  protected queueBehind(key: string, write: Promise<unknown>): void {
+    const waiting: Merged[] = [];
+    this.#waiting.set(key, waiting);
+    void write.then((error) => this.#run(key, waiting, isUnreachable(error) ? error : undefined));
   }
 
   #merge(key: string, kind: string, work: (calls: number) => Promise<Window>) {
@@ -117,8 +134,7 @@ export class WindowCounters {
     return { result: merged.result, index: merged.calls++, merged };
   }
 
-  async #run(key: string, waiting: Merged[]): Promise<void> {
-    let outage: CoterieError | undefined;
+  async #run(key: string, waiting: Merged[], outage?: CoterieError): Promise<void> {
     while (waiting.length > 0) {
       const round = waiting.splice(0);
       for (const { start } of round) start(outage);
@@ -126,11 +142,13 @@ export class WindowCounters {
       for (const { calls } of round) this.#calls -= calls;
       // Calls that have waited behind a timeout fail with it. Otherwise their timeouts would add up.
       const errors = ends.flatMap((end) => (end.status === 'rejected' ? [end.reason as CoterieError] : []));
-      outage = outage ? undefined : errors.find(({ code }) => code === 'ERR_TIMEOUT' || code === 'ERR_NO_LEADER');
+      outage = outage ? undefined : errors.find(isUnreachable);
     }
     this.#waiting.delete(key);
   }
 }
 
+const isUnreachable = (error: unknown): error is CoterieError => hasCode(error, 'ERR_TIMEOUT', 'ERR_NO_LEADER');
+
 /** An endless window gets a century, because a counter without a TTL counts as damaged. */
-const lifetime = (ms: number): number => storedTtlMs(ms) ?? 100 * 365 * 86_400_000;
+export const lifetime = (ms: number): number => storedTtlMs(ms) ?? 100 * 365 * 86_400_000;
