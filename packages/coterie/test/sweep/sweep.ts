@@ -13,6 +13,7 @@ import { holderScenarios } from './holder-scenarios.js';
 import { outcomeScenarios } from './outcome-scenarios.js';
 import { removalScenarios } from './removal-scenarios.js';
 import { faults, Run, type Scenarios } from './run.js';
+import { storeOptionScenarios } from './store-option-scenarios.js';
 import { viewScenarios } from './view-scenarios.js';
 import { workScenarios } from './work-scenarios.js';
 
@@ -22,6 +23,7 @@ export const scenarios: Scenarios = {
   ...closingScenarios,
   ...viewScenarios,
   ...adapterScenarios,
+  ...storeOptionScenarios,
   ...removalScenarios,
   ...outcomeScenarios,
   ...clockScenarios,
