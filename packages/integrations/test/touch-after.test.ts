@@ -120,7 +120,7 @@ async function fastifySite({ store, maxAge }: Site, rolling: boolean): Promise<G
 /** A user who has logged in. Sessions last an hour. */
 async function loggedIn(open: (site: Site) => Promise<Get>, maxAge: number | undefined, touchAfterMs: number) {
   const cluster = await createTestCluster({ size: 1 });
-  const kv = cluster.peers[0]!;
+  const kv = cluster.peers[0];
   vi.useFakeTimers({ toFake: ['Date'] });
   vi.spyOn(systemWall, 'wallMs').mockImplementation(() => Date.now());
   onTestFinished(async () => {

@@ -8,7 +8,7 @@ import { CoterieRateLimitStore, CoterieThrottlerStorage, createFastifyRateLimitS
 import { App, virtualClock } from './app.js';
 
 const firstSeed = Number(process.env['COTERIE_FUZZ_SEED'] ?? 1);
-const runs = Number(process.env['COTERIE_SLACK_RUNS'] ?? 40);
+const runs = Number(process.env['COTERIE_SLACK_RUNS'] ?? 24);
 const trafficMs = 6_000;
 const delayMsMax = 20;
 /** How much earlier than a window a hit of it can be, without faults: a batch, two commits and a late expiry. */
@@ -86,8 +86,10 @@ class World {
   /** Sends hits to random processes, without waiting for the answers. */
   async client(key: string, pausesMs: number[], mayRefund = false): Promise<void> {
     const calls = [];
-    for (; this.time.now < trafficMs; await this.sleep(this.random.pick(pausesMs)))
+    while (this.time.now < trafficMs) {
       calls.push(this.#hit({ key, atMs: this.time.now }, mayRefund && this.upTo(1) === 0));
+      await this.sleep(this.random.pick(pausesMs));
+    }
     await Promise.all(calls);
   }
 

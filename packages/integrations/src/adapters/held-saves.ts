@@ -45,9 +45,10 @@ export class HeldSaves<Stored> {
     };
     const held = { save, done, end };
     this.#held.set(key, held);
-    this.#order.run('read', [key], read).then(
+    const reading = this.#order.run('read', [key], read);
+    reading.then(
       (stored) => end((last) => last.isNeeded(stored) && last.write()),
-      (error: Error) => end(() => Promise.reject(error)),
+      () => end(() => reading),
     );
     // Later reads wait for it as for any write.
     this.#order.run('write', [key], () => done).catch(() => undefined);

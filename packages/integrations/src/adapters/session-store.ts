@@ -88,7 +88,11 @@ export class CoterieStore extends session.Store {
     return this.#remember(created, cookie);
   }
 
-  /** Saves a session until its cookie expires. The last save wins, also over a logout. */
+  /**
+   * Saves a session until its cookie expires. The last save wins, also over a logout.
+   *
+   * With `touchAfterMs`, it skips a write that would only extend the session by less than that.
+   */
   override set(id: string, data: StoredSession, callback?: SessionCallback<void>): void {
     settle(callback, async () => {
       const [kv, leftMs, text] = [this.#kv, timeLeftMs(data) ?? this.#ttlMs, JSON.stringify(data)];
@@ -101,13 +105,10 @@ export class CoterieStore extends session.Store {
           leftMs <= 0 ? kv.delete(id) : kv.put(id, text, { ttlMs: storedTtlMs(leftMs) }),
         );
       // Express tells what a request has loaded, so a new or changed session needs no read.
-      if (
-        this.#saves === undefined ||
-        (data instanceof session.Session && !sameContent(this.#texts!.get(data), text))
-      ) {
-        this.#saves?.send(id);
-        await write();
-      } else await this.#writeIfNeeded(id, text, write);
+      const mayBeUnchanged =
+        this.#texts && (!(data instanceof session.Session) || sameContent(this.#texts.get(data), text));
+      if (!mayBeUnchanged) this.#saves?.send(id);
+      await (mayBeUnchanged ? this.#writeIfNeeded(id, text, write) : write());
     });
   }
 

@@ -83,7 +83,10 @@ class SlackCounters extends WindowCounters {
 
   override async refund(key: string): Promise<void> {
     const tally = this.#tallies.get(key);
-    if (tally !== undefined && tally.unsent > 0) return void tally.unsent--;
+    if (tally !== undefined && tally.unsent > 0) {
+      tally.unsent--;
+      return;
+    }
     if (tally !== undefined && tally.committed + tally.inFlight > 0) tally.committed--;
     await super.refund(key);
   }
@@ -123,7 +126,8 @@ class SlackCounters extends WindowCounters {
   /** Also drops the hits of an ended window, so that they are not charged to the next one. */
   #hasEnded(tally: Tally, nowMs = this.#clock.now()): boolean {
     if (nowMs < tally.endsAtMs) return false;
-    tally.unsent = tally.lost = 0;
+    tally.unsent = 0;
+    tally.lost = 0;
     return true;
   }
 
@@ -157,7 +161,8 @@ class SlackCounters extends WindowCounters {
   }
 
   #sendDue(): void {
-    this.#batchTimer = this.#stopTimer(this.#batchTimer);
+    this.#stopTimer(this.#batchTimer);
+    this.#batchTimer = undefined;
     const idle: Tally[] = [];
     for (const tally of this.#due) {
       if (tally.unsent === 0 || this.#hasEnded(tally)) continue;
@@ -177,7 +182,7 @@ class SlackCounters extends WindowCounters {
     }
   }
 
-  /** One transaction costs far less than a write per key. Resolves with its error, if any. */
+  /** One transaction costs far less than a write per key. Resolves with the error of an outage, if any. */
   async #sendBatch(batch: readonly { tally: Tally; hits: number }[]): Promise<unknown> {
     try {
       const success = batch.map(({ tally, hits }) => this.kv.op.add(tally.key, hits, { ttlMs: tally.windowMs }));
@@ -193,7 +198,7 @@ class SlackCounters extends WindowCounters {
     } catch (error) {
       // One damaged key, or a lowered limit, refuses the whole transaction.
       const isRefused = error instanceof CoterieError && error.outcome === 'not-applied' && !isOutage(error);
-      if (isRefused && batch.length > 1) return void (await Promise.all(batch.map((one) => this.#sendBatch([one]))));
+      if (isRefused && batch.length > 1) return Promise.all(batch.map((one) => this.#sendBatch([one])));
       for (const { tally, hits } of batch) {
         tally.inFlight -= hits;
         this.#lose(tally, hits, error);
@@ -216,7 +221,8 @@ class SlackCounters extends WindowCounters {
     for (const { key, endsAtMs, inFlight } of this.#tallies.values())
       if (endsAtMs <= endedMs && inFlight === 0) this.#forget(key);
     if (this.#tallies.size > 0) return;
-    this.#releaseTimer = this.#stopTimer(this.#releaseTimer);
+    this.#stopTimer(this.#releaseTimer);
+    this.#releaseTimer = undefined;
     this.#scope.detach();
   }
 
@@ -233,7 +239,7 @@ class SlackCounters extends WindowCounters {
     return timer;
   }
 
-  #stopTimer(timer: unknown): undefined {
+  #stopTimer(timer: unknown): void {
     if (timer !== undefined) this.#clock.clearInterval(timer);
   }
 }
