@@ -144,3 +144,25 @@ test("Nest's block outlasts the window, and another process learns of it with it
   await cluster.advance(11_000);
   expect([await isBlocked(), await isBlocked(b)]).toEqual([false, false]);
 });
+
+test('gives no new slack just after the end of a window, whose counter may still exist', async () => {
+  const [kv] = twoViews();
+  const store = storeOn(kv, { windowMs: 1_000 });
+  await Promise.all([store.hit(), store.get('k')]);
+  await cluster.advance(1_150);
+  expect([await store.hit(), await countsOf(kv)]).toEqual([1, [1]]);
+});
+
+test('without a quorum, admits the slack, and fails further hits together with its batch', async () => {
+  await using own = await createTestCluster({ size: 3 });
+  const store = new CoterieRateLimitStore(own.peers[0], { slack: 1, timeoutMs: 1_000 });
+  store.init({ windowMs: 60_000 });
+  own.isolate('a');
+  expect((await store.increment('k')).totalHits).toBe(1);
+  await own.advance(900);
+  const failedAt = store.increment('k').catch(() => own.now());
+  const sentAt = own.now();
+  await own.advance(2_000);
+  expect(Number(await failedAt) - sentAt).toBeLessThan(700);
+  await expect(store.increment('k')).rejects.toMatchObject({ code: expect.stringMatching(/TIMEOUT|NO_LEADER/) });
+});

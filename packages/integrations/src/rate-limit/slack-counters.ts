@@ -182,7 +182,7 @@ class SlackCounters extends WindowCounters {
     }
   }
 
-  /** One transaction costs far less than a write per key. Resolves with the error of an outage, if any. */
+  /** A transaction needs less CPU time than a write per key. Resolves with the error of an outage, if any. */
   async #sendBatch(batch: readonly { tally: Tally; hits: number }[]): Promise<unknown> {
     try {
       const success = batch.map(({ tally, hits }) => this.kv.op.add(tally.key, hits, { ttlMs: tally.windowMs }));
