@@ -6,7 +6,7 @@ import { Application, Converter, MarkdownEvent, RendererEvent } from 'typedoc';
 /** The sidebar follows the index: a page is in the first section that links to it. @param {string} file */
 function sectionOf(file) {
   const link = path.relative('docs', file).replaceAll(path.sep, '/');
-  if (link.startsWith('adr/')) return 'Design decisions';
+  if (link.startsWith('internals/adr/')) return 'Design decisions';
   const sections = fs.readFileSync('docs/README.md', 'utf8').split(/^## /m);
   const found = link === 'README.md' ? 0 : sections.findIndex((section) => section.includes(`](${link})`));
   return found === 0 ? 'Start' : (sections[found]?.split('\n')[0] ?? 'More');

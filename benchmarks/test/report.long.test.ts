@@ -130,6 +130,6 @@ describe('the benchmark report', () => {
     store({});
     fs.writeFileSync(path.join(root, 'README.md'), '# Coterie\n');
     await expect(publish(root)).rejects.toThrow('README.md lacks the block');
-    expect(fs.readdirSync(path.join(root, 'docs'))).toEqual(['performance.md']);
+    expect(fs.readdirSync(path.join(root, 'docs'))).toEqual(['operations']);
   });
 });

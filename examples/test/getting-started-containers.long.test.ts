@@ -8,7 +8,7 @@ import { podsOf, type Environment } from './getting-started/pods.js';
 import { ReaderFolder } from './getting-started/reader.js';
 
 // No engine for containers is needed: what they are told is told to processes, each on a loopback address of its own.
-const { files } = await readGuides('http-service', 'containers');
+const { files } = await readGuides('guides/http-service', 'operations/containers');
 const image = files.get('Dockerfile') ?? '';
 
 function composed(): Environment[] {

@@ -10,7 +10,7 @@ it.skipIf(lacks('bash', 'symlinks'))(
   { timeout: 300_000 },
   async (context) => {
     const jest = installedApart(context, 'jest', '30.5.2');
-    const { files, sections } = await readGuides('testing-your-code');
+    const { files, sections } = await readGuides('guides/testing-your-code');
     const steps = sections.flatMap((section) => section.steps.filter(({ needs }) => needs === 'jest'));
     expect(steps.length).toBeGreaterThan(0);
     using folder = new ReaderFolder(files, { jest });

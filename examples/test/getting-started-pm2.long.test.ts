@@ -20,7 +20,7 @@ function reportsOf(folder: string, apps: RegExp): string[] {
 }
 
 it.skipIf(lacks('bash', 'symlinks'))('the guide runs a cron job once under PM2', { timeout: 600_000 }, async () => {
-  const { files, sections } = await readGuides('getting-started');
+  const { files, sections } = await readGuides('guides/getting-started');
   const steps = sections.flatMap((section) => section.steps);
   // One machine, three members, and the two that remain.
   const running = [/^jobs-/, /^[abc]-/, /^[abc]-/];

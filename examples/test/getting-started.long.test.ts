@@ -4,7 +4,7 @@ import { quickStart, readGuides, readPage } from './getting-started/page.js';
 import { ReaderFolder } from './getting-started/reader.js';
 import { Terminal } from './getting-started/terminal.js';
 
-const { files, sections } = await readGuides('http-service');
+const { files, sections } = await readGuides('guides/http-service');
 
 it('reads files, commands and what they show', () => {
   const page =

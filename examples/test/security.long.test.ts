@@ -10,7 +10,7 @@ import { podsOf, type Environment, type StatefulSet } from './getting-started/po
 import { ReaderFolder } from './getting-started/reader.js';
 import { Terminal } from './getting-started/terminal.js';
 
-const { files, sections } = await readGuides('security');
+const { files, sections } = await readGuides('operations/security');
 
 // One folder and one shell for all, as a reader has them.
 describe.skipIf(lacks('bash', 'openssl', 'symlinks'))('the page on security does what it shows', () => {
@@ -42,7 +42,7 @@ describe.skipIf(lacks('bash', 'openssl', 'symlinks'))('the page on security does
     issue(folder.path, mounted, certificate.spec.dnsNames);
 
     // Each pod is a process with a loopback address of its own, to which its host name leads.
-    const documents = parseAllDocuments((await readGuides('containers')).files.get('theatre.yaml') ?? '');
+    const documents = parseAllDocuments((await readGuides('operations/containers')).files.get('theatre.yaml') ?? '');
     const set: StatefulSet = documents.map((each) => each.toJS()).find(({ kind }) => kind === 'StatefulSet');
     const pods = podsOf(set, { secret: '0123456789abcdef'.repeat(4) }, patch);
     const hosts = Object.fromEntries(pods.map(({ NAME }, i) => [`${NAME}.theatre-peers`, `127.0.0.${i + 2}`]));

@@ -101,7 +101,9 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', () => {
 
   it('samples every generator that the maturity table cites, and runs the takeovers', () => {
     const cells = fs.readFileSync(path.join(root, 'docs/reference/maturity.md'), 'utf8').match(/[^|\n]+\|$/gm) ?? [];
-    expect(new Set(cells.join('').match(/(?<=\]\()[^)]+/g))).toEqual(new Set(Object.keys(generators)));
+    expect(new Set(cells.join('').match(/(?<=\]\()[^)]+/g))).toEqual(
+      new Set(Object.keys(generators).map((link) => `../internals/${link}`)),
+    );
     expect(missing(usual.commands)).toEqual([]);
   });
 

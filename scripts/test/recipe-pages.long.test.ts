@@ -80,7 +80,7 @@ const scenarios: Record<string, Scenario> = {
     expect(batches).toEqual(oneTo(batches.length));
   },
 
-  async jobs(both) {
+  async cron(both) {
     const report = 'report for';
     await untilEachPrinted(both, 'next run at');
     await untilPrinted(both, report, printedBy(both, report).length + 3);

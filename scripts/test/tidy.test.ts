@@ -4,17 +4,19 @@ import {
   anchorsOf,
   deadAnchors,
   deadLinks,
+  deadMentions,
   decisionFaults,
   declaredCodes,
   describedCodes,
   errorPageFaults,
+  indexFaults,
   limitPageFaults,
   memberNames,
   packagePageFaults,
   unknownCodes,
 } from '../tidy/page-rules.js';
 import { leadsTo, missingEntries, reachable, unreachableSources } from '../tidy/reachability.js';
-import { codeFiles, pages, read } from '../tidy/source-tree.js';
+import { codeFiles, configurationFiles, pages, read } from '../tidy/source-tree.js';
 
 const lines = (count: number, line: string): string => `${line}\n`.repeat(count);
 const inSrc = 'packages/raft/src/node/sample.ts';
@@ -105,6 +107,21 @@ describe('the rules find what breaks them', () => {
     );
   });
 
+  it('pages that a message names, and that do not exist', () => {
+    const text = '(docs/a/x.md) `docs/a/x.md#own` docs/x.md. ../docs/a/x.md#gone https://x.test/docs/gone.md';
+    expect(deadMentions([{ file: inSrc, text }], [{ file: 'docs/a/x.md', text: '# Own' }])).toEqual(
+      ['docs/x.md', 'docs/a/x.md#gone'].map((page) => `${inSrc} names ${page}, which does not exist`),
+    );
+  });
+
+  it('pages that the index lacks, or has in another section', () => {
+    const files = ['docs/top.md', 'docs/a/x.md', 'docs/a/y.md', 'docs/a/deep/x.md', 'docs/b/z.md'];
+    expect(indexFaults('## A\n[x](a/x.md)\n## B\n[y](a/y.md)', files)).toEqual([
+      'docs/README.md lacks a/y.md in a',
+      'docs/README.md lacks b/z.md in b',
+    ]);
+  });
+
   it('limits without a row, and a declaration that is gone', () => {
     const text = 'const a = { x: 1, y: 2 } as const; interface B extends A { readonly z: number; }';
     expect([memberNames({ file: inSrc, text }, 'a'), memberNames({ file: inSrc, text }, 'B')]).toEqual([
@@ -146,6 +163,19 @@ describe('the tree keeps the rules', () => {
 
   it('has no dead link', () => {
     expect([...pages().flatMap((page) => deadLinks(page)), ...deadAnchors(pages())]).toEqual([]);
+  });
+
+  it('names only pages that exist, in messages, comments and alert rules', () => {
+    // This file has the rule's samples.
+    const sources = [...code, ...configurationFiles(), ...pages()].filter(
+      ({ file }) => !file.endsWith('/tidy.test.ts'),
+    );
+    expect(deadMentions(sources, pages())).toEqual([]);
+  });
+
+  it('lists every page in the index', () => {
+    const files = pages().map(({ file }) => file);
+    expect(indexFaults(read('docs/README.md').text, files)).toEqual([]);
   });
 
   it('numbers and lists its decisions', () => {

@@ -47,7 +47,7 @@ export function allExamples(): Example[] {
 /** The pages that must open with a program that a reader can paste into an `.mjs` file. */
 export const guides = (): SourceText[] =>
   pages().filter(({ file }) =>
-    /^docs\/(getting-started|keys|clients|backup|implementing-ports|recipes\/.*)\.md$/.test(file),
+    /^docs\/(guides\/(getting-started|keys|clients|implementing-ports)|operations\/backup|recipes\/.*)\.md$/.test(file),
   );
 
 /** Checks that the first example of a guide is plain JavaScript that runs with only `coterie` installed. */

@@ -53,6 +53,26 @@ export function deadAnchors(all: readonly SourceText[]): string[] {
   );
 }
 
+/** Paths of pages, such as `docs/errors.md#err_closed`, that are in a message, a comment or a rule and lead nowhere. */
+export function deadMentions(sources: readonly SourceText[], all: readonly SourceText[]): string[] {
+  const anchors = new Map(all.map(({ file, text }) => [file, anchorsOf(text)]));
+  return sources.flatMap(({ file, text }) =>
+    [...text.replace(/https?:\S+/g, '').matchAll(/\b(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)]
+      .filter(([, page = '', anchor]) => !(anchor === undefined ? anchors.has(page) : anchors.get(page)?.has(anchor)))
+      .map(([mention]) => `${file} names ${mention}, which does not exist`),
+  );
+}
+
+/** Pages that the manual's index does not list in the section that is named after their folder. */
+export function indexFaults(index: string, files: readonly string[]): string[] {
+  const sections = index.split(/^## /m);
+  return files.flatMap((file) => {
+    const [, link, folder = ''] = /^docs\/((\w+)\/[^/]+)$/.exec(file) ?? [];
+    const section = sections.find((text) => text.toLowerCase().startsWith(`${folder}\n`));
+    return link === undefined || section?.includes(`](${link})`) ? [] : [`docs/README.md lacks ${link} in ${folder}`];
+  });
+}
+
 /** The codes that the source knows: the members of `ErrorFields`. */
 export function declaredCodes(): string[] {
   const tree = parse(read('packages/errors/src/codes.ts'));

@@ -51,5 +51,13 @@ export function pages(): SourceText[] {
     ...filesBelow('docs', ['.md']),
     ...filesBelow('packages', ['.md']),
     ...filesBelow('examples', ['.md']),
+    ...filesBelow('benchmarks', ['.md']),
   ].map(read);
+}
+
+/** Alert rules, the dashboard, manifests and the CI script: not code, but they may name pages. */
+export function configurationFiles(): SourceText[] {
+  return ['monitoring', 'examples', '.github', '.ci']
+    .flatMap((folder) => filesBelow(folder, ['.yml', '.yaml', '.json', '.service', 'Dockerfile', 'run']))
+    .map(read);
 }

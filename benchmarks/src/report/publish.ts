@@ -44,7 +44,7 @@ export async function publish(root: string): Promise<string[]> {
   const rows = run.rows as readonly Row[];
   const files = new Map([['benchmarks/results/cluster.html', htmlReport(run)]]);
   const blocks: Record<string, string> = {
-    run: `${describeRun(run)}${methodOf(run)}\n[cluster.json](../${storedOf('cluster')}) has the data, and [cluster.html](../benchmarks/results/cluster.html) charts every table.`,
+    run: `${describeRun(run)}${methodOf(run)}\n[cluster.json](../../${storedOf('cluster')}) has the data, and [cluster.html](../../benchmarks/results/cluster.html) charts every table.`,
     network: networkBlock(network),
     costs: markdownTable(costTable(rows)),
     errors: notesOf({ ...run, rows })
@@ -54,7 +54,7 @@ export async function publish(root: string): Promise<string[]> {
   for (const section of sections.filter((each) => each !== networkSection)) {
     const chart = charts[section.id];
     if (chart !== undefined) files.set(`docs/${chart.file}`, `${sectionChart(rows, section)}\n`);
-    const image = chart === undefined ? '' : `![${chart.alt}](${chart.file})\n\n`;
+    const image = chart === undefined ? '' : `![${chart.alt}](../${chart.file})\n\n`;
     const lines = sectionTable(rows, section);
     blocks[section.id] = lines.length === 0 ? 'This run has no such rows.' : image + markdownTable(lines);
   }
@@ -95,7 +95,7 @@ const methodOf = ({ method }: Run): string =>
 function networkBlock(run: Run): string {
   const rows = run.rows as readonly Row[];
   return [
-    `${describeRun(run)}${methodOf(run)}\n[network.json](../${storedOf('network')}) has the data.`,
+    `${describeRun(run)}${methodOf(run)}\n[network.json](../../${storedOf('network')}) has the data.`,
     markdownTable(sectionTable(rows, networkSection)),
     notesOf({ ...run, rows }).join('\n\n'),
   ].join('\n\n');

@@ -9,7 +9,8 @@ export const revisionMax = 2 ** 52;
 
 /**
  * Limits that apply itself decides by. They are part of the replicated state machine, equal on every member by
- * construction, and never configuration: two members with different ones would diverge. `docs/reference/limits.md` explains each.
+ * construction, and never configuration: two members with different ones would diverge. `docs/reference/limits.md`
+ * explains each.
  */
 export const replicatedLimits = {
   /** Bytes of one key. */

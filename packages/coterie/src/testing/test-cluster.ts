@@ -12,7 +12,10 @@ export interface TestClusterOptions<Size extends number = number> {
   now?: Date | number | undefined;
 }
 
-/** Peers in memory, on virtual time. Its methods can be called without the object. See `docs/guides/testing-your-code.md`. */
+/**
+ * Peers in memory, on virtual time. Its methods can be called without the object. See
+ * `docs/guides/testing-your-code.md`.
+ */
 export interface TestCluster<Size extends number = number> extends AsyncDisposable {
   /** The peers `a`, `b`, `c` and so on. `restart` replaces an element. */
   readonly peers: Size extends 3 ? readonly [Peer, Peer, Peer] : readonly [Peer, ...Peer[]];

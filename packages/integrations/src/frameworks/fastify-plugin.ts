@@ -112,7 +112,8 @@ function addRoutes(app: FastifyInstance, prefix: string, { kv }: OpenedKv): void
 }
 
 /**
- * A Fastify plugin that adds `app.coterie`, and closes it after the last request. See `docs/integrations/frameworks.md`.
+ * A Fastify plugin that adds `app.coterie`, and closes it after the last request. See
+ * `docs/integrations/frameworks.md`.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT; the errors of `openSharedPeer` and `connect`
  */

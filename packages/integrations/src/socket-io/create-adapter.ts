@@ -37,7 +37,8 @@ const noticeMs = 90_000;
 const reportMs = 5_000;
 
 /**
- * Creates a Socket.IO adapter that connects all servers on a store. See `docs/integrations/socket-io.md`. It never closes the `Kv`.
+ * Creates a Socket.IO adapter that connects all servers on a store. See `docs/integrations/socket-io.md`. It never
+ * closes the `Kv`.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */

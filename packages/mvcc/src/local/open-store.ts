@@ -49,8 +49,8 @@ export interface OpenStoreOptions {
    */
   readonly featureLevelMax?: number | undefined;
   /**
-   * The memory for caches and buffers, at least 64 MiB (`docs/operations/production.md`). Default: an eighth of the container's
-   * limit or the machine's memory, from 64 to 512 MiB.
+   * The memory for caches and buffers, at least 64 MiB (`docs/operations/production.md`). Default: an eighth of the
+   * container's limit or the machine's memory, from 64 to 512 MiB.
    */
   readonly memoryBytes?: number | undefined;
   /** Without one, what needs a person becomes a process warning. `false` turns those off. */

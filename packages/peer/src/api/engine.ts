@@ -87,12 +87,15 @@ export interface PeerStatus {
   /** Present while the state is `rebuilding`. */
   readonly rebuild?: RebuildStatus;
   /**
-   * Present when writes are refused because members have diverged and no majority agrees (`docs/operations/integrity.md`), or
-   * because several members were each restored from a backup (`docs/operations/backup.md`). In the second case, `fields.reason` is
-   * `'second-cluster'`.
+   * Present when writes are refused because members have diverged and no majority agrees
+   * (`docs/operations/integrity.md`), or because several members were each restored from a backup
+   * (`docs/operations/backup.md`). In the second case, `fields.reason` is `'second-cluster'`.
    */
   readonly doubt?: PlainError;
-  /** Present while a full disk prevents a checkpoint or a new log segment. The peer retries. See `docs/reference/limits.md`. */
+  /**
+   * Present while a full disk prevents a checkpoint or a new log segment. The peer retries. See
+   * `docs/reference/limits.md`.
+   */
   readonly noSpace?: PlainError;
   /** True if the engine runs in a worker thread (the option `thread`). Absent otherwise. */
   readonly thread?: boolean;

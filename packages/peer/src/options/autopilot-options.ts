@@ -2,7 +2,10 @@ import { invalid } from '@coterie/errors';
 import { checkOptionNames, shown } from '@coterie/kv';
 import { isObject, isWhole, votersMax } from './value-checks.js';
 
-/** Settings of autopilot, which maintains the set of voters. Give all members the same. See `docs/operations/autopilot.md`. */
+/**
+ * Settings of autopilot, which maintains the set of voters. Give all members the same. See
+ * `docs/operations/autopilot.md`.
+ */
 export interface AutopilotOptions {
   /** The wanted number of voters, 1 to 9. Default 3, or 5 in a cluster of seven or more members. */
   voters?: number | undefined;

@@ -17,7 +17,8 @@ interface ClusterBase {
    */
   secret?: string | readonly string[] | undefined;
   /**
-   * Also accepts peers without TLS or the secret, for securing a running cluster (`docs/operations/security.md`). Default false.
+   * Also accepts peers without TLS or the secret, for securing a running cluster (`docs/operations/security.md`).
+   * Default false.
    */
   lenient?: boolean | undefined;
   /** Allows non-loopback addresses without TLS or without a secret. Default false. */
@@ -114,8 +115,8 @@ export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStrea
    * Default false.
    *
    * This assumes that clocks run at about the same rate and never pause, as they can on suspend or in a paused virtual
-   * machine (see `docs/internals/adr/0005-leases-and-preference.md`). Before you disable it or shorten the election timeout, keep
-   * the peer stopped for the old election timeout.
+   * machine (see `docs/internals/adr/0005-leases-and-preference.md`). Before you disable it or shorten the election
+   * timeout, keep the peer stopped for the old election timeout.
    */
   leaseReads?: boolean | undefined;
   /** The tolerated clock rate difference between peers for `leaseReads`, in percent. Default 10. */
@@ -130,9 +131,9 @@ export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStrea
   /** `close()` always resolves within this many ms. Default 5,000. */
   closeTimeoutMs?: number | undefined;
   /**
-   * Caps the feature level so that an upgrade can be rolled back (`docs/operations/upgrading.md`). The cluster does not rise above
-   * the lowest `featureLevelMax` of its members. A level already reached is never lowered. Default: the newest level
-   * that this build supports.
+   * Caps the feature level so that an upgrade can be rolled back (`docs/operations/upgrading.md`). The cluster does not
+   * rise above the lowest `featureLevelMax` of its members. A level already reached is never lowered. Default: the
+   * newest level that this build supports.
    */
   featureLevelMax?: number | undefined;
   /**
@@ -146,8 +147,8 @@ export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStrea
    */
   thread?: boolean | ThreadOptions | undefined;
   /**
-   * The memory for caches and buffers, at least 64 MiB (`docs/operations/production.md`). Default: an eighth of the container's
-   * limit or the machine's memory, from 64 to 512 MiB.
+   * The memory for caches and buffers, at least 64 MiB (`docs/operations/production.md`). Default: an eighth of the
+   * container's limit or the machine's memory, from 64 to 512 MiB.
    */
   memoryBytes?: number | undefined;
   /** Without one, what needs a person becomes a process warning. `false` turns those off. */
@@ -155,8 +156,8 @@ export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStrea
   clock?: Clock | undefined;
   limits?: Readonly<Record<string, number | undefined>> | undefined;
   /**
-   * Maintains the set of voters, and removes dead members (`docs/operations/autopilot.md`). Default: on with `cluster.dns` and
-   * `cluster.discovery`, otherwise off. With a static list, invalid values only cause a warning.
+   * Maintains the set of voters, and removes dead members (`docs/operations/autopilot.md`). Default: on with
+   * `cluster.dns` and `cluster.discovery`, otherwise off. With a static list, invalid values only cause a warning.
    */
   autopilot?: boolean | AutopilotOptions | Readonly<Record<string, unknown>> | undefined;
 }

@@ -170,7 +170,7 @@ test('a majority that comes without its data: the survivor says who, and the oth
   await Promise.all(first.map((peer) => peer.ready()));
   await Promise.all(first.map((peer) => peer.close()));
   const [a, b] = [await trio.open('a', { dataDir }), await trio.open('b'), await trio.open('c')];
-  expect(await readySays(a, 'b', 'wiped')).toMatch(/docs\/recovery\.md/);
+  expect(await readySays(a, 'b', 'wiped')).toMatch(/docs\/operations\/recovery\.md/);
   expect(await sees(b, 'b', 'wiped')).toMatch(/the disks of b, c are gone/);
   await a.close();
   await rm(dataDir, { recursive: true });

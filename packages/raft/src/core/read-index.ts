@@ -32,8 +32,9 @@ export function readIndex(s: CoreState, token: number): void {
  * Answers or queues a forwarded read.
  *
  * A request shows that its sender was in `term` after its reads began, which is all that a heartbeat response would
- * show. So if the sender and this leader are a quorum, it needs no round (docs/internals/adr/0012-linearizable-reads.md). It may
- * be delayed or replayed, so it must not count for any other read, a lease or the quorum check.
+ * show. So if the sender and this leader are a quorum, it needs no round
+ * (docs/internals/adr/0012-linearizable-reads.md). It may be delayed or replayed, so it must not count for any other
+ * read, a lease or the quorum check.
  */
 export function onReadIndex(s: CoreState, from: NodeId, context: number, term: Term): void {
   if (term === s.term && leadsWithCommit(s) && s.members.areQuorum(s.id, from)) {

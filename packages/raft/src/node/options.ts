@@ -44,7 +44,8 @@ export interface NodeOptions {
   readonly lagBytes?: number;
   /**
    * Enables lease reads. A follower promises its leader to support no other candidate for about an election timeout,
-   * and a leader serves reads locally during such promises. Default false. See `docs/internals/adr/0005` for the assumptions.
+   * and a leader serves reads locally during such promises. Default false. See
+   * `docs/internals/adr/0005-leases-and-preference.md` for the assumptions.
    */
   readonly leaseReads: boolean;
   /** By how much, in percent, the clocks of two members may differ in rate. Default 10; 1 to 90. */

@@ -11,7 +11,8 @@ export interface SnapshotParty {
 /**
  * Whether this member needs a snapshot that the leader cannot create, because the leader is outside the healed core and
  * its disk is full or its store stalled. Such a leader still commits a quorum's writes and has nothing waiting for that
- * disk, so it is not replaced (docs/operations/integrity.md). A leader with a healthy disk must always provide the snapshot.
+ * disk, so it is not replaced (docs/operations/integrity.md). A leader with a healthy disk must always provide the
+ * snapshot.
  */
 export function cannotGetSnapshot(
   { engine }: SnapshotParty,

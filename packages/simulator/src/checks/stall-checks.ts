@@ -34,7 +34,8 @@ export class StallChecks {
 }
 
 /**
- * The time without disk progress that docs/reference/limits.md allows: this many election timeouts, and at least this many ms.
+ * The time without disk progress that docs/reference/limits.md allows: this many election timeouts, and at least this
+ * many ms.
  */
 const allowedTimeouts = 3;
 const allowedMsMin = 2000;

@@ -16,7 +16,7 @@ interface Backup {
   readonly writes: Writes;
 }
 
-/** The procedures of `backup.md`, `recovery.md`, `membership.md` and `upgrading.md` in `docs/`. */
+/** The procedures of `backup.md`, `recovery.md`, `membership.md` and `upgrading.md` in `docs/operations`. */
 export class Runbooks implements Record<RunbookName, () => Promise<void>> {
   readonly #world: OperationsWorld;
   readonly #steps: Steps;

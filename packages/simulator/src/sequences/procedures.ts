@@ -14,8 +14,8 @@ const control = { timeoutMs: 20_000 };
 const nextMachineMs = 3000;
 
 /**
- * The procedures of `docs/operations/membership.md`. The operator waits only for what the manual says, changes options only where
- * it says so, and repeats no call: without faults, each must succeed.
+ * The procedures of `docs/operations/membership.md`. The operator waits only for what the manual says, changes options
+ * only where it says so, and repeats no call: without faults, each must succeed.
  */
 export class Procedures implements Record<Beginning | Addition | Change, (member: Intent) => Promise<unknown>> {
   readonly #world: SequenceWorld;

@@ -1,5 +1,5 @@
-// The intended differences that random programs would otherwise hit. Each is listed in docs/integrations/etcd.md. The functions turn
-// a request into the nearest one on which etcd and the gateway must agree.
+// The intended differences that random programs would otherwise hit. Each is listed in docs/integrations/etcd.md. The
+// functions turn a request into the nearest one on which etcd and the gateway must agree.
 import type * as etcd from 'etcd3';
 
 const aboveAllKeys = Buffer.from([0xff, 0xff, 0xff]);
