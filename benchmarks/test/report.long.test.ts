@@ -85,9 +85,11 @@ describe('the benchmark report', () => {
     await publish(root);
     const first = pages.map(read);
     expect(read('README.md')).toMatch(/Put, 64 clients +\| +30,000 \(3\.0×\) \| +15,000 \(1\.5×\) \| +10,000 \|/);
-    expect(read('README.md')).toMatch(/by 2 ms, and each sync by 3 ms[^*]+Contended lock, 3 clients +\| +30,000 \(3/);
-    for (const cell of cells)
-      expect(read('docs/operations/performance.md').split(`| ${labelOf(cell)} `)).toHaveLength(2);
+    expect(read('docs/operations/performance.md')).toMatch(
+      /each sync by 3 ms[^#]+Contended lock, 3 clients +\| +30,000/,
+    );
+    const report = read('benchmarks/results/cluster.html');
+    for (const cell of cells) expect(report.split(`<td>${labelOf(cell)}</td>`)).toHaveLength(2);
     expect(read('docs/operations/performance.md')).toContain(
       'in-process 0.75×<br>shared: host 0.50×<br>shared: worker 0.25×',
     );

@@ -9,7 +9,6 @@ import { htmlReport } from './html.js';
 import { describeRun, type Run } from './run.js';
 import {
   baselineRatioOf,
-  costTable,
   labelOf,
   marginLegend,
   networkSection,
@@ -26,6 +25,8 @@ import {
 const storedOf = (suite: string): string => `benchmarks/results/${suite}.json`;
 const compared = ['coterie', 'coterie-remote', 'etcd-go'];
 const alsoRequired = ['coterie-budget', 'coterie-host', 'coterie-worker', 'redis'];
+/** The sections that the performance page shows. The HTML report has all of them. */
+const shownSections = ['puts', 'cold', 'host'];
 /** By section: the path below `docs`, and the alternative text. */
 const charts: Readonly<Record<string, { readonly file: string; readonly alt: string }>> = {
   puts: { file: 'charts/put-throughput.svg', alt: 'Puts per second of Coterie and etcd, by number of clients' },
@@ -44,21 +45,18 @@ export async function publish(root: string): Promise<string[]> {
   const rows = run.rows as readonly Row[];
   const files = new Map([['benchmarks/results/cluster.html', htmlReport(run)]]);
   const blocks: Record<string, string> = {
-    run: `${describeRun(run)}${methodOf(run)}\n[cluster.json](../../${storedOf('cluster')}) has the data, and [cluster.html](../../benchmarks/results/cluster.html) charts every table.`,
+    run: `${describeRun(run)}${methodOf(run)}${rows.some(({ unresolved }) => unresolved) ? ` ${marginLegend}` : ''}`,
     network: networkBlock(network),
-    costs: markdownTable(costTable(rows)),
-    errors: notesOf({ ...run, rows })
-      .map((note) => `- ${note}`)
-      .join('\n'),
   };
   for (const section of sections.filter((each) => each !== networkSection)) {
     const chart = charts[section.id];
     if (chart !== undefined) files.set(`docs/${chart.file}`, `${sectionChart(rows, section)}\n`);
+    if (!shownSections.includes(section.id)) continue;
     const image = chart === undefined ? '' : `![${chart.alt}](../${chart.file})\n\n`;
     const lines = sectionTable(rows, section);
     blocks[section.id] = lines.length === 0 ? 'This run has no such rows.' : image + markdownTable(lines);
   }
-  const pages = { 'docs/operations/performance.md': blocks, 'README.md': { speed: readmeBlock(run, network) } };
+  const pages = { 'docs/operations/performance.md': blocks, 'README.md': { speed: readmeBlock(run) } };
   for (const [page, content] of Object.entries(pages)) {
     const filepath = path.join(root, page);
     const text = withBlocks(page, fs.readFileSync(filepath, 'utf8'), content);
@@ -101,10 +99,10 @@ function networkBlock(run: Run): string {
   ].join('\n\n');
 }
 
-function readmeBlock(run: Run, network: Run): string {
+function readmeBlock(run: Run): string {
   const { machine, etcd } = run;
-  const cases = ['put', 'put-large', 'get', 'get-large', 'cold-put', 'cold-get'];
-  const rows = [...rowsOf(network.rows as Row[], networkSection), ...rowsOf(run.rows as Row[], { cases })];
+  const cases = ['put', 'get', 'cold-put', 'cold-get'];
+  const rows = rowsOf(run.rows as Row[], { cases }).filter(({ system }) => compared.includes(system));
   const notes = [
     ...(rows.some((row) => row.case.startsWith('cold-'))
       ? ['Cold rows are the first 1,000 calls of new processes, on 1,000 keys.']
@@ -112,13 +110,9 @@ function readmeBlock(run: Run, network: Run): string {
     ...(rows.some(({ unresolved }) => unresolved) ? [marginLegend] : []),
   ];
   return [
-    `Operations per second, and as a multiple of etcd ${etcd}. Three members and the clients share ${machine.cores} cores. Values have 256 bytes, and the store has 100,000 keys unless the row says otherwise.`,
-    `**Clients on all three members.** ${conditionsOf(network)}${methodOf(network)}`,
-    readmeTable(rowsOf(network.rows as Row[], networkSection)),
-    `**Clients on the leader.** ${conditionsOf(run)}${methodOf(run)}`,
-    readmeTable(rowsOf(run.rows as Row[], { cases }).filter(({ system }) => compared.includes(system))),
+    `Operations per second, and as a multiple of etcd ${etcd}. Three members and the clients share ${machine.cores} cores. Values have 256 bytes, and the store has 100,000 keys. Clients call the leader. ${conditionsOf(run)}${methodOf(run)}`,
+    readmeTable(rows),
     ...notes,
-    ...Object.values(charts).map(({ file, alt }) => `![${alt}](docs/${file})`),
   ].join('\n\n');
 }
 
