@@ -154,7 +154,8 @@ describe('the tree keeps the rules', () => {
   });
 
   it('has a row for every limit', () => {
-    expect(limitPageFaults(read('docs/reference/limits.md').text)).toEqual([]);
+    const tables = ['limits', 'options'].map((name) => read(`docs/reference/${name}.md`).text);
+    expect(limitPageFaults(tables.join('\n'))).toEqual([]);
   });
 
   it('has a page for every package', () => {

@@ -104,7 +104,7 @@ export function errorPageFaults(page: string, codes: readonly string[]): string[
   ];
 }
 
-/** Where limits and options with a number are declared. The page of limits has a row for each. */
+/** Where limits and options with a number are declared. The page of limits or of options has a row for each. */
 const limitDeclarations: readonly (readonly [file: string, name: string])[] = [
   ['packages/kv/src/limits.ts', 'replicatedLimits'],
   ['packages/kv/src/limits.ts', 'MvccLimits'],

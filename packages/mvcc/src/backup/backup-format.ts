@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { crc32c } from '@coterie/wal';
 
 /*
- * The file of a backup; `docs/reference/backup-format.md` describes it.
+ * The file of a backup; `docs/reference/file-formats.md` describes it.
  *
  *   "coterbak", version u32, then blocks: one header, one state, keys …, one end
  *   block  length of the content u32, CRC32C of kind and content u32, kind u8, content

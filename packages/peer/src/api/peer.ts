@@ -86,7 +86,7 @@ export interface Peer extends CoterieKv, AsyncDisposable {
    * Writes a consistent online backup, at one revision, to a stream and ends the stream. It respects backpressure and
    * keeps one page in memory. On failure, the stream is destroyed.
    *
-   * Restore it with `restoreBackup` or `restoreStore`. `docs/reference/backup-format.md` describes the format.
+   * Restore it with `restoreBackup` or `restoreStore`. `docs/reference/file-formats.md` describes the format.
    *
    * @throws CoterieError ERR_STORAGE for a stream error; ERR_TIMEOUT, also if the stream accepts nothing for a minute;
    *   ERR_OVERLOADED if writes during the backup retain too much memory; ERR_ABORTED, ERR_CORRUPT, ERR_CLOSED

@@ -4,7 +4,7 @@ import { isObject, isWhole, votersMax } from './value-checks.js';
 
 /**
  * Settings of autopilot, which maintains the set of voters. Give all members the same. See
- * `docs/operations/autopilot.md`.
+ * `docs/operations/cluster-formation.md`.
  */
 export interface AutopilotOptions {
   /** The wanted number of voters, 1 to 9. Default 3, or 5 in a cluster of seven or more members. */

@@ -156,7 +156,7 @@ export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStrea
   clock?: Clock | undefined;
   limits?: Readonly<Record<string, number | undefined>> | undefined;
   /**
-   * Maintains the set of voters, and removes dead members (`docs/operations/autopilot.md`). Default: on with
+   * Maintains the set of voters, and removes dead members (`docs/operations/cluster-formation.md`). Default: on with
    * `cluster.dns` and `cluster.discovery`, otherwise off. With a static list, invalid values only cause a warning.
    */
   autopilot?: boolean | AutopilotOptions | Readonly<Record<string, unknown>> | undefined;

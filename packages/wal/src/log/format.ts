@@ -2,7 +2,7 @@ import { invariant } from '@coterie/errors';
 import { crc32c } from '../files/crc32c.js';
 
 /*
- * The layout of a record; `docs/reference/wal-format.md` has the whole picture. All numbers are little-endian.
+ * The layout of a record; `docs/reference/file-formats.md` has the whole picture. All numbers are little-endian.
  *
  *    0  u32  length of the payload
  *    4  u8   type

@@ -74,7 +74,7 @@ interface Batch {
  * commit.
  *
  * While one group of batches is being synced the next one gathers; there is no timer. A batch counts whole or not at
- * all after a crash. After the first error nothing more is accepted (fail-stop). `docs/reference/wal-format.md`
+ * all after a crash. After the first error nothing more is accepted (fail-stop). `docs/reference/file-formats.md`
  * describes the files.
  */
 export class Wal implements LogStorage {
