@@ -17,7 +17,7 @@ const generators: Record<string, (string | RegExp)[]> = {
   'simulator.md#the-membership-world': [/ sim -- --world membership/],
   'simulator.md#the-operations-world': [/ sim -- --world operations/],
   'simulator.md#the-sequences-world': [/ sim -- --world sequences/],
-  'chaos.md': ['examples/test/chaos/run.long'],
+  'testing.md#chaos-tests': ['examples/test/chaos/run.long'],
   'testing.md#the-soak-test': [/^npm run -s soak/],
   'testing.md#random-programs': [
     'packages/raft/test/core/random-cluster',

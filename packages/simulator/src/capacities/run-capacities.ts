@@ -26,6 +26,11 @@ const warmUpRounds = 2;
  * - a slow minority slows the others;
  * - in the end, a process cannot write, or does not see every acknowledged put. Only this is required after an outage
  *   in the quorum.
+ *
+ * Each machine draws a link (5 Mbit/s to 10 Gbit/s, which its connections share), a round trip (0.2 to 150 ms) and a
+ * disk (from 5 MB/s, with syncs of 0.1 to 50 ms). A burst has at most 90 MiB on all members together. A seed with a
+ * slow minority runs again with those members as fast as the quorum's slowest. Its bulk writes and small puts may take
+ * 1.5 times as long as in that run, plus 100 ms and two commits.
  */
 export async function runCapacities(seed: number, choice: Partial<Capacities>): Promise<SimReport> {
   const capacities = { ...drawScenario(seed, choice.kind), ...choice };

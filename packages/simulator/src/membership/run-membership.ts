@@ -37,6 +37,11 @@ const sharedFamilies = { network: NetworkFaults, clocks: ClockFaults, disks: Dis
 /**
  * One seed of the membership world: changes under faults, then recovery, then the clients' history.
  *
+ * The operator causes concurrent and abandoned joins, duplicate names, bad URLs, new addresses, restarts, replacements
+ * and leadership transfers. Machines crash, even a leader during a change, and removed members return with or without
+ * their disk. DNS answers differ between hosts, which may share only one peer. If a change still counts on a disk that
+ * was just lost, the run ends early, without the convergence and history checks, and is counted.
+ *
  * The default world's Raft and history checks apply. The reports of the other checks start with:
  *
  * - `two clusters`: all members have one uid. The second cluster of a wiped sole founder never mixes with the first.
