@@ -1,3 +1,24 @@
+// What processes of old releases still do in a mixed cluster, and newer code must expect.
+//
+// Up to 0.3.0:
+// - Abandoned writes are resent. Clients hold back fewer writes, and their default timeout does not restart.
+// - Members report a quiet watch's progress only every 1,000 revisions, and need a quorum to continue an iteration or
+//   an `initial` state. Just after a restart, they may open a watch later than the client's next write.
+// - Clients recognize an old build's restores only from revision 1,000,000,000, and do not recognize its voters as
+//   diskless.
+// - Caches lack the key that lets `invalidate` work with a full quota.
+// - The console gets no versions, sizes, lock ages or health reasons. Instances have no maintenance button, and undo a
+//   deregistration.
+//
+// In 0.2.0:
+// - A watch whose request is lost starts after the last revision that the client has seen, however old.
+// - A client cannot renew or revoke a lease of a replaced cluster's new history, unless that has an explicit `id` and
+//   the cluster restarted without data.
+// - Secrets include surrounding white space. Newer builds tolerate a final line break or a byte order mark.
+// - Cron neither restores a deleted schedule nor switches back to its own. Its schedule is replaced only when a run is
+//   overdue by `ttlMs`. It runs a list or range of hours twice in a repeated daylight saving hour.
+// - Traces stop at its processes.
+
 import { firstFeatureLevel, newestFeatureLevel } from '@coterie/kv/commands';
 import type { Entry, PeerDiagnostics } from 'coterie';
 import fs from 'node:fs';
