@@ -113,12 +113,6 @@ const limitDeclarations: readonly (readonly [file: string, name: string])[] = [
   ['packages/transport-ws/src/options.ts', 'WsTransportLimits'],
 ];
 
-/** Coterie stays within these limits by itself, so their comments are enough. */
-const internalLimits = new Set([
-  ...['deletesPerEntry', 'claimedJobs', 'renewalsPerCommand', 'expiriesPerEntry', 'leaseDeletesPerEntry'],
-  ...['quotaCountEntries', 'levelMembers'],
-]);
-
 /** The names of the members of an interface, or of the object that a constant is. */
 export function memberNames(source: SourceText, name: string): string[] {
   const tree = parse(source);
@@ -142,7 +136,7 @@ export function limitPageFaults(page: string, declarations = limitDeclarations):
     const names = memberNames(read(file), name);
     if (names.length === 0) return [`${file} declares no ${name}`];
     return names
-      .filter((limit) => !internalLimits.has(limit) && !page.includes(`\n| \`${limit}\` `))
+      .filter((limit) => !page.includes(`\n| \`${limit}\` `))
       .map((limit) => `docs/reference/limits.md has no row for ${limit}`);
   });
 }
