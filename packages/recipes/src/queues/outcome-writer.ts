@@ -4,7 +4,7 @@ import { warn } from '../kernel/report.js';
 import type { QueuePlace } from './job-record.js';
 import { limitedJson, putOutcome, recordIsRefused, type OutcomeTexts } from './outcome-record.js';
 
-/** The record in the commit that ends a job. It never holds that commit up: if refused, it loses its result, then all. */
+/** The record in the commit that ends a job. If refused, it first loses its result, and is then left out. */
 export class OutcomeWriter {
   readonly #place: QueuePlace;
   readonly #id: string;
