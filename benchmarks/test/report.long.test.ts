@@ -2,6 +2,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import type { AppRow } from '../src/app/app-row.js';
 import { cells as clusterCells, networkCells, supports } from '../src/cluster/cases.js';
 import { describeMachine } from '../src/machine.js';
 import { htmlReport } from '../src/report/html.js';
@@ -133,5 +134,49 @@ describe('the benchmark report', () => {
     fs.writeFileSync(path.join(root, 'README.md'), '# Coterie\n');
     await expect(publish(root)).rejects.toThrow('README.md lacks the block');
     expect(fs.readdirSync(path.join(root, 'docs'))).toEqual(['operations']);
+  });
+});
+
+describe("the README's table of the app suite", () => {
+  const appRows = ['one-host', 'three-members'].flatMap((layout) =>
+    ['redis', 'coterie', 'redis-recommended', 'coterie-recommended'].map((system): AppRow => {
+      const isCoterie = system.startsWith('coterie');
+      return {
+        case: layout,
+        system,
+        opsPerSec: isCoterie ? 1_200 : 1_500,
+        usPerOp: 0,
+        turns: 6,
+        ...(isCoterie ? { ratios: [{ against: system.replace('coterie', 'redis'), value: 0.8 }] } : {}),
+        saturated: { requests: 1 },
+        scheduled: { requests: 1, p50Ms: 3, p99Ms: 9, commitsPerRequest: isCoterie ? 0.4 : undefined },
+        errors: 0,
+        errorCodes: {},
+      };
+    }),
+  );
+
+  beforeEach(() => {
+    store({});
+    const blocks = ['speed', 'app'].map((name) => `<!-- bench:${name} -->\n<!-- /bench -->\n`);
+    fs.writeFileSync(path.join(root, 'README.md'), blocks.join('\n'));
+  });
+
+  it('has a line for each system and layout', async () => {
+    store({ rows: appRows }, 'app');
+    await publish(root);
+    expect(read('README.md').match(/^\| (One host|Three members): /gm)).toHaveLength(8);
+    expect(read('README.md')).toMatch(/One host: Redis +\| +1,500 \| +3\.0 \| +9\.0 \| +- \|/);
+    expect(read('README.md')).toMatch(/members: Coterie, recommended +\| +1,200 \(0\.80×\) \|.* 0\.40 \|/);
+  });
+
+  it.each([
+    [{ quick: true }, 'is a quick run'],
+    [{ seconds: 0.5 }, 'is a quick run'],
+    [{ rows: appRows.slice(1) }, 'lacks "one-host" of redis'],
+    [{ rows: appRows.map((row) => ({ ...row, errorCodes: { 'job never ran': 1 } })) }, 'has failures'],
+  ])('is refused for an unusable run (%#)', async (changes, why) => {
+    store({ rows: appRows, ...changes }, 'app');
+    await expect(publish(root)).rejects.toThrow(`app.json ${why}`);
   });
 });

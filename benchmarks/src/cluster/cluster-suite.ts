@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process';
+import { commitId } from '../commit-id.js';
 import { canDelaySyncs, describeDelays, type Delays } from '../delays/delays.js';
 import { measureDiskSync } from '../disk-sync.js';
 import { installOtherBuild, ownName } from '../method/other-build.js';
@@ -111,15 +111,6 @@ function whySkipped(system: System, { systems }: SuiteOptions, delays: Delays | 
   if (delays !== undefined && !delayable.includes(system)) return 'the delays would not apply to it equally';
   const lacksEtcd = (): boolean => systems?.has(etcdGo.name) === false || etcdGo.unavailable() !== undefined;
   return system === coterieBudget && lacksEtcd() ? 'it needs the rows of etcd-go' : system.unavailable();
-}
-
-function commitId(): string | undefined {
-  try {
-    const describe = ['describe', '--always', '--dirty', '--exclude=*'];
-    return execFileSync('git', describe, { encoding: 'utf8', stdio: 'pipe' }).trim();
-  } catch {
-    return undefined;
-  }
 }
 
 class ClusterRun {

@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { format, resolveConfig } from 'prettier';
+import { appSummary, whyUnpublishable } from '../app/app-report.js';
 import { cells, networkCells, supports, type ClusterCell } from '../cluster/cases.js';
 import { describeDelays } from '../delays/delays.js';
 import type { Row } from '../row.js';
@@ -56,7 +57,8 @@ export async function publish(root: string): Promise<string[]> {
     const lines = sectionTable(rows, section);
     blocks[section.id] = lines.length === 0 ? 'This run has no such rows.' : image + markdownTable(lines);
   }
-  const pages = { 'docs/operations/performance.md': blocks, 'README.md': { speed: readmeBlock(run) } };
+  const readme = { speed: readmeBlock(run), ...appBlocks(root) };
+  const pages = { 'docs/operations/performance.md': blocks, 'README.md': readme };
   for (const [page, content] of Object.entries(pages)) {
     const filepath = path.join(root, page);
     const text = withBlocks(page, fs.readFileSync(filepath, 'utf8'), content);
@@ -84,6 +86,17 @@ function readRun(root: string, suite: string, systems: readonly string[], expect
     }
   }
   return run;
+}
+
+/** The README's block `app`, if a run of that suite is stored. */
+function appBlocks(root: string): Record<string, string> {
+  const file = storedOf('app');
+  if (!fs.existsSync(path.join(root, file))) return {};
+  const run = JSON.parse(fs.readFileSync(path.join(root, file), 'utf8')) as Run;
+  const why = whyUnpublishable(run);
+  if (why !== undefined) throw new Error(`${file} ${why}. Replace it with: npm run bench -- app --json ${file}`);
+  const { before, lines, after } = appSummary(run);
+  return { app: [before, markdownTable(lines), after].join('\n\n') };
 }
 
 /** The pages link to the current method, so a stored run from before it must say so. */

@@ -17,6 +17,8 @@ export interface Run {
   readonly disk?: DiskSync;
   readonly delays?: Delays;
   readonly repeat?: number;
+  /** The value of `--seconds` in a run of `app`. */
+  readonly seconds?: number;
   /** Set if the systems alternated in turns after a warm-up by count. Results of 0.6.0 and earlier lack it. */
   readonly method?: 'turns';
   /** The release or checkout that the systems named `other` ran. */

@@ -16,14 +16,15 @@ const readyMsMax = 20_000;
 /** Where Redis is: `REDIS_BIN`, or in the path. */
 const binary = (): string => process.env.REDIS_BIN ?? 'redis-server';
 
-/** Starts a server on loopback that syncs every write. */
-export function spawnRedis(folder: string, port: number): ChildProcess {
+/** The settings with which a server is as durable as a member. */
+export const syncEveryWrite: readonly string[] = ['--save', '', '--appendonly', 'yes', '--appendfsync', 'always'];
+
+/** Starts a server on loopback. @param settings those that differ from Redis's defaults */
+export function spawnRedis(folder: string, port: number, settings = syncEveryWrite): ChildProcess {
   const dir = path.join(folder, `redis-${port}`);
   fs.mkdirSync(dir);
   const args = ['--port', String(port), '--bind', '127.0.0.1', '--dir', dir];
-  return spawn(binary(), [...args, '--save', '', '--appendonly', 'yes', '--appendfsync', 'always'], {
-    stdio: 'ignore',
-  });
+  return spawn(binary(), [...args, ...settings], { stdio: 'ignore' });
 }
 
 /** Three servers that know nothing of one another, as `redlock` wants them, each of which syncs every write. */

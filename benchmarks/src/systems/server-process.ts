@@ -15,7 +15,7 @@ export function canRun(program: string, question = '--version'): boolean {
   }
 }
 
-/** Processor time that a process has used. Undefined where the system does not tell it. */
+/** The CPU time of a process and its finished children, in which Redis saves snapshots. Undefined outside Linux. */
 export function cpuMicrosOf({ pid }: ChildProcess): number | undefined {
   try {
     const fields =
@@ -23,7 +23,7 @@ export function cpuMicrosOf({ pid }: ChildProcess): number | undefined {
         .readFileSync(`/proc/${pid ?? 0}/stat`, 'utf8')
         .split(') ')[1]
         ?.split(' ') ?? [];
-    return (Number(fields[11]) + Number(fields[12])) * tickMicros;
+    return fields.slice(11, 15).reduce((ticks, field) => ticks + Number(field), 0) * tickMicros;
   } catch {
     return undefined;
   }
