@@ -1,7 +1,7 @@
 import { randomInt, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasCode } from '@coterie/errors';
-import { createLocks, createQueue, createTopics, type Kv, type ValueMetric } from 'coterie';
+import { createLocks, createQueue, createTopics, type Kv } from 'coterie';
 import { atOnce, fill, inTurn } from '../growth/growth-case.js';
 import { receive } from '../growth/topic-cases.js';
 import { median } from '../row.js';
@@ -18,11 +18,7 @@ function filled(
     const kv = await openSolo(folder, 'a', Math.min(64 * MiB, liveBytes / 4));
     const [value, keys] = ['v'.repeat(valueBytes), Math.floor(liveBytes / valueBytes)];
     await fill(keys, (n) => kv.put(numbered(n), value));
-    const bufferedValues = async (): Promise<number> => {
-      const { samples } = (await kv.metrics()).metrics['coterie_memory_used_bytes'] as ValueMetric;
-      return Math.floor(samples.find(({ labels }) => labels['part'] === 'memtables')!.value / valueBytes);
-    };
-    return { kv, liveBytes, bufferedValues, round: (n) => change(kv, value, keys, n) };
+    return { kv, liveBytes, round: (n) => change(kv, value, keys, n) };
   };
 }
 

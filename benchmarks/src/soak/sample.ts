@@ -72,7 +72,7 @@ export async function measure(
       heap: heapUsed / MiB,
       buffers: arrayBuffers / MiB,
       RSS: rss / MiB,
-      'table entries': (await countTableEntries()) - ((await running.bufferedValues?.()) ?? 0),
+      'table entries': await countTableEntries(),
     },
     ...{ descriptors: namesIn('/dev/fd').length, timers, keys, ...measureFiles(folder) },
     ...{

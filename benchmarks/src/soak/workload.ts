@@ -39,11 +39,6 @@ export interface Running {
   readonly lingerMs?: number;
   /** Set by the workloads that fill a store. */
   readonly liveBytes?: number;
-  /**
-   * The large values that wait for a checkpoint. Each has a table entry until then, and a quick run on a slow machine
-   * has too few checkpoints to tell that from growth. The figure `buffers` counts them.
-   */
-  bufferedValues?(): Promise<number>;
   /** The CPU time of a free lock, divided by that in a store that never had other keys. */
   readonly lockCost?: number;
 }
