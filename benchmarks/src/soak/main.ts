@@ -31,7 +31,8 @@ const usage = `npm run soak -- [WORKLOAD or LOAD…] [options]
   --out DIR     for the charts and samples; default build/soak
 
 Workloads, which run at the same time: ${Object.keys(workloads).join(', ')}
-Loads, which follow one at a time: ${Object.keys(loads).join(', ')}`;
+Loads, which follow one at a time: ${Object.keys(loads).join(', ')}
+The names "workloads" and "loads" select all of their kind.`;
 
 /** A workload that is this late is stuck. */
 const overrunMs = 300_000;
@@ -39,7 +40,9 @@ const overrunMs = 300_000;
 function parse() {
   const [text, flag] = [{ type: 'string' }, { type: 'boolean' }] as const;
   const options = { minutes: text, 'live-mib': text, cores: text, keys: text, out: text, quick: flag, help: flag };
-  const { values, positionals } = parseArgs({ options, allowPositionals: true });
+  const { values, positionals: given } = parseArgs({ options, allowPositionals: true });
+  const groups = new Map(Object.entries({ workloads, loads }));
+  const positionals = given.flatMap((name) => Object.keys(groups.get(name) ?? { [name]: true }));
   const { quick = false, help = false, out = 'build/soak' } = values;
   const number = (name: 'minutes' | 'live-mib' | 'cores' | 'keys', fallback: number, max = 30_000): number => {
     const value = Number(values[name] ?? fallback);
