@@ -1,10 +1,11 @@
 // Runs .ci/run with stand-ins for the programs that it calls.
-import { spawnSync } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { lacks } from '@coterie/test-support/requirements';
 import config from '../../vitest.config.js';
 
@@ -54,6 +55,7 @@ const takeovers = ['open-shared-peer', 'reopening', 'workers'].map((name) => `pa
 const standIn = `#!/bin/sh
 eval "case \\"\\$*\\" in $CASES esac"
 case "$*" in
+  --version) echo v24.0.0 ;;
   'vitest list'*) printf '[long] %s.long.test.ts\\n' chosen other ;;
   *--shard*) printf ' chosen.long.test.ts (3 tests)\\n  Tests  2 passed | 1 skipped (3)\\n' ;;
   *) echo '  Tests  1 passed (1)' ;;
@@ -73,15 +75,20 @@ function includes(command: string, file: string): boolean {
   );
 }
 
-describe.skipIf(lacks('linux', 'bash'))('.ci/run', () => {
+describe.skipIf(lacks('linux', 'bash'))('.ci/run', { timeout: 180_000 }, () => {
   let bin: string;
   let usual: ReturnType<typeof ci>;
 
+  const options = (cases: string) => {
+    const folders = { COTERIE_CI_RECORDS: path.join(bin, 'records'), XDG_CACHE_HOME: path.join(bin, 'cache') };
+    const env = { ...process.env, ...folders, PATH: `${bin}:${process.env['PATH'] ?? ''}`, CASES: cases };
+    return { cwd: root, env, encoding: 'utf8' } as const;
+  };
+
   function ci(cases: string, ...args: string[]) {
-    const env = { ...process.env, PATH: `${bin}:${process.env['PATH'] ?? ''}`, CASES: cases };
-    const { status, stdout } = spawnSync('bash', ['.ci/run', ...args], { cwd: root, env, encoding: 'utf8' });
+    const { status, stdout } = spawnSync('bash', ['.ci/run', ...args], options(cases));
     const commands = [...stdout.matchAll(/^=== .*?: (.*)$/gm)].map(([, command]) => command!);
-    return { status, commands, summary: stdout.split('=== summary\n')[1] };
+    return { status, stdout, commands, summary: stdout.split('=== summary\n')[1] };
   }
 
   const missing = (commands: string[]) =>
@@ -93,9 +100,14 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', () => {
 
   beforeAll(() => {
     bin = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-ci-'));
-    for (const name of ['npm', 'npx', 'apt-get', 'micromamba'])
+    for (const name of ['node', 'npm', 'npx', 'apt-get', 'micromamba'])
       fs.writeFileSync(path.join(bin, name), standIn, { mode: 0o755 });
+    const git = spawnSync('sh', ['-c', 'command -v git'], { encoding: 'utf8' }).stdout.trim();
+    fs.writeFileSync(path.join(bin, 'git'), standIn.replace(/^case [^]*/m, `exec '${git}' "$@"`), { mode: 0o755 });
     usual = ci('');
+  });
+  beforeEach(() => {
+    for (const name of ['records', 'cache']) fs.rmSync(path.join(bin, name), { recursive: true, force: true });
   });
   afterAll(() => fs.rmSync(bin, { recursive: true }));
 
@@ -132,7 +144,68 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', () => {
     const { status, commands } = ci('', '--all');
     expect(status).toBe(0);
     expect(missing(commands)).toEqual([]);
-    expect(commands).toContain('npx vitest run --project=long');
+    const sharded = commands.flatMap((command) => /--project=long (.*)/.exec(command)?.[1]?.split(' ') ?? []);
+    const files = spawnSync('git', ['ls-files', '*.long.test.ts'], options('')).stdout.trim().split('\n');
+    expect(sharded).toEqual(expect.arrayContaining(files));
+    expect(new Set(sharded).size).toBe(sharded.length);
+    expect(commands.filter((command) => command.startsWith('.ci/node24 '))).toHaveLength(3);
     expect(commands.filter((command) => /--shard|--quick/.test(command))).toEqual([]);
+  });
+
+  /** Cases for git, which make this the current commit. */
+  const at = (commit: string) => `rev-parse* | describe*) echo ${commit}; exit ;;`;
+
+  it('resumes with the failed steps and the same seeds, and shows where each step passed', () => {
+    const first = ci(`${at('0000010')} *' chaos '*) exit 1 ;;`, '--all');
+    expect(first.summary).toMatch(/chaos +FAILED at 0000010[^]* 1 failed\n$/);
+    const second = ci(at('0000020'), '--all');
+    expect(second.commands).toEqual(['npm run -s chaos -- --minutes 5 --seed 16']);
+    expect(second.summary).toMatch(/fuzz +passed at 0000010 +\d{4}-.*\n.*chaos +passed at 0000020/);
+    expect(second.summary).toMatch(new RegExp(`\n0 of .*\n${first.commands.length} passed, 0 failed\n$`));
+    expect(ci('').commands).toHaveLength(usual.commands.length);
+    const restarted = ci(at('0000020'), '--all', '--restart');
+    expect(restarted.commands).toHaveLength(first.commands.length);
+    expect(restarted.commands).toContain('npm run -s chaos -- --minutes 5 --seed 32');
+  });
+
+  it('repeats steps by name after a build, and lists the steps without running any', () => {
+    expect(ci('', '--all', 'docs', '*demo').commands).toHaveLength(3);
+    expect(ci("*' build') exit 1 ;;", '--all', 'demo')).toMatchObject({ status: 1, commands: ['npm run -s demo'] });
+    expect(ci('', '--all', 'demo', 'dmeo')).toMatchObject({ status: 2, commands: [] });
+    const listed = ci('', '--all', '--list');
+    expect(listed).toMatchObject({ status: 0, commands: [] });
+    expect(listed.stdout).toMatch(/ tests +to do\n[^]* docs +passed at [^]* demo +FAILED at /);
+  });
+
+  it('forgets only the pass of the shard that gains a file', () => {
+    const files = (names: string) => `ls-files*) printf '%s.long.test.ts\\n' ${names}; exit ;;`;
+    const { commands } = ci(files('$(seq 100)'), '--all', 'long*');
+    const { stdout } = ci(files('$(seq 0 100)'), '--all', '--list');
+    expect(stdout.match(/long tests \d+ +passed/g)).toHaveLength(commands.length - 1);
+  });
+
+  it.each(['SIGINT', 'SIGTERM'] as const)('stops a step at %s, and does not count it as passed', async (signal) => {
+    ci('', '--all', 'demo');
+    const hanging = options("*' demo') echo pid $$; exec sleep 60 ;;");
+    const run = spawn('bash', ['.ci/run', '--all', 'demo'], { ...hanging, detached: true });
+    onTestFinished(() => void run.kill());
+    let output = '';
+    run.stdout.on('data', (chunk) => (output += String(chunk)));
+    const pid = await vi.waitUntil(() => /^pid (\d+)\n/m.exec(output)?.[1], 30_000);
+    process.kill(-run.pid!, signal);
+    await once(run, 'exit');
+    await vi.waitUntil(() => spawnSync('grep', ['-q', 'sleeping', `/proc/${pid}/status`]).status !== 0, 10_000);
+    expect(ci('', '--all', '--list').stdout).toMatch(/s {2}demo +to do/);
+  });
+
+  it('installs Node 24 if the current one is another, and fails if it cannot', () => {
+    const node20 = '--version) case $0 in */node24/*) ;; *) echo v20.19.0; exit ;; esac ;;';
+    const failed = ci(node20, '--all', 'node 24 demo');
+    expect(failed.status).toBe(1);
+    expect(failed.summary).toContain('node 24 demo | Node 24 is needed');
+    const install = `*nodejs=24) mkdir -p $5/bin; cp ${bin}/node ${bin}/npm $5/bin ;; *' demo') echo $0 ;;`;
+    const passed = ci(`${node20} ${install}`, '--all', 'node 24 demo');
+    expect(passed.stdout).toContain('cache/coterie-ci/node24/bin/npm');
+    expect(passed.summary).toMatch(/node 24 demo +passed/);
   });
 });
