@@ -1,4 +1,4 @@
-# Runs the README's two commands and `npm run check` in a fresh clone.
+# Runs the README's two commands, `npm run check`, the exhaustive tests and those of released builds in a fresh clone.
 # This workflow has been checked with actionlint, but has not run yet.
 name: README commands and checks
 
@@ -43,3 +43,20 @@ jobs:
         with:
           node-version: 20
       - run: npm run check
+
+  slow-tests:
+    strategy:
+      fail-fast: false
+      matrix:
+        project: [exhaustive, released]
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+      - run: npm run build
+      - run: npx vitest run --project=${{ matrix.project }}
