@@ -1,3 +1,4 @@
+import { invariant } from '@coterie/errors';
 import { ByteReader } from '@coterie/kv/commands';
 import { pageLimits, PatchWriter } from '@coterie/store';
 import type { HeapItem } from './deadline-heap.js';
@@ -28,6 +29,9 @@ export interface JobMarks {
  *
  * The lease of a key with a TTL is packed, in the encoding of checkpoints, and a read decodes a copy. Granted leases
  * are renewed all the time and may have many keys, so they stay objects, as do the others in the `ExpiryQueue`.
+ *
+ * Each lease has one slot, and is either packed or in `#objects`. `size` counts the slots that have not ended, and
+ * `#liveBytes` adds up the packed ones. The checks of this pass no context, which would be allocated at every call.
  */
 export class LeasePage implements HeapItem {
   /** No lease of the page has a lower one. */
@@ -111,7 +115,7 @@ export class LeasePage implements HeapItem {
   /** Stores a lease that has changed. */
   changed(lease: LeaseRecord): void {
     if (!lease.own) return;
-    const slot = this.#slots.seek(lease.generation);
+    const slot = this.#slotOf(lease.generation);
     if (this.#slots.dueMs(slot) === Infinity) return;
     this.#clear(slot);
     this.#store(slot, lease);
@@ -120,17 +124,19 @@ export class LeasePage implements HeapItem {
 
   delete({ generation }: LeaseRecord): void {
     this.changing();
-    const slot = this.#slots.seek(generation);
+    const slot = this.#slotOf(generation);
     this.#clear(slot);
     this.#postpone(slot, Infinity);
     this.#garbage += slotBytes;
     this.size--;
+    invariant(this.size > 0 || (this.#liveBytes === 0 && this.#objects.size === 0), 'an empty page holds no lease');
   }
 
   /** Unpacks the lease that is due at `dueMs`, for the `ExpiryQueue`. */
   takeEarliest(): LeaseRecord {
     this.changing();
     const slot = this.#slots.earliest(this.dueMs);
+    invariant(this.#slots.dueMs(slot) === this.dueMs, 'a page is due with its earliest lease');
     const lease = this.#read(slot)!;
     this.#clear(slot);
     this.#postpone(slot, Infinity);
@@ -152,6 +158,9 @@ export class LeasePage implements HeapItem {
     const base = new Uint8Array(pages.reduce((sum, page) => sum + page.#liveBytes, markBytes));
     slots.resize((this.size += next?.size ?? 0));
     this.#liveBytes = pages.reduce((offset, page) => page.#copyTo(slots, base, offset), 0);
+    invariant(slots.count === this.size, 'repacking keeps every lease');
+    const spareBytes = base.length - this.#liveBytes;
+    invariant(spareBytes >= 0 && spareBytes <= markBytes, 'the packed leases add up to the live bytes');
     this.#plain = pages.every((page) => page.#plain);
     [this.#slots, this.#packed] = [slots, new PackedLeases()];
     this.#packed.base = markBytes === 0 ? base : base.slice(0, this.#liveBytes);
@@ -213,11 +222,19 @@ export class LeasePage implements HeapItem {
     return offset;
   }
 
+  #slotOf(generation: number): number {
+    const slot = this.#slots.seek(generation);
+    const isLive = this.#slots.generation(slot) === generation && this.#slots.place(slot) !== ended;
+    invariant(isLive, 'a lease that changes or ends is in its page');
+    return slot;
+  }
+
   #read(slot: number): LeaseRecord | undefined {
     const place = this.#slots.place(slot);
     if (place === ended) return undefined;
     if (place === unpacked) return this.#objects.get(this.#slots.generation(slot));
     const lease = readLease(new ByteReader(this.#packed.at(place)), this.#recordsJobs);
+    invariant(lease.generation === this.#slots.generation(slot), 'a slot points to its own lease');
     if (!this.#recordsJobs && !this.#marks.byName) lease.jobs = undefined;
     return lease;
   }
@@ -232,6 +249,7 @@ export class LeasePage implements HeapItem {
     const place = stored?.base
       ? inBase(stored.offset, stored.length)
       : packed.add(encodeLease(lease, this.#recordsJobs));
+    invariant(stored?.base === undefined || packed.canShare(stored.base), 'a page has one base');
     packed.base = stored?.base ?? packed.base;
     this.#plain &&= keyCount(lease) === 1 && lease.jobs === undefined;
     this.#liveBytes += lengthAt(place);
@@ -249,6 +267,7 @@ export class LeasePage implements HeapItem {
 
   #postpone(slot: number, dueMs: number): void {
     const before = this.#slots.dueMs(slot);
+    invariant(dueMs >= before, 'a lease never becomes due earlier');
     this.#slots.setDueMs(slot, dueMs);
     if (before === this.dueMs && before !== dueMs) this.dueMs = this.#slots.dueMs(this.#slots.earliest(before));
   }

@@ -1,3 +1,4 @@
+import { invariant } from '@coterie/errors';
 import type { Place } from './packed-leases.js';
 
 /** A slot has a generation, the time at which its lease is due, and a place. */
@@ -31,6 +32,7 @@ export class LeaseSlots {
 
   /** @returns the new slot */
   push(generation: number, dueMs: number, place: Place): number {
+    invariant(this.count === 0 || generation > this.generation(this.count - 1), 'the generations of slots ascend');
     if (this.count * fields === this.#numbers.length) this.resize(2 * this.count + 2);
     this.#numbers[this.count * fields] = generation;
     this.setDueMs(this.count, dueMs);

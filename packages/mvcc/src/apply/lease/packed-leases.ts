@@ -1,3 +1,4 @@
+import { invariant } from '@coterie/errors';
 import type { PatchWriter } from '@coterie/store';
 
 /** Where an encoded lease is: its offset times `lengthLimit` plus its length, negative if it is not in the base. */
@@ -8,8 +9,12 @@ const lengthLimit = 2 ** 16;
 const nothing = new Uint8Array(0);
 
 export const lengthAt = (place: Place): number => Math.abs(place) & (lengthLimit - 1);
-export const inBase = (offset: number, length: number): Place => offset * lengthLimit + length;
 const offsetAt = (place: Place): number => Math.floor(Math.abs(place) / lengthLimit);
+
+export function inBase(offset: number, length: number): Place {
+  invariant(offset >= 0 && length > 0 && length < lengthLimit, 'a place can hold the offset and length of a lease');
+  return offset * lengthLimit + length;
+}
 
 /** The encoded leases of one page: a base that never changes and is shared with checkpoints, and later additions. */
 export class PackedLeases {
@@ -24,12 +29,12 @@ export class PackedLeases {
   }
 
   at(place: Place): Uint8Array {
-    return (place > 0 ? this.base : this.#added).subarray(offsetAt(place), offsetAt(place) + lengthAt(place));
+    return this.#bufferOf(place).subarray(offsetAt(place), offsetAt(place) + lengthAt(place));
   }
 
   /** A view of each lease would cost more than copying its few bytes one by one. */
   copy(place: Place, to: Uint8Array, offset: number): void {
-    const from = place > 0 ? this.base : this.#added;
+    const from = this.#bufferOf(place);
     const start = offsetAt(place);
     for (let at = lengthAt(place) - 1; at >= 0; at--) to[offset + at] = from[start + at]!;
   }
@@ -51,7 +56,14 @@ export class PackedLeases {
   }
 
   writeTo(patch: PatchWriter, place: Place): void {
-    if (place > 0) patch.keep(offsetAt(place), lengthAt(place));
+    if (this.#bufferOf(place) === this.base) patch.keep(offsetAt(place), lengthAt(place));
     else patch.insert(this.at(place));
+  }
+
+  /** Typed arrays do not report a read past their end, so a wrong place would reach the next checkpoint unnoticed. */
+  #bufferOf(place: Place): Uint8Array {
+    const usedBytes = place > 0 ? this.base.length : this.#addedBytes;
+    invariant(offsetAt(place) + lengthAt(place) <= usedBytes, 'a packed lease is within its buffer');
+    return place > 0 ? this.base : this.#added;
   }
 }
