@@ -225,6 +225,12 @@ async function bundleCode(order) {
 }
 
 /**
+ * Since TypeScript 6, a project loads `@types/node` only if something asks for it. The first line keeps a project
+ * compiling that lacks that package and does not need it.
+ */
+const nodeTypes = '// @ts-ignore\n/// <reference types="node" />\n';
+
+/**
  * This needs Rollup. rolldown-plugin-dts 0.23, the last for Node 20, exports some functions and classes as types only.
  *
  * @param {Order} order
@@ -248,6 +254,8 @@ async function bundleTypes({ from, to, typed, commonJs, whole }) {
     banner: ({ name }) => (name === 'client' || name === 'recipes' ? "import './index.js';" : ''),
   });
   await bundle.close();
+  for (const file of output)
+    if (file.type === 'chunk') fs.writeFileSync(path.join(to, file.fileName), nodeTypes + file.code);
   // With `module: node16`, a CommonJS file may import only CommonJS declarations. These re-export the others, so that a
   // project with both kinds of files sees each class once.
   for (const file of output) {
