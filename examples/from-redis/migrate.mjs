@@ -1,7 +1,8 @@
-// Moves BullMQ's jobs and copies connect-redis's sessions to Coterie. Stop the application on Redis first.
+// Moves BullMQ's jobs and copies connect-redis's sessions to Coterie. Stop the application on Redis first,
+// and start the new one only afterwards.
 // It is safe to interrupt, and to run again: REDIS_URL=redis://127.0.0.1:6379 node migrate.mjs [QUEUE...]
 /** @import { Job, JobType } from 'bullmq' */
-/** @import { AnyOp, Queue as CoterieQueue } from 'coterie' */
+/** @import { AnyOp, ExtendedQueue } from 'coterie' */
 import { Queue } from 'bullmq';
 import { cmp, createQueue, op, openSharedPeer } from 'coterie';
 import { Redis } from 'ioredis';
@@ -19,7 +20,7 @@ const unlessExists = (key, ...success) => ({ compare: [cmp.version(key, '==', 0)
 /** @param {string} name @param {AnyOp} write */
 const once = (name, write) => kv.txn(unlessExists(prefix.markers + name, op.put(prefix.markers + name, ''), write));
 
-/** @param {Job} job @param {Queue} from @param {CoterieQueue<unknown>} to @returns why the job stays, if it does */
+/** @param {Job} job @param {Queue} from @param {ExtendedQueue<unknown>} to @returns why the job stays, if it does */
 async function moveJob(job, from, to) {
   if (job.repeatJobKey) return 'it is repeatable';
   if (job.parentKey || Object.values(await job.getDependenciesCount()).some(Boolean)) return 'it is part of a flow';
@@ -38,11 +39,10 @@ async function moveJob(job, from, to) {
     backoff: type === 'fixed' ? delay : { type, delayMs: delay * 2 ** job.attemptsMade, maxDelayMs: 3650 * dayMs },
   });
   const marker = `jobs/${from.name}:${job.id}:${job.timestamp}`;
-  const [, result] = (await once(marker, add)).results;
-  if (result && 'succeeded' in result && !result.succeeded) {
-    await kv.delete(prefix.markers + marker);
-    return 'an unfinished job on Coterie has its id';
-  }
+  // The add would do nothing, and its marker would make a rerun remove the job.
+  const isTaken = ['waiting', 'delayed', 'active'].includes((await to.get(String(job.id)))?.state ?? '');
+  if (isTaken && !(await kv.get(prefix.markers + marker))) return 'an unfinished job on Coterie has its id';
+  await once(marker, add);
   await job.remove();
   return undefined;
 }
