@@ -104,6 +104,14 @@ describe('the whole stack in virtual time', { timeout: 300_000 }, () => {
     for (const event of ['lock acquired', 'holder observed']) expect(report.counts).not.toHaveProperty([event]);
   });
 
+  it('checks the results, progress, hooks and limiter of a job queue', async () => {
+    const world = { simulatedMs: 10_000, members: 3, lateMembers: 0, heldMs: 0, paceMs: 500, families: [] };
+    const report = await runSeed(1, { ...world, recipeClients: 8, recipesUsed: ['job results'] });
+    expect(report.problems).toEqual([]);
+    for (const event of ['result returned', 'job progress read', 'job hook called', 'job started with a permit'])
+      expect(report.counts[event], event).toBeGreaterThan(0);
+  });
+
   it('checks live configuration on members and remote clients, and replays it exactly', async () => {
     const world = { simulatedMs: 10_000, config: true, members: 3, lateMembers: 0, remotes: 2, families: [] };
     const report = await runSeed(1, world);

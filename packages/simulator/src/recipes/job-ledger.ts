@@ -1,10 +1,6 @@
 import type { RawEvent } from '@coterie/kv';
 import type { RecipeContext } from './recipe-context.js';
 
-export const queuePrefix = '~recipes/queue/work/';
-/** Each job with effects has a counter here. */
-export const effectsPrefix = '~recipes/effects/';
-
 /** One job. Its data is its index in the ledger. Clients set the fields up to `removable`, and the history the rest. */
 export interface SimJob {
   readonly priority: number;
@@ -24,7 +20,12 @@ export interface SimJob {
   rank?: number;
   used?: number;
   claimedAt?: number;
+  /** The lease of its last claim. */
+  lease?: unknown;
   completedAt?: number;
+  /** The revision of each final failure, and the error of the last one. */
+  readonly failedAt: number[];
+  error?: string;
 }
 
 const moves = new Set([
@@ -39,41 +40,55 @@ const moves = new Set([
   'failed to waiting',
   'failed to gone',
 ]);
+const cancellations = new Set(['waiting to gone', 'delayed to gone']);
+const jobKeys = /^(waiting|delayed|running|failed)\//;
 const isUnfinished = ({ state }: SimJob): boolean => state === 'waiting' || state === 'delayed' || state === 'running';
-const textOf = ({ value }: { readonly value: Uint8Array }): string => Buffer.from(value).toString();
+export const textOf = ({ value }: { readonly value: Uint8Array }): string => Buffer.from(value).toString();
 
 /** Follows every job through the store's history, and checks each move. */
 export class JobLedger {
+  readonly prefix: string;
+  /** Each job with effects has a counter here. */
+  readonly effectsPrefix: string;
   readonly jobs: SimJob[] = [];
   readonly unfinished = new Set<SimJob>();
+  /** The ids that clients have passed to `cancel`. */
+  readonly cancelable = new Set<string>();
   paused = false;
+  /** Called after the checks of each revision, with the jobs that it has moved. */
+  onRevision: ((revision: number, events: readonly RawEvent[], moved: readonly SimJob[]) => void) | undefined;
   readonly #context: RecipeContext;
   readonly #byKey = new Map<string, number>();
+  readonly #name: string;
   #ranks = 0;
 
-  constructor(context: RecipeContext) {
+  constructor(context: RecipeContext, name: string) {
+    this.prefix = `~recipes/queue/${name}/`;
+    this.effectsPrefix = `~recipes/effects/${name}/`;
     this.#context = context;
+    this.#name = name;
     context.world.counts.declare([...moves, 'lost', 'isolated', 'failed by strikes'].map((what) => `job ${what}`));
     context.world.events.on('revision', (revision, events) => this.#shown(revision, events));
   }
 
   report(data: number, problem: string): void {
-    this.#context.report(`job queue: job ${data} ${problem}`);
+    this.#context.report(`job queue: job ${data} of '${this.#name}' ${problem}`);
   }
 
   #shown(revision: number, events: readonly RawEvent[]): void {
+    const { prefix, effectsPrefix } = this;
     // By job: the put of its new key, or else the delete of its old one.
     const changes = new Map<number, RawEvent>();
     const effects = new Set<number>();
     for (const event of events) {
       const key = event.type === 'put' ? event.entry.key : event.key;
       if (event.type === 'put' && key.startsWith(effectsPrefix)) effects.add(Number(key.slice(effectsPrefix.length)));
-      if (key === `${queuePrefix}waiting-paused`) this.paused = event.type === 'put';
+      if (key === `${prefix}waiting-paused`) this.paused = event.type === 'put';
       else if (event.type !== 'put') {
         const data = this.#byKey.get(key);
         if (data !== undefined && !changes.has(data)) changes.set(data, event);
         this.#byKey.delete(key);
-      } else if (key.startsWith(queuePrefix) && !key.startsWith(`${queuePrefix}ids/`)) {
+      } else if (key.startsWith(prefix) && jobKeys.test(key.slice(prefix.length))) {
         const { data } = JSON.parse(textOf(event.entry)) as { data: number };
         // Only a strike writes a job in place.
         if (this.#byKey.get(key) === data) this.#context.count('job isolated');
@@ -97,27 +112,32 @@ export class JobLedger {
             this.report(data, `is claimed before job ${this.jobs.indexOf(other)}`);
       }
     }
+    const moved = ordered.map(([data]) => this.jobs[data]!);
+    this.onRevision?.(revision, events, moved);
   }
 
   #move(data: number, event: RawEvent, revision: number, isLeaseEnd: boolean): void {
     const job = this.jobs[data]!;
-    const [state, , id] = (event.type === 'put' ? event.entry.key.slice(queuePrefix.length) : 'gone').split('/');
+    const [state, , id] = (event.type === 'put' ? event.entry.key.slice(this.prefix.length) : 'gone').split('/');
     const move = `${job.state ?? 'new'} to ${state}`;
     const wrong = (why: string): void => this.report(data, `moves from ${move} at ${revision}${why}`);
     const { used = 0, error = '' } = JSON.parse(event.type === 'put' ? textOf(event.entry) : '{}') as {
       used?: number;
       error?: string;
     };
-    if (!moves.has(move)) wrong('');
-    this.#context.count(`job ${move}`);
+    if (moves.has(move)) this.#context.count(`job ${move}`);
+    else if (!cancellations.has(move) || !this.cancelable.has(job.id!) || isLeaseEnd) wrong('');
     if (move === 'running to waiting' && isLeaseEnd) this.#context.count('job lost');
     if (state === 'running') {
       job.claimedAt = revision;
+      job.lease = event.type === 'put' && event.entry.lease;
       if (this.paused) wrong(', while the queue is paused');
     } else if (move === 'running to gone') {
       job.completedAt = revision;
       if (isLeaseEnd || (job.succeededFrom ?? 0) < job.claimedAt!) wrong(', but its holder did not complete it');
     } else if (state === 'failed') {
+      job.failedAt.push(revision);
+      job.error = error;
       if (error.startsWith('the job lost')) this.#context.count('job failed by strikes');
       else if (used !== job.attempts) wrong(`, after ${used} of ${job.attempts} attempts`);
     } else if (move === 'failed to gone' && !isLeaseEnd && job.removable !== true) wrong(', but was not removed');

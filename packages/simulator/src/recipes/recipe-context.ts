@@ -1,6 +1,6 @@
 import type { CallOptions, EndlessOptions } from '@coterie/kv';
 import type { SeededRandom } from '@coterie/raft/testing';
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { Lock } from '@coterie/recipes';
 import type { SimWorld } from '../sim-world.js';
 import { QueueLedger, type Grant, type Handle } from './queue-ledger.js';
@@ -107,6 +107,25 @@ export class RecipeContext {
       this.count('wait for a turn given up');
       return undefined;
     }
+  }
+
+  /** Like {@link withRandomTimeout}, for a call that outlasts outages. Only its options or closing may end it. */
+  patiently<T>(
+    app: RecipeProcess,
+    random: SeededRandom,
+    check: string,
+    wait: (opts: CallOptions) => Promise<T>,
+  ): Promise<T | undefined> {
+    return this.withRandomTimeout(app, random, (opts) =>
+      wait(opts).catch((error: unknown) => {
+        const isExpected =
+          (hasCode(error, 'ERR_TIMEOUT') && opts.timeoutMs !== undefined) ||
+          (hasCode(error, 'ERR_ABORTED') && opts.signal?.aborted === true) ||
+          (hasCode(error, 'ERR_CLOSED') && app.closing);
+        if (!isExpected && !app.member.dead) this.report(`${check}: a wait ends with ${String(error)}`);
+        throw error;
+      }),
+    );
   }
 
   /** Observes a queue for a while. Holders must appear in order, and each must really have been one. */

@@ -15,6 +15,7 @@ export const recipeNames = [
   'cache',
   'rate limiter',
   'topic',
+  'job results',
   'job queue',
 ] as const;
 

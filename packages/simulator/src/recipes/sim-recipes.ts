@@ -11,6 +11,7 @@ import { Discovery } from './discovery.js';
 import { DoubleBarriers } from './double-barriers.js';
 import { Elections } from './elections.js';
 import { JobQueues } from './job-queues.js';
+import { JobResults } from './job-results.js';
 import { Jobs } from './jobs.js';
 import { Latches } from './latches.js';
 import { Mutexes } from './mutexes.js';
@@ -41,6 +42,7 @@ const uses: Readonly<Record<RecipeName, RecipeUseClass>> = {
   cache: Caches,
   'rate limiter': RateLimiters,
   topic: SimTopics,
+  'job results': JobResults,
   'job queue': JobQueues,
 };
 
@@ -87,10 +89,14 @@ interface Operation {
  * - `job`, `service`: a cron run with `claim: 'before'`, or a singleton call, happens at most once.
  * - `job queue`: order, delays, pauses and attempts are respected. Only a run that started after the last claim
  *   completes a job, with its effects in that revision. After the faults, one worker drains the queue.
+ * - `job results`: only a job's holder writes its progress, and its result in the revision that completes it. `get` and
+ *   `result` answer with a state that the id had during the call. A hook follows a stored end, at most once. Each
+ *   start has a permit, and idle workers take none.
  * - `discovery`, `drained`: views show real states, in order. A picked instance was healthy in a state that its process
  *   has seen, and has not left if that process is connected.
  * - `cache`: no value is older than an applied invalidation, though level 2 deletes nothing.
- * - `rate limit`: no window exceeds the limit, scaled by the fastest clock, plus the leased blocks.
+ * - `rate limit`: no window exceeds the limit, scaled by the fastest clock, plus the leased blocks. A process's
+ *   waits are granted in call order.
  * - `topic`: messages arrive in order, without gaps. A group processes or dead-letters each, within `maxInFlight`.
  * - `endless`, `ghosts`: on a healthy cluster, every call ends, and then only waiters and holders have entries.
  * - `leak`: after all stores close, no timer remains, and no key except semaphore limits.
