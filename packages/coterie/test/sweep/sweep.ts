@@ -12,6 +12,7 @@ import { closingScenarios } from './closing-scenarios.js';
 import { holderScenarios } from './holder-scenarios.js';
 import { outcomeScenarios } from './outcome-scenarios.js';
 import { removalScenarios } from './removal-scenarios.js';
+import { resultScenarios } from './result-scenarios.js';
 import { faults, Run, type Scenarios } from './run.js';
 import { storeOptionScenarios } from './store-option-scenarios.js';
 import { viewScenarios } from './view-scenarios.js';
@@ -20,6 +21,7 @@ import { workScenarios } from './work-scenarios.js';
 export const scenarios: Scenarios = {
   ...holderScenarios,
   ...workScenarios,
+  ...resultScenarios,
   ...closingScenarios,
   ...viewScenarios,
   ...adapterScenarios,
