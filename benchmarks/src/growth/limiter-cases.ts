@@ -13,6 +13,10 @@ export const limiterCases: readonly GrowthCase[] = [
     const limiter = createRateLimiter(peer, limit);
     return () => atOnce(size, () => limiter.take('one'));
   }),
+  growthCase('limiter-waits', 'wait, all in one tick and beyond the burst', 100, ({ peer, size }) => {
+    const limiter = createRateLimiter(peer, { ...limit, rate: 2_000, perMs: 1_000, burst: 20 });
+    return () => atOnce(size, () => limiter.wait('one'));
+  }),
   growthCase('limiter-new-keys', 'exact take, all in one tick', 500, ({ peer, size }) => {
     const limiter = createRateLimiter(peer, limit);
     let next = 0;

@@ -66,6 +66,12 @@ export const queueCases: readonly GrowthCase[] = [
     await addMany(queue, size);
     return cycling(size, (n) => queue.add(n));
   }),
+  growthCase('queue-get-backlog', 'get', 1_000, async ({ peer, size }) => {
+    const queue = createQueue(peer, { name: 'jobs', resultRetentionMs: hourMs });
+    const jobs = await addMany(queue, size);
+    // From the end, which a search would reach last.
+    return cycling(size, (n) => queue.get(jobs[size - 1 - n]!.id));
+  }),
   growthCase('queue-backlog', 'run a job', 500, (scene) => draining(scene, scene.size)),
   growthCase('queue-history', 'add and run, after completed jobs', 500, async (scene) => {
     await completeJobs(scene);

@@ -1,7 +1,7 @@
 import { randomInt, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasCode } from '@coterie/errors';
-import { createLocks, createQueue, createTopics, type Kv } from 'coterie';
+import { createLocks, createQueue, createRateLimiter, createTopics, type Kv } from 'coterie';
 import { atOnce, fill, inTurn } from '../growth/growth-case.js';
 import { receive } from '../growth/topic-cases.js';
 import { median } from '../row.js';
@@ -92,6 +92,21 @@ export const dataWorkloads: Readonly<Record<string, Workload>> = {
       return 500;
     };
     return { kv, round };
+  },
+
+  /** Each job takes a permit and reports progress, while a caller waits for its result. */
+  async 'job-results'({ folder }) {
+    const kv = await openSolo(folder);
+    const queue = createQueue<number, number>(kv, { name: 'jobs', resultRetentionMs: 2_000 });
+    const limiter = createRateLimiter(kv, { name: 'jobs', rate: 500, burst: 50 });
+    const options = { concurrency: 50, limiter, onCompleted: () => undefined };
+    queue.process((job) => job.progress(50).then(() => job.data), options);
+    const call = async (n: number): Promise<unknown> => {
+      await limiter.wait('callers');
+      const { id } = await queue.add(n);
+      return Promise.all([queue.result(id), queue.get(id)]);
+    };
+    return { kv, round: () => atOnce(100, call) };
   },
 
   /** A backlog comes and goes. Ten seconds later, a lock must cost what it does in a store without that past. */
