@@ -3,7 +3,7 @@ import type { Kv, Range } from '@coterie/kv';
 import { loggerOf } from './background.js';
 import type { Call } from './call.js';
 import { isForbidden } from './errors.js';
-import { statesOf, type Entries } from './states.js';
+import { statesOf, type State } from './states.js';
 import { forCalls, type RecipeClock } from './system-clock.js';
 
 export type { Entries } from './states.js';
@@ -27,7 +27,7 @@ export interface UntilOptions {
 export async function until<V, R extends object | boolean>(
   kv: Kv<string, V>,
   ranges: Range | Range[],
-  look: (entries: Entries<V>) => R | undefined,
+  look: (entries: State<V>) => R | undefined,
   call: Call,
   clock: RecipeClock,
   { lost, since, minRevision = 0 }: UntilOptions = {},

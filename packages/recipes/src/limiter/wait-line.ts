@@ -39,8 +39,12 @@ export class WaitLine {
   async join(cost: number, call: Call): Promise<TakeResult> {
     if (this.#scope.closed) throw closedError('the store');
     let waiter!: Waiter;
+    const granted = new Promise<TakeResult>((resolve, reject) => (waiter = { cost, resolve, reject }));
+    this.#waiters.add(waiter);
+    // Not awaited, because a call with limits would then resume some microtasks after a later one without.
+    call.wait(granted).catch(waiter.reject);
     try {
-      return await call.wait(new Promise((resolve, reject) => this.#waiters.add((waiter = { cost, resolve, reject }))));
+      return await granted;
     } finally {
       // The pause was for this waiter's cost.
       if (this.#front(0)[0] === waiter) this.#wake?.abort();
@@ -55,7 +59,8 @@ export class WaitLine {
     for (let permits = burst; this.#waiters.size > 0;) {
       const wake = (this.#wake = new AbortController());
       try {
-        const results = await Promise.all(this.#front(permits).map((waiter) => this.#takeFor(waiter)));
+        const front = this.#front(permits);
+        const results = await Promise.all(front.map(({ cost }) => this.#takeFor(front, cost)));
         const denied = results.find(({ ok }) => !ok);
         permits = denied === undefined ? results.at(-1)!.remaining : 0;
         if (denied !== undefined) await sleep(denied.retryAfterMs, forCalls(clock), wake.signal);
@@ -67,21 +72,25 @@ export class WaitLine {
     emptied();
   }
 
-  /** The first waiter, and the next ones as far as the permits suffice. */
+  /** The first waiter, and the next ones as far as the permits suffice. A smaller cost could overtake a denied one. */
   #front(permits: number): Waiter[] {
-    const front = [];
+    const front: Waiter[] = [];
     let left = permits;
     for (const waiter of this.#waiters) {
       left -= waiter.cost;
-      if (left < 0 && front.length > 0) break;
+      if (front.length > 0 && (left < 0 || waiter.cost !== front[0]!.cost)) break;
       front.push(waiter);
     }
     return front;
   }
 
-  async #takeFor(waiter: Waiter): Promise<TakeResult> {
-    const result = await this.#take(waiter.cost);
-    if (result.ok && this.#waiters.delete(waiter)) waiter.resolve(result);
+  async #takeFor(front: Waiter[], cost: number): Promise<TakeResult> {
+    const result = await this.#take(cost);
+    if (!result.ok) return result;
+    // The costs are equal, so a grant goes to the first that still waits.
+    let first = front.shift();
+    while (first !== undefined && !this.#waiters.delete(first)) first = front.shift();
+    first?.resolve(result);
     return result;
   }
 

@@ -3,7 +3,8 @@ import type { CallOptions, GetOptions } from '@coterie/kv';
 import { jobKey, type JobKey } from '@coterie/kv/commands';
 import { callOptions } from '../kernel/arguments.js';
 import { Call, Deadline } from '../kernel/call.js';
-import { until, type Entries } from '../kernel/until.js';
+import type { State } from '../kernel/states.js';
+import { until } from '../kernel/until.js';
 import { findJob } from './find-job.js';
 import { decodeJob, failedPrefix, idKey, progressKey, resultKey, type QueuePlace } from './job-record.js';
 import { decodeOutcome, jsonOrText, type OutcomeRecord } from './outcome-record.js';
@@ -87,14 +88,20 @@ export async function awaitResult(place: QueuePlace, id: string, opts?: CallOpti
   const call = new Call(callOptions(opts), clock);
   const [taken, stored] = [idKey(place, id), resultKey(place, id)];
   let addedAt = 0;
-  const look = (entries: Entries<string>): OutcomeRecord | false | undefined => {
+  let revision = 0;
+  const look = (entries: State<string>): OutcomeRecord | false | undefined => {
+    revision = entries.revision;
     addedAt = entries.get(taken)?.modRevision ?? addedAt;
     if (entries.has(taken)) return undefined;
     const entry = entries.get(stored);
     // An add without a retention leaves the record of an older job in place.
     return (entry !== undefined && entry.modRevision > addedAt && decodeOutcome(entry.value)) || false;
   };
-  const outcome = await until(kv, [only(taken), only(stored)], look, call, clock, { since: 'now' });
+  let outcome = await until(kv, [only(taken), only(stored)], look, call, clock, { since: 'now' });
+  // Release 0.6.0 leaves the record in place when it retries or removes a failed job.
+  if (outcome !== false && outcome.failed !== undefined && addedAt === 0)
+    if ((await kv.get(`${place.prefix}failed/${outcome.failed}`, { ...call.rest(), revision })) === undefined)
+      outcome = false;
   const job = `job '${id}' of the queue '${name}'`;
   if (outcome === false) {
     const causes = 'it was never added, was canceled, has expired, or ran without resultRetentionMs';

@@ -5,13 +5,13 @@ import { failure, threeProcesses, type Process } from '../world.js';
 const limiterIn = ({ kv, clock }: Process, opts: Partial<RateLimiterOptions> = {}) =>
   createRateLimiter(kv, { name: 'api', rate: 10, burst: 5, clock, ...opts });
 
-it('grants the burst in one commit, and the rest in call order at the rate', async () => {
+it('grants the burst at once, in a commit per cost, and the rest in call order at the rate', async () => {
   const { world, a } = threeProcesses();
   const [limiter, granted] = [limiterIn(a), [] as number[][]];
   for (const [at, cost] of [1, 1, 3, 5, 1, 2].entries())
     void limiter.wait('k', cost).then(() => granted.push([at, a.clock.ms - 1_000]));
   await world.settle();
-  expect([granted.length, a.writes]).toEqual([3, 1]);
+  expect([granted.length, a.writes]).toEqual([3, 2]);
   await world.pass(1_000, 10);
   expect(granted).toEqual([0, 0, 0, 500, 600, 800].map((ms, at) => [at, ms]));
   expect(a.clock.timers.size).toBe(0);
