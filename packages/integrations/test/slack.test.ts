@@ -38,7 +38,7 @@ test('answers new keys from memory, and commits them in few transactions', async
   const store = storeOn(kv);
   for (let key = 0; key < 300; key++) await store.hit(`${key}`);
   expect(await countsOf(kv)).toEqual([]);
-  await cluster.advance(250);
+  await cluster.advance(450);
   expect(await countsOf(kv)).toEqual(Array(300).fill(1));
   expect(new Set((await entriesOf(kv)).map(({ modRevision }) => modRevision)).size).toBe(3);
 });
@@ -59,10 +59,10 @@ test('refunds, reads and resets include the hits in memory', async () => {
   expect([await store.hit(), await store.hit()]).toEqual([1, 2]);
   await store.resetKey('k');
   expect([await store.hit(), await store.hit('other')]).toEqual([1, 1]);
-  await cluster.advance(250);
+  await cluster.advance(450);
   expect([await countsOf(kv), await store.hit()]).toEqual([[1, 1], 2]);
   await store.resetAll();
-  await cluster.advance(250);
+  await cluster.advance(450);
   expect([await countsOf(kv), await store.hit()]).toEqual([[], 1]);
 });
 

@@ -12,7 +12,7 @@ const runs = Number(process.env['COTERIE_SLACK_RUNS'] ?? 24);
 const trafficMs = 6_000;
 const delayMsMax = 20;
 /** How much earlier than a window a hit of it can be, without faults: a batch, two commits and a late expiry. */
-const earlyMs = 200 + 4 * delayMsMax + 100;
+const earlyMs = 400 + 4 * delayMsMax + 100;
 
 interface Limiter {
   hit(key: string): Promise<number>;

@@ -4,8 +4,8 @@ import { replicatedLimits } from '@coterie/kv/commands';
 import { clockOf, isOutage, loggerOf, reportVisibly, TaskScope } from '@coterie/recipes/runtime';
 import { lifetime, WindowCounters, type Penalty, type RateLimitStoreOptions, type Window } from './window-counters.js';
 
-/** How long a hit that was answered from memory waits for others to share its commit. */
-const batchMs = 200;
+/** How long a hit that was answered from memory waits for others to share its commit, and later its expiry. */
+const batchMs = 400;
 /** A TTL ends late, by 50 ms and a commit. So for this long after a window's end, only the store knows the count. */
 const lateExpiryMs = 250;
 /** How often ended windows are released. */
