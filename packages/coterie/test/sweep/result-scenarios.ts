@@ -173,6 +173,40 @@ const waiting: Scenario = async (run) => {
   return () => run.eventually('every result settles', () => open === 0);
 };
 
+/** Each job adds a successor under its own id, in the commit that completes it. The worker is in `a`. */
+const successors: Scenario = async (run) => {
+  const queue = queueOf(run, run.b);
+  const expected = { finished: 'second step', canceled: 'ERR_JOB_UNKNOWN' };
+  const ids = Object.keys(expected);
+  await queue.addBulk(ids.map((id) => ({ id, data: 'first step' })));
+  const answers = ids.map((id) => queue.result(id).catch(codeOf));
+  const drained = await startWorker(run, (app) => [
+    async ({ id, data, progress, complete }) => {
+      if (data === 'second step') return data;
+      await progress(data);
+      const next = queueOf(run, app).addOp('second step', { id, delayMs: id === 'canceled' ? 600_000 : 0 });
+      await complete({ success: [next] });
+      return data;
+    },
+    { concurrency: 2 },
+  ]);
+  await run.sleep(500);
+  const cancel = async (): Promise<void> => {
+    await run.eventually('the successor is added', async () => (await queue.get('canceled'))?.data === 'second step');
+    run.check(await queue.cancel('canceled'), 'the successor can be canceled');
+  };
+  return async () => {
+    await Promise.all([drained(), cancel()]);
+    for (const [at, [id, answer]] of Object.entries(expected).entries()) {
+      const status = await queue.get(id);
+      const isRefused = run.fault === 'ERR_NO_SPACE' && /has ended without/.test(run.a.logged.join());
+      run.check(status?.data !== 'first step' && status?.progress === undefined, `'${id}' means its newest job`);
+      for (const result of [await answers[at], await queue.result(id).catch(codeOf)])
+        run.check(result === answer || isRefused, `the result of '${id}' is ${answer}, not ${result}`);
+    }
+  };
+};
+
 /** A backlog, and later a burst of jobs for idle workers. `b` has a worker too if `isShared`. */
 function throttled(isShared: boolean): Scenario {
   return async (run) => {
@@ -237,6 +271,7 @@ const permits: Scenario = async (run) => {
 export const resultScenarios: Scenarios = {
   'createQueue: results, progress and hooks': results,
   'createQueue: a waiting result, and get': waiting,
+  'createQueue: a successor under the same id': successors,
   'createQueue: a worker with a limiter': throttled(false),
   'createQueue: two workers with a limiter': throttled(true),
   'createRateLimiter: waits': permits,
