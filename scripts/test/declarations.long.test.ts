@@ -1,4 +1,5 @@
-// Compiles the declarations of the last build in projects that do not list Node's types, the default since TypeScript 6.
+// Compiles the declarations of the last build in projects that do not list Node's types, as is the default
+// since TypeScript 6.
 import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';

@@ -63,7 +63,9 @@ export const reasonedMarks: FileRule = byLine((line) =>
 
 /** What switches a check off says why. */
 export const reasonedExceptions: FileRule = byLine((line) => {
-  if (/@ts-(ignore|nocheck)\b/.test(line) && !line.includes('RegExp') && !line.includes('/@ts'))
+  // A directive in a string is text that the program writes.
+  const isText = line.includes('RegExp') || line.includes('/@ts') || line.includes("'// @ts");
+  if (/@ts-(ignore|nocheck)\b/.test(line) && !isText)
     return 'switches the types off: @ts-expect-error with a reason, if at all';
   return /eslint-disable(-next-line|-line)?\b/.test(line) &&
     !/eslint-disable[\w-]* .+ -- \S+/.test(line) &&

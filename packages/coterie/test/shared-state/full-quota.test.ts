@@ -1,5 +1,13 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { createCache, createCron, createLocks, createQueue, createRegistry, openPeer } from '../../src/index.js';
+import {
+  createCache,
+  createCron,
+  createLocks,
+  createQueue,
+  createRateLimiter,
+  createRegistry,
+  openPeer,
+} from '../../src/index.js';
 
 const patient = { timeout: 20_000, interval: 10 };
 
@@ -123,7 +131,7 @@ it.each([
   const { peer, fill } = await open();
   const queue = createQueue<string>(peer, { name: 'q', resultRetentionMs: 60_000, logger: false });
   const added = await queue.addBulk(['returns', 'commits'].map((data) => ({ data })));
-  const results = Promise.all(added.map(({ id }) => queue.result(id).catch(({ code }) => code)));
+  const results = Promise.all(added.map(({ id }) => queue.result(id).catch((error: unknown) => Object(error).code)));
   await (prefix === '' ? fill() : peer.quotas.set({ prefix, bytes: 1 }));
   queue.process(async (job) => {
     await job.progress(1);
@@ -131,4 +139,30 @@ it.each([
   });
   expect(await results).toEqual([expected, prefix === '' ? undefined : expected]);
   expect(await queue.counts()).toEqual({ waiting: 0, delayed: 0, active: 0, failed: 0 });
+});
+
+it('a worker with a limiter drains a full store, at its local share of the rate', async () => {
+  const { peer, fill } = await open();
+  const queue = createQueue<number>(peer, { name: 'q', logger: false });
+  await queue.addBulk(Array.from({ length: 12 }, (_, data) => ({ data })));
+  await fill();
+  const limiter = createRateLimiter(peer, { name: 'mail', rate: 30, perMs: 86_400_000, logger: false });
+  queue.process(() => undefined, { concurrency: 4, limiter });
+  await expect.poll(() => queue.counts(), patient).toEqual({ waiting: 2, delayed: 0, active: 0, failed: 0 });
+  expect(await limiter.take('other')).toMatchObject({ ok: false, degraded: true });
+});
+
+it.each([undefined, 'x'.repeat(256)])('get and result find a job that fails in a full store, %#', async (chosen) => {
+  const { peer, fill } = await open();
+  const queue = createQueue<string>(peer, { name: 'q', resultRetentionMs: 60_000, logger: false });
+  const { id } = await queue.add('bad', { id: chosen });
+  const early = queue.result(id).catch((error: unknown) => error);
+  await fill();
+  queue.process(async (job) => {
+    await job.progress('p'.repeat(100));
+    throw new Error(`no paper${'!'.repeat(1_000)}`);
+  });
+  const failed = { code: 'ERR_JOB_FAILED', message: expect.stringContaining('no paper') };
+  expect([await early, await queue.result(id).catch((error: unknown) => error)]).toMatchObject([failed, failed]);
+  expect(await queue.get(id)).toMatchObject({ state: 'failed', attempt: 1, error: failed.message });
 });

@@ -6,7 +6,7 @@ import { integerIn } from '../kernel/numbers.js';
 import { idOfKey } from '../kernel/user-keys.js';
 import { Admission } from './admission.js';
 import { Availability } from './availability.js';
-import { KeyLimiter, type LimiterContext, type TakeResult } from './key-limiter.js';
+import { freesSpace, KeyLimiter, type LimiterContext, type TakeResult } from './key-limiter.js';
 import { limiterSettings, type RateLimiterOptions } from './limiter-options.js';
 import type { BucketRecord } from './shared-bucket.js';
 import { WaitLine } from './wait-line.js';
@@ -90,7 +90,7 @@ export function createRateLimiter(kv: AnyKv, opts: OrSilent<RateLimiterOptions>)
     const result = limiter.tryTake(cost);
     if (result !== undefined) return result;
     if (context.waiting >= waitingMax) throw overloaded('the cluster');
-    return call === undefined ? limiter.take(cost) : call.wait(limiter.take(cost));
+    return call === undefined ? limiter.take(cost, false) : call.wait(limiter.take(cost, freesSpace in limits!));
   }
 
   const lines = new Map<string, WaitLine>();

@@ -1,6 +1,7 @@
 import type { Kv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { Call } from '../kernel/call.js';
+import { storeIsFull } from '../kernel/errors.js';
 import { forCalls } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
 import type { Admission } from './admission.js';
@@ -32,8 +33,15 @@ export interface LimiterContext {
   waiting: number;
 }
 
+/**
+ * The option of a queue's worker. A full store refuses the limiter's record, and only running jobs frees space. So
+ * `'local'` then applies instead of `'deny'`. Registered, because hot reload may load another copy of this package.
+ */
+export const freesSpace: unique symbol = Symbol.for('coterie.frees-space');
+
 interface Waiter {
   readonly cost: number;
+  readonly drains: boolean;
   readonly sinceMs: number;
   readonly resolve: (result: TakeResult) => void;
   readonly reject: (error: unknown) => void;
@@ -86,10 +94,10 @@ export class KeyLimiter {
     return isDenied ? this.#denied(cost) : this.#degraded(cost);
   }
 
-  take(cost: number): Promise<TakeResult> {
+  take(cost: number, drains: boolean): Promise<TakeResult> {
     return new Promise((resolve, reject) => {
       this.#context.waiting++;
-      this.#waiters.push({ cost, sinceMs: this.#context.settings.clock.now(), resolve, reject });
+      this.#waiters.push({ cost, drains, sinceMs: this.#context.settings.clock.now(), resolve, reject });
       if (!this.#draining) void inRootContext(() => this.#drain());
     });
   }
@@ -124,7 +132,7 @@ export class KeyLimiter {
         while (pauseMs === undefined) pauseMs = await this.#round();
         if (pauseMs > 0) await sleep(pauseMs, forCalls(settings.clock), new AbortController().signal);
       } catch (error) {
-        if (availability.failed(error, this.#leftMs() === 0)) this.#degradeAll();
+        if (availability.failed(error, this.#leftMs() === 0)) this.#degradeAll(storeIsFull(error));
         else for (const { reject } of this.#dequeue(this.#waiters.length)) reject(error);
       } finally {
         admission.leave();
@@ -133,8 +141,9 @@ export class KeyLimiter {
     this.#draining = false;
   }
 
-  #degradeAll(): void {
-    for (const { cost, resolve } of this.#dequeue(this.#waiters.length)) resolve(this.#degraded(cost));
+  #degradeAll(isFull = false): void {
+    for (const { cost, drains, resolve } of this.#dequeue(this.#waiters.length))
+      resolve(this.#degraded(cost, isFull && drains));
   }
 
   /** The time that the oldest take has left. */
@@ -207,10 +216,11 @@ export class KeyLimiter {
     return { ok: false, remaining: Math.min(cost - 1, this.#leased + this.#shared.permits), retryAfterMs };
   }
 
-  #degraded(cost: number): TakeResult {
+  #degraded(cost: number, mustDrain = false): TakeResult {
     const { onUnavailable, local, clock } = this.#context.settings;
     if (onUnavailable === 'allow') return { ok: true, remaining: 0, retryAfterMs: 0, degraded: true };
-    if (onUnavailable === 'deny') return { ok: false, remaining: 0, retryAfterMs: outageRetryMs, degraded: true };
+    if (onUnavailable === 'deny' && !mustDrain)
+      return { ok: false, remaining: 0, retryAfterMs: outageRetryMs, degraded: true };
     const bucket = (this.#local ??= new Bucket(local, clock.now()));
     bucket.refill(clock.now());
     // A cost above the local burst would never fit. It is granted from a full bucket, and later takes repay the debt.

@@ -27,6 +27,7 @@ import {
   decodeJob,
   encodeJob,
   failedKey,
+  failureRecordBytes,
   idKey,
   loopOf,
   paddedLike,
@@ -181,22 +182,19 @@ export class Claim {
     const { place, failedRetentionMs: ttlMs } = this.#context;
     const key = failedKey(place, this.id, this.#parts.order);
     const head = { ...this.head, ...failure, strikes: undefined, failedAt: Math.round(wallTime(place.clock)) };
+    const { used: attempt = 0, error } = head;
+    const texts = { attempt, error, failed: key.slice(key.lastIndexOf('/') + 1), progress: this.#progress?.text };
+    const record = this.#resultMs === undefined ? undefined : new OutcomeWriter(place, this.id, ttlMs, texts);
     let isStored = false;
     const operations = (refusals: number): AnyOp[] => {
-      const value = refusals > 0 ? this.#shortened(head) : encodeJob({ head, text: this.text });
+      const spareBytes = record?.isShortFailure === true ? failureRecordBytes : 0;
+      const value =
+        refusals > 0 || spareBytes > 0 ? this.#shortened(head, spareBytes) : encodeJob({ head, text: this.text });
       isStored = refusals < 2;
       // A job that has an error fails at its next claim, without running.
       if (!isStored) return this.#putBack(value, 0, failAgainMs);
       return [...this.#removal(), place.kv.op.put(key, value, ttlMs === Infinity ? {} : { ttlMs })];
     };
-    const { used: attempt = 0, error } = head;
-    const texts = {
-      attempt,
-      error,
-      failed: key.slice(`${place.prefix}failed/`.length),
-      progress: this.#progress?.text,
-    };
-    const record = this.#resultMs === undefined ? undefined : new OutcomeWriter(place, this.id, ttlMs, texts);
     const ending = (): Ending | undefined => (isStored ? { attempt, error, value: thrown } : undefined);
     void this.#settle(operations, record, ending).then(
       (written) => (place.meter.failed += Number(written && isStored)),
@@ -297,8 +295,8 @@ export class Claim {
   }
 
   /** A failed job with as much of its error as fits in the space that it has. */
-  #shortened(failed: JobHead & Failure): string {
-    const room = Buffer.byteLength(this.#value) - Buffer.byteLength(this.text);
+  #shortened(failed: JobHead & Failure, spareBytes: number): string {
+    const room = Buffer.byteLength(this.#value) - Buffer.byteLength(this.text) - spareBytes;
     const head = { ...failed, stack: undefined, error: failed.error.slice(0, room) };
     while (head.error !== '' && Buffer.byteLength(encodeJob({ head, text: '' })) > room)
       head.error = head.error.slice(0, -1);

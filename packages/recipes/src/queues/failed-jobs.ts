@@ -76,8 +76,8 @@ export async function removeFailed(
     place.kv.get(resultKey(place, id), limits),
   ]);
   // Like its job, the record may have no TTL.
-  const cursor = decodeOutcome(record?.value)?.failed;
-  if (deleted > 0 && cursor !== undefined && `${place.prefix}failed/${cursor}`.startsWith(prefix))
+  const failed = decodeOutcome(record?.value)?.failed;
+  if (deleted > 0 && failed !== undefined && (failedPrefix(place, id) + failed).startsWith(prefix))
     await place.kv.delete(record!.key, { ...limits, ifRevision: record!.modRevision });
   return deleted > 0;
 }

@@ -67,32 +67,37 @@ export class JobClaims implements ClaimLayout<Claim> {
   }
 
   /**
-   * A permit cannot be returned, and every idle worker sees a new job. So a job that arrives in an empty queue is
-   * claimed first, and only the winner takes a permit. If that is denied, the job is released. From then on permits
-   * come first, until the queue is empty again, so that a backlog stays waiting.
+   * A permit cannot be returned, and every idle worker sees the same jobs. So while permits are left, a worker claims
+   * first, and takes them only for the jobs that it has won. A job whose permit is denied is released. Once none are
+   * left, the permit comes first, so that a backlog stays waiting.
    */
   async #claimWithPermits(wanted: () => number, throttle: Throttle): Promise<Claimed> {
-    let claimed: Claimed = [];
+    let claimed: Claim[] = [];
+    let granted: Claim[] = [];
     try {
-      if (this.#arrivals.state === 'unknown') {
-        await throttle.ready();
-        const jobs = this.#signal.aborted ? 0 : await this.#arrivals.look(this.#signal, wanted());
-        if (jobs === 0) return [];
-        const permits = await throttle.take(jobs);
-        if (permits > 0) return await this.#claim(() => Math.min(permits, wanted()));
+      if (throttle.left > 0) {
+        const won = await this.#claim(() => Math.min(throttle.left, wanted()));
+        if (won === 'lost' || won.length === 0) return won;
+        claimed = [...won];
+        granted = claimed.splice(0, await throttle.take(claimed.length));
       } else {
-        claimed = await this.#claim(() => Math.min(1, wanted()));
-        if (claimed === 'lost' || claimed.length === 0 || (await throttle.take(1)) === 1) return claimed;
+        await throttle.ready();
+        if (this.#signal.aborted || !(await this.#hasJobs())) return [];
+        if ((await throttle.take(1)) > 0) return await this.#claim(() => Math.min(1, wanted()));
       }
     } catch (error) {
-      for (const claim of claimed as Claim[]) void claim.release();
+      for (const claim of claimed) void claim.release();
       if (isForbidden(error) || storeIsClosed(error) || hasCode(error, 'ERR_TOO_LARGE')) throw error;
       await this.#retries.failed(error);
     }
-    this.#arrivals.stop();
-    await Promise.all((claimed as Claim[]).map((claim) => claim.release()));
+    await Promise.all(claimed.map((claim) => claim.release()));
     this.loop.wake();
-    return [];
+    return granted;
+  }
+
+  async #hasJobs(): Promise<boolean> {
+    const { state } = this.#arrivals;
+    return state === 'unknown' ? this.#arrivals.look(this.#signal) : state === 'some';
   }
 
   async #claim(wanted: () => number): Promise<Claimed> {
@@ -102,7 +107,7 @@ export class JobClaims implements ClaimLayout<Claim> {
     this.uses++;
     try {
       if (this.#lease?.held !== true) {
-        if (state === 'unknown' && (await this.#arrivals.look(this.#signal)) === 0) return [];
+        if (state === 'unknown' && !(await this.#arrivals.look(this.#signal))) return [];
         await this.#grant();
       }
       return await inLane(placeOf(place.kv).store, async () => {

@@ -72,7 +72,11 @@ const dataField = ',"data":';
 export const encodeJob = ({ head, text }: JobRecord): string =>
   `${JSON.stringify(head).slice(0, -1)}${dataField}${text}}`;
 
-export const encodeNewJob = (record: JobRecord): string => encodeJob(record) + reserve;
+/** More of them, for the shortest record of a failure in `results/`. */
+export const failureRecordBytes = 96;
+
+export const encodeNewJob = (record: JobRecord): string =>
+  encodeJob(record) + reserve + (record.head.resultMs === undefined ? '' : ' '.repeat(failureRecordBytes));
 
 /** Fills a value up to the size of the one that it replaces, so that the reserve is kept. */
 export const paddedLike = (value: string, before: string): string =>

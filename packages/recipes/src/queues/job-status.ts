@@ -9,7 +9,7 @@ import { findJob } from './find-job.js';
 import { decodeJob, failedPrefix, idKey, progressKey, resultKey, type QueuePlace } from './job-record.js';
 import { decodeOutcome, jsonOrText, type OutcomeRecord } from './outcome-record.js';
 import { isGenerated } from './producer.js';
-import { checkJobId } from './queue-options.js';
+import { checkJobId, idBytesMax } from './queue-options.js';
 
 /** The newest job of an id, at one revision. */
 export interface QueueJobStatus<T, R = unknown> {
@@ -32,6 +32,8 @@ const nothing = { progress: undefined, result: undefined, error: undefined };
 const only = (key: string) => ({ gte: key, lte: key });
 
 export async function getJob(place: QueuePlace, id: string, opts?: CallOptions): Promise<Status | undefined> {
+  // A status route passes on what its URL has.
+  if (typeof id === 'string' && Buffer.byteLength(id) > idBytesMax) return undefined;
   checkJobId(id);
   const { kv, clock, resultRetentionMs } = place;
   const call = new Deadline(callOptions(opts), clock);
@@ -40,7 +42,7 @@ export async function getJob(place: QueuePlace, id: string, opts?: CallOptions):
   const [taken] = entries;
   const outcome = taken ? undefined : decodeOutcome((await kv.get(resultKey(place, id), read()))?.value);
   if (outcome?.failed !== undefined)
-    return failedStatus(place, `${place.prefix}failed/${outcome.failed}`, read(), outcome);
+    return failedStatus(place, failedPrefix(place, id) + outcome.failed, read(), outcome);
   if (outcome !== undefined) return { state: 'completed', data: outcome.data, ...nothing, ...outcome };
   // With a retention, the index and the records are complete. An older failed job may have had this id.
   if (taken === undefined && resultRetentionMs !== undefined) return undefined;
@@ -97,16 +99,16 @@ export async function awaitResult(place: QueuePlace, id: string, opts?: CallOpti
     // An add without a retention leaves the record of an older job in place.
     return (entry !== undefined && entry.modRevision > addedAt && decodeOutcome(entry.value)) || false;
   };
-  let outcome = await until(kv, [only(taken), only(stored)], look, call, clock, { since: 'now' });
-  // Release 0.6.0 leaves the record in place when it retries or removes a failed job.
-  if (outcome !== false && outcome.failed !== undefined && addedAt === 0)
-    if ((await kv.get(`${place.prefix}failed/${outcome.failed}`, { ...call.rest(), revision })) === undefined)
-      outcome = false;
+  const outcome = await until(kv, [only(taken), only(stored)], look, call, clock, { since: 'now' });
   const job = `job '${id}' of the queue '${name}'`;
-  if (outcome === false) {
-    const causes = 'it was never added, was canceled, has expired, or ran without resultRetentionMs';
-    throw new CoterieError('ERR_JOB_UNKNOWN', { message: `the ${job} has no result: ${causes}` });
+  if (outcome !== false) {
+    if (outcome.failed === undefined) return outcome.result;
+    // An earlier record may have outlived its job: release 0.6.0 leaves it in place when it retries or removes one.
+    const error =
+      (addedAt > 0 ? outcome.error : undefined) ??
+      (await failedStatus(place, failedPrefix(place, id) + outcome.failed, { ...call.rest(), revision }))?.error;
+    if (error !== undefined) throw new CoterieError('ERR_JOB_FAILED', { message: `the ${job} failed: ${error}` });
   }
-  if (outcome.failed === undefined) return outcome.result;
-  throw new CoterieError('ERR_JOB_FAILED', { message: `the ${job} failed: ${outcome.error}` });
+  const causes = 'it was never added, was canceled, has expired, or ran without resultRetentionMs';
+  throw new CoterieError('ERR_JOB_UNKNOWN', { message: `the ${job} has no result: ${causes}` });
 }

@@ -11,7 +11,7 @@ import { resultKey, type QueuePlace } from './job-record.js';
 export interface OutcomeRecord {
   readonly attempt: number;
   readonly progress?: unknown;
-  /** The cursor of a failed job, which has the data. */
+  /** The last part of a failed job's key. That key has the data, and the error if it is missing here. */
   readonly failed?: string | undefined;
   /** Why the job failed, or why its result is missing. */
   readonly error?: string | undefined;

@@ -4,7 +4,7 @@ import { warn } from '../kernel/report.js';
 import type { QueuePlace } from './job-record.js';
 import { limitedJson, putOutcome, recordIsRefused, type OutcomeTexts } from './outcome-record.js';
 
-/** The record in the commit that ends a job. If refused, it first loses its result, and is then left out. */
+/** The record in the commit that ends a job. If refused, it is first shortened, and then left out. */
 export class OutcomeWriter {
   readonly #place: QueuePlace;
   readonly #id: string;
@@ -25,6 +25,11 @@ export class OutcomeWriter {
     }
   }
 
+  /** Whether it is the record of a failure without its error and progress. */
+  get isShortFailure(): boolean {
+    return this.#texts?.failed !== undefined && this.#texts.error === undefined;
+  }
+
   get operations(): AnyOp[] {
     return this.#texts === undefined ? [] : [putOutcome(this.#place, this.#id, this.#texts, this.#ttlMs)];
   }
@@ -32,15 +37,16 @@ export class OutcomeWriter {
   /** @returns whether the commit that failed with this error is now smaller */
   shrinkAfter(error: unknown): boolean {
     if (this.#texts === undefined || !recordIsRefused(error)) return false;
-    if (this.#texts.result === undefined) this.#texts = undefined;
-    else this.#dropResult(error);
+    const { attempt, failed, result } = this.#texts;
+    if (result !== undefined) this.#dropResult(error);
+    else this.#texts = failed === undefined || this.isShortFailure ? undefined : { attempt, failed };
     this.#refusal = describeThrown(error);
     return true;
   }
 
   /** Warns only now, because a refusal may have been caused by another part of the commit. */
   committed(): void {
-    if (this.#refusal === undefined) return;
+    if (this.#refusal === undefined || this.isShortFailure) return;
     const { logger, name: queue } = this.#place;
     const remedy = 'Return a small JSON value, and leave space in the store for it';
     const lost = this.#texts === undefined ? 'a record for get and result' : 'its result';

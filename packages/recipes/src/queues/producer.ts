@@ -9,7 +9,15 @@ import { ttlMsMin } from '../kernel/numbers.js';
 import { nextTurn } from '../kernel/pacing.js';
 import { warn } from '../kernel/report.js';
 import { wallTime } from '../kernel/system-clock.js';
-import { encodeNewJob, idKey, putId, resultKey, type JobRecord, type QueuePlace } from './job-record.js';
+import {
+  encodeNewJob,
+  failureRecordBytes,
+  idKey,
+  putId,
+  resultKey,
+  type JobRecord,
+  type QueuePlace,
+} from './job-record.js';
 import { jobOptionNames, jobSettings, type JobSettings, type QueueJobOptions, type Retries } from './queue-options.js';
 
 /** The result of adding a job. */
@@ -146,8 +154,8 @@ export class Producer {
   #bytesOf({ id, text, head }: NewJob): number {
     const keyBytes = Buffer.byteLength(this.#place.prefix + escaped(id)) + this.#place.namespace.length;
     const traceBytes = callChannel.hasSubscribers ? 600 : 0;
-    const keys = head.unique ? (head.resultMs === undefined ? 4 : 5) : 1;
-    return Buffer.byteLength(text) + keyBytes * keys + traceBytes + jobOverheadBytes;
+    const resultBytes = head.resultMs === undefined ? 0 : keyBytes + failureRecordBytes;
+    return Buffer.byteLength(text) + keyBytes * (head.unique ? 4 : 1) + resultBytes + traceBytes + jobOverheadBytes;
   }
 
   #checkInBulk(given: unknown, at: number): NewJob {

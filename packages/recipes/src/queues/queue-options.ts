@@ -112,7 +112,7 @@ export const jobOptionNames = ['id', 'delayMs', 'priority', 'attempts', 'backoff
 const hourMs = 3_600_000;
 export const defaultRetries: Retries = { attempts: 1, backoffMs: [1_000, hourMs] };
 export const delayMsMax = 10 * yearMs;
-const idBytesMax = 256;
+export const idBytesMax = 256;
 const priorityMax = 2 ** 21 - 1;
 
 const delayOf = (value: unknown, argument: string): number => Math.ceil(numberIn(value, argument, 0, delayMsMax));

@@ -1,9 +1,12 @@
 import { sleep } from '../kernel/waiting.js';
 import type { RateLimiter } from '../limiter/create-rate-limiter.js';
+import { freesSpace } from '../limiter/key-limiter.js';
 import type { QueuePlace } from './job-record.js';
 
 /** Takes a worker's permits from the application's limiter. */
 export class Throttle {
+  /** The permits that the last take has left. Other workers may have used them since. */
+  left = 1;
   readonly #place: QueuePlace;
   readonly #limiter: RateLimiter;
   readonly #signal: AbortSignal;
@@ -26,9 +29,11 @@ export class Throttle {
   /** Single takes, because a larger cost is denied as a whole. They share a commit. @returns how many were granted */
   async take(wanted: number): Promise<number> {
     const { name, clock } = this.#place;
-    const take = () => this.#limiter.take(name, 1, { signal: this.#signal });
-    const denied = (await Promise.all(Array.from({ length: wanted }, take))).filter(({ ok }) => !ok);
+    const opts = { signal: this.#signal, [freesSpace]: true };
+    const results = await Promise.all(Array.from({ length: wanted }, () => this.#limiter.take(name, 1, opts)));
+    const denied = results.filter(({ ok }) => !ok);
     if (denied.length > 0) this.#retryAtMs = clock.now() + denied[0]!.retryAfterMs;
+    this.left = Math.min(...results.map(({ remaining }) => remaining));
     return wanted - denied.length;
   }
 }

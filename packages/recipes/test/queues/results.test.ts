@@ -71,6 +71,10 @@ describe('get', () => {
     expect(await queue.failed()).toHaveLength(1);
   });
 
+  it('finds no job under an id that is too long to add, as a URL may have it', async () => {
+    expect(await keeping(threeProcesses().a).get('x'.repeat(5_000))).toBeUndefined();
+  });
+
   it('leaves no record of a removed job, even if the handle has no retention', async () => {
     const { world, a, b } = threeProcesses();
     keeping(a, { failedRetentionMs: Infinity }).process(() => Promise.reject(new Error('no')));
@@ -275,7 +279,7 @@ describe('the end of a job', () => {
     ];
     const queue = queueIn<number>(a, { attempts: 3, backoff: 0 });
     await queue.addBulk(thrown.map((_, data) => ({ data })));
-    queue.process(({ data }) => Promise.reject(thrown[data] as Error));
+    queue.process(({ data }) => Promise.reject(thrown[data]));
     await world.pass(200);
     const failed = await queue.failed();
     expect(failed.map(({ attempts }) => attempts)).toEqual([1, 1, 1, 3, 3]);

@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { expect, it, vi } from 'vitest';
 import { createRateLimiter, type RateLimiterOptions } from '../../src/index.js';
 import { failure, threeProcesses, type Process } from '../world.js';
-import { counted, queueIn, upTo } from './support.js';
+import { counted, held, queueIn, upTo } from './support.js';
 
 const jobs = (count: number) => upTo(count).map((data) => ({ data }));
 const limiterIn = ({ kv, clock }: Process, opts: Partial<RateLimiterOptions>) =>
@@ -76,4 +76,36 @@ it.each([true, false])('goes on after an error of its limiter, but not without p
     counted({ waiting: 1 }),
     [],
   ]);
+});
+
+it('takes one permit per job when several workers start with a few waiting jobs', async () => {
+  const { world, a, b, c } = threeProcesses();
+  const [handler, hourly] = [vi.fn(), { rate: 10, perMs: 3_600_000 }];
+  await queueIn(a).addBulk(jobs(3));
+  for (const each of [a, b, c]) queueIn(each).process(handler, { concurrency: 4, limiter: limiterIn(each, hourly) });
+  await world.pass(1_000);
+  await queueIn(a).addBulk(jobs(9));
+  await world.pass(1_000);
+  expect([handler.mock.calls.length, await queueIn(a).counts()]).toEqual([10, counted({ waiting: 2 })]);
+});
+
+it('starts jobs in batches while there are permits', async () => {
+  const { world, a, b } = threeProcesses();
+  const { runs, handler } = held();
+  queueIn(a).process(handler, { concurrency: 100, limiter: limiterIn(a, { rate: 1_000 }) });
+  await world.settle();
+  await queueIn(b).addBulk(jobs(90));
+  await world.pass(200);
+  expect([runs.length, a.writes < 10]).toEqual([90, true]);
+});
+
+it('does not touch a new job once it has used up the permits, so that it can be canceled', async () => {
+  const { world, a, b } = threeProcesses();
+  queueIn(a).process(vi.fn(), { limiter: limiterIn(a, { rate: 2, perMs: 3_600_000 }) });
+  await queueIn(b).addBulk(jobs(2));
+  await world.pass(2_000);
+  const { writes } = a;
+  await queueIn(b).add(0, { id: 'x' });
+  await world.pass(200);
+  expect([a.writes, await queueIn(b).cancel('x')]).toEqual([writes, true]);
 });

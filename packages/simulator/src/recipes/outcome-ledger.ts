@@ -125,7 +125,9 @@ export class OutcomeLedger {
     newest.outcome = outcome;
     if (progress !== undefined && !this.#isHolder(newest, progress.run)) wrong('whose progress is not by its holder');
     if (job.state === 'failed') {
-      if (error !== job.error || result !== undefined) wrong(`but has failed with ${job.error}`);
+      // A record that was refused may be stored without the error, which the failed job has.
+      if (mayBeRefused) newest.outcome = { error: job.error!, ...outcome };
+      if (newest.outcome.error !== job.error || result !== undefined) wrong(`but has failed with ${job.error}`);
       return;
     }
     if (this.#jobs.jobs[data!] !== job || attempt !== job.used! + 1) wrong('which is of another job or attempt');
