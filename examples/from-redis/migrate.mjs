@@ -28,6 +28,7 @@ async function moveJob(job, from, to) {
   if (type !== 'fixed' && type !== 'exponential') return 'it has a custom backoff';
   const data = { name: job.name, data: job.data };
   if (Buffer.byteLength(JSON.stringify(data)) > 256 * 1024) return 'it is too large';
+  if (Buffer.byteLength(String(job.id)) > 256) return 'its id is too long';
   // Only the score has the due time after a retry or `changeDelay`. Its low 12 bits are a counter.
   const dueAt = Math.floor(Number(await redis.zscore(from.toKey('delayed'), String(job.id))) / 4096);
   const add = to.addOp(data, {
@@ -83,7 +84,7 @@ for (const name of process.argv.slice(2)) {
 }
 
 let copied = 0;
-for await (const keys of redis.scanStream({ match: `${prefix.connectRedis}*`, count: 500 })) {
+for await (const keys of redis.scanStream({ match: `${prefix.connectRedis}*`, type: 'string', count: 500 })) {
   for (const [i, result] of (await Promise.allSettled(keys.map(copySession))).entries()) {
     if (result.status === 'fulfilled') copied += Number(result.value);
     else if (result.reason instanceof SyntaxError) console.log(`${keys[i]} is not copied: it is not JSON`);

@@ -203,6 +203,8 @@ describe.skipIf(skip)('moving jobs from BullMQ', { timeout: 120_000 }, () => {
     await flows.close();
     await emails.upsertJobScheduler('nightly', { pattern: '0 3 * * *' });
     await emails.add('large', 'x'.repeat(300_000), { jobId: 'large' });
+    await emails.add('long', 0, { jobId: 'i'.repeat(257) });
+    await scene.redis.sadd('sess:of-ann', 'a set beside the sessions');
     await emails.add('taken', 0, { jobId: 'taken' });
     await emails.addBulk(numbers(120).map((data) => ({ name: 'custom', data, opts: { backoff: { type: 'own' } } })));
     await emails.add('ordinary', 0);
@@ -215,12 +217,13 @@ describe.skipIf(skip)('moving jobs from BullMQ', { timeout: 120_000 }, () => {
       'emails: job ready-parent stays in Redis: it is part of a flow',
       'emails: job open-child stays in Redis: it is part of a flow',
       'emails: job large stays in Redis: it is too large',
+      `emails: job ${'i'.repeat(257)} stays in Redis: its id is too long`,
       'emails: job taken stays in Redis: an unfinished job on Coterie has its id',
       expect.stringMatching(/^emails: job repeat:nightly:\d+ stays in Redis: it is repeatable$/),
       'emails: moved 1 jobs. Also left in Redis: {"active":1,"failed":1,"repeat":1,"waiting-children":1}',
       'copied 0 sessions',
     ]);
-    expect(await emails.getJobCounts('waiting', 'delayed')).toEqual({ waiting: 124, delayed: 1 });
+    expect(await emails.getJobCounts('waiting', 'delayed')).toEqual({ waiting: 125, delayed: 1 });
     expect(await drain(kv, 'emails')).toMatchObject([{ name: 'new' }, { name: 'ordinary' }]);
     await scene.migrate('emails');
     expect(await drain(kv, 'emails')).toMatchObject([{ name: 'taken' }]);
