@@ -95,9 +95,11 @@ export class JobClaims implements ClaimLayout<Claim> {
     return granted;
   }
 
+  /** Reads the queue, because a watch that lags would waste a permit. */
   async #hasJobs(): Promise<boolean> {
-    const { state } = this.#arrivals;
-    return state === 'unknown' ? this.#arrivals.look(this.#signal) : state === 'some';
+    if (this.#arrivals.state === 'none') return false;
+    this.#arrivals.stop();
+    return this.#arrivals.look(this.#signal);
   }
 
   async #claim(wanted: () => number): Promise<Claimed> {
