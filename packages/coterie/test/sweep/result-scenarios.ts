@@ -55,12 +55,12 @@ function patiently<T>(run: Run, call: () => Promise<T>, ...expected: string[]): 
 }
 
 /** No window may hold more grants than the limit allows. */
-function checkBound(run: Run, timesMs: readonly number[]): void {
+function checkBound(run: Run, timesMs: readonly number[], share = 1): void {
   for (const [first, fromMs] of timesMs.entries())
     for (const [more, toMs] of timesMs.slice(first).entries()) {
       // The answers of a window's first and last grant may differ by a few round trips.
       const allowed = limit.burst + ((toMs - fromMs + 30) * limit.rate) / limit.perMs;
-      run.check(more + 1 <= allowed, `the limit holds at ${timesMs.join(', ')} ms`);
+      run.check(more + 1 <= allowed * share, `the limit holds at ${timesMs.join(', ')} ms`);
     }
 }
 
@@ -230,7 +230,8 @@ function throttled(isShared: boolean): Scenario {
       await drained();
       run.check(startsMs.length >= 8, 'every job runs');
       // A permit whose answer is late is spent late.
-      if (!mayDelay(run)) checkBound(run, startsMs);
+      // To drain a full store, the worker that meets it uses its local share, a third of the limit.
+      if (!mayDelay(run)) checkBound(run, startsMs, run.fault === 'ERR_NO_SPACE' ? 4 / 3 : 1);
       // A late answer may still show a job that another worker has run since.
       await run.sleep(1_000);
       const before = takes;
