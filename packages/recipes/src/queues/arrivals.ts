@@ -29,13 +29,13 @@ export class Arrivals {
     return this.#waiting > 0 && this.#addedAt > this.#emptyAt ? 'some' : 'none';
   }
 
-  /** Reads the head of the queue. @returns whether there is a job to claim */
-  async look(signal: AbortSignal): Promise<boolean> {
-    const { revision, entries } = await this.#place.kv.range(this.#range, { limit: 1, keysOnly: true, signal });
-    if (signal.aborted) return false;
+  /** Reads the head of the queue. @returns how many jobs there are to claim, up to the limit */
+  async look(signal: AbortSignal, limit = 1): Promise<number> {
+    const { revision, entries } = await this.#place.kv.range(this.#range, { limit, keysOnly: true, signal });
+    if (signal.aborted) return 0;
     if (entries.length === 0) this.foundEmpty(revision);
     else if (entries[0]!.key === pausedKey(this.#place)) this.foundPaused(revision);
-    return this.#watch === undefined;
+    return this.#watch === undefined ? entries.length : 0;
   }
 
   foundEmpty(revision: number): void {

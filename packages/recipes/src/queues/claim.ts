@@ -187,9 +187,10 @@ export class Claim {
     const record = this.#resultMs === undefined ? undefined : new OutcomeWriter(place, this.id, ttlMs, texts);
     let isStored = false;
     const operations = (refusals: number): AnyOp[] => {
-      const spareBytes = record?.isShortFailure === true ? failureRecordBytes : 0;
-      const value =
-        refusals > 0 || spareBytes > 0 ? this.#shortened(head, spareBytes) : encodeJob({ head, text: this.text });
+      const isShort = record?.isShortFailure === true;
+      // Only a producer with a retention has reserved them.
+      const spareBytes = isShort && this.head.resultMs !== undefined ? failureRecordBytes : 0;
+      const value = refusals > 0 || isShort ? this.#shortened(head, spareBytes) : encodeJob({ head, text: this.text });
       isStored = refusals < 2;
       // A job that has an error fails at its next claim, without running.
       if (!isStored) return this.#putBack(value, 0, failAgainMs);

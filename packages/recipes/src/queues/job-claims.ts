@@ -50,6 +50,7 @@ export class JobClaims implements ClaimLayout<Claim> {
   #lease: Lease | undefined;
   #wasUsed = false;
   #misses = 0;
+  #isThrottled = false;
 
   /** @param signal aborts when the worker stops taking jobs */
   constructor(context: ClaimContext, { ttlMs, limiter }: WorkerSettings, random: () => number, signal: AbortSignal) {
@@ -67,39 +68,39 @@ export class JobClaims implements ClaimLayout<Claim> {
   }
 
   /**
-   * A permit cannot be returned, and every idle worker sees the same jobs. So while permits are left, a worker claims
-   * first, and takes them only for the jobs that it has won. A job whose permit is denied is released. Once none are
-   * left, the permit comes first, so that a backlog stays waiting.
+   * A permit cannot be returned, and every idle worker sees the same jobs. So a worker claims first, and takes permits
+   * only for the jobs that it has won. If one is denied, that job is released. From then on permits come first, until
+   * the queue is empty or paused, so that a backlog stays waiting.
    */
   async #claimWithPermits(wanted: () => number, throttle: Throttle): Promise<Claimed> {
     let claimed: Claim[] = [];
     let granted: Claim[] = [];
+    if (this.#arrivals.state !== 'unknown') this.#isThrottled = false;
     try {
-      if (throttle.left > 0) {
-        const won = await this.#claim(() => Math.min(throttle.left, wanted()));
+      if (this.#isThrottled) {
+        await throttle.ready();
+        const jobs = this.#signal.aborted ? 0 : await this.#arrivals.look(this.#signal, wanted());
+        this.#isThrottled = jobs > 0;
+        if (jobs === 0) return [];
+        const permits = await throttle.take(jobs);
+        if (permits > 0) return await this.#claim(() => Math.min(permits, wanted()));
+      } else {
+        const won = await this.#claim(() => Math.min(throttle.expected, wanted()));
         if (won === 'lost' || won.length === 0) return won;
         claimed = [...won];
         granted = claimed.splice(0, await throttle.take(claimed.length));
-      } else {
-        await throttle.ready();
-        if (this.#signal.aborted || !(await this.#hasJobs())) return [];
-        if ((await throttle.take(1)) > 0) return await this.#claim(() => Math.min(1, wanted()));
+        if (claimed.length === 0) return granted;
       }
     } catch (error) {
       for (const claim of claimed) void claim.release();
       if (isForbidden(error) || storeIsClosed(error) || hasCode(error, 'ERR_TOO_LARGE')) throw error;
       await this.#retries.failed(error);
     }
+    this.#isThrottled = true;
+    this.#arrivals.stop();
     await Promise.all(claimed.map((claim) => claim.release()));
     this.loop.wake();
     return granted;
-  }
-
-  /** Reads the queue, because a watch that lags would waste a permit. */
-  async #hasJobs(): Promise<boolean> {
-    if (this.#arrivals.state === 'none') return false;
-    this.#arrivals.stop();
-    return this.#arrivals.look(this.#signal);
   }
 
   async #claim(wanted: () => number): Promise<Claimed> {
@@ -109,7 +110,7 @@ export class JobClaims implements ClaimLayout<Claim> {
     this.uses++;
     try {
       if (this.#lease?.held !== true) {
-        if (state === 'unknown' && !(await this.#arrivals.look(this.#signal))) return [];
+        if (state === 'unknown' && (await this.#arrivals.look(this.#signal)) === 0) return [];
         await this.#grant();
       }
       return await inLane(placeOf(place.kv).store, async () => {

@@ -5,8 +5,8 @@ import type { QueuePlace } from './job-record.js';
 
 /** Takes a worker's permits from the application's limiter. */
 export class Throttle {
-  /** The permits that the last take has left. Other workers may have used them since. */
-  left = 1;
+  /** The permits that the last take has left, or else one. Other workers may have used them since. */
+  expected = 1;
   readonly #place: QueuePlace;
   readonly #limiter: RateLimiter;
   readonly #signal: AbortSignal;
@@ -33,7 +33,7 @@ export class Throttle {
     const results = await Promise.all(Array.from({ length: wanted }, () => this.#limiter.take(name, 1, opts)));
     const denied = results.filter(({ ok }) => !ok);
     if (denied.length > 0) this.#retryAtMs = clock.now() + denied[0]!.retryAfterMs;
-    this.left = Math.min(...results.map(({ remaining }) => remaining));
+    this.expected = Math.min(...results.map(({ remaining }) => remaining)) || 1;
     return wanted - denied.length;
   }
 }

@@ -99,13 +99,29 @@ it('starts jobs in batches while there are permits', async () => {
   expect([runs.length, a.writes < 10]).toEqual([90, true]);
 });
 
-it('does not touch a new job once it has used up the permits, so that it can be canceled', async () => {
-  const { world, a, b } = threeProcesses();
-  queueIn(a).process(vi.fn(), { limiter: limiterIn(a, { rate: 2, perMs: 3_600_000 }) });
-  await queueIn(b).addBulk(jobs(2));
+it('takes one permit per job again once a backlog has ended', async () => {
+  const { world, a, b, c } = threeProcesses();
+  const [handler, limit] = [vi.fn(), { rate: 4, perMs: 4_000 }];
+  for (const each of [a, b, c]) queueIn(each).process(handler, { limiter: limiterIn(each, limit) });
+  await queueIn(a).addBulk(jobs(8));
+  await world.pass(12_000);
+  await queueIn(a).add(0);
+  await world.settle();
+  expect([handler.mock.calls.length, (await limiterIn(a, limit).take('q')).remaining]).toEqual([9, 2]);
+});
+
+it('releases no job during a steady backlog', async () => {
+  const { world, a, b, c } = threeProcesses();
+  const handler = vi.fn();
+  await queueIn(a).addBulk(jobs(1_000));
+  for (const each of [a, b, c])
+    queueIn(each).process(handler, { concurrency: 8, limiter: limiterIn(each, { rate: 100 }) });
+  await world.pass(1_000);
+  const returned: string[] = [];
+  void (async () => {
+    for await (const { events } of a.kv.watch({ prefix: '~recipes/queue/q/waiting/' }))
+      returned.push(...events.flatMap(({ type, entry }) => (type === 'put' ? entry.key : [])));
+  })();
   await world.pass(2_000);
-  const { writes } = a;
-  await queueIn(b).add(0, { id: 'x' });
-  await world.pass(200);
-  expect([a.writes, await queueIn(b).cancel('x')]).toEqual([writes, true]);
+  expect([handler.mock.calls.length > 350, returned]).toEqual([true, []]);
 });
