@@ -4,28 +4,29 @@ import type { Socket } from 'node:net';
 /** A connection with a request within this time is likely to get another one. */
 const recentMs = 1000;
 
-interface LastRequest {
-  readonly atMs: number;
-  /** Until it is sent. An idle connection must not retain it. */
-  response: ServerResponse | undefined;
-}
-
 /**
  * Ends a server's kept-alive connections with `Connection: close`. Closing one between two requests would reset the
  * next request, which may be on its way already.
  */
 export class KeepAliveDrain {
-  /** The open connections whose clients may send another request. */
-  readonly #reusable = new Map<Socket, LastRequest>();
+  /** The open connections whose clients may send another request, with the time of their last one. */
+  readonly #reusable = new Map<Socket, number>();
+  readonly #lastOpenResponse: (socket: Socket) => ServerResponse | undefined;
   #started = false;
 
-  get isDone(): boolean {
-    return this.#reusable.size === 0;
+  constructor(lastOpenResponse: (socket: Socket) => ServerResponse | undefined) {
+    this.#lastOpenResponse = lastOpenResponse;
+  }
+
+  /** Whether it has started, and has connections to wait for. */
+  get isWaiting(): boolean {
+    return this.#started && this.#reusable.size > 0;
   }
 
   start(): void {
     this.#started = true;
-    for (const [socket, { atMs, response }] of this.#reusable) {
+    for (const [socket, atMs] of this.#reusable) {
+      const response = this.#lastOpenResponse(socket);
       if (response?.headersSent === false) this.#endWith(socket, response);
       else if (performance.now() - atMs > recentMs) this.#reusable.delete(socket);
     }
@@ -38,10 +39,7 @@ export class KeepAliveDrain {
   add(socket: Socket, response: ServerResponse): void {
     if (this.#started) this.#endWith(socket, response);
     // This includes HTTP/2, which has GOAWAY instead.
-    if (!response.shouldKeepAlive || socket.destroyed) return;
-    const last: LastRequest = { atMs: performance.now(), response };
-    this.#reusable.set(socket, last);
-    response.once('finish', () => (last.response = undefined));
+    if (response.shouldKeepAlive && !socket.destroyed) this.#reusable.set(socket, performance.now());
   }
 
   #endWith(socket: Socket, response: ServerResponse): void {

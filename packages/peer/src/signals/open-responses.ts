@@ -20,6 +20,10 @@ export class OpenResponses {
     return this.#bySocket.size === 0;
   }
 
+  lastOf(socket: Closable): Closable | undefined {
+    return [...(this.#bySocket.get(socket) ?? [])].at(-1);
+  }
+
   add(socket: Closable, response: Closable): void {
     if (socket.destroyed || response.destroyed) return;
     if (!this.#watched.has(socket)) this.#watch(socket);

@@ -28,7 +28,9 @@ export function serverOf(thing: object): AnyServer | undefined {
  */
 export class SocketTracker {
   /** Changes no response until it is started. */
-  readonly drain: KeepAliveDrain = new KeepAliveDrain();
+  readonly drain: KeepAliveDrain = new KeepAliveDrain(
+    (socket) => this.#responses.lastOf(socket) as ServerResponse | undefined,
+  );
   readonly #server: AnyServer;
   readonly #sockets = new Set<Socket>();
   readonly #sessions = new Set<{ close(): void }>();

@@ -42,6 +42,11 @@ const workersOf = (store: object) =>
 let run: object | undefined;
 
 export class Worker implements QueueWorker {
+  static {
+    // For `closeOnSignals`, which must not let it start jobs while a server waits for its connections.
+    Object.defineProperty(this.prototype, Symbol.for('coterie.worker'), { value: true });
+  }
+
   readonly closed: Promise<void>;
   readonly #context: ClaimContext;
   readonly #handler: Handler;
