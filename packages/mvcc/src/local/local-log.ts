@@ -3,6 +3,7 @@ import type { Clock, CommittedEntry, Entry, SubmitResult, TurnScheduler, WallClo
 import type { MvccStateMachine } from '../machine.js';
 import { whyBehind } from '../session/write-admission.js';
 import type { Store } from '@coterie/store';
+import { heapLimitBytes } from '@coterie/system';
 import type { LogToReplay, Wal } from '@coterie/wal';
 import { decodeLocalEntry, encodeLocalEntry, localTerm } from './local-entry.js';
 
@@ -258,10 +259,14 @@ export class LocalLog {
 
 /** A replay prefetches the keys of this many entries together, or of this many bytes of them. */
 const replayGroup = { entries: 64, bytes: 64 << 10 };
+/** A replay of so many bytes of entries ends with a checkpoint. A process that never closes would repeat it each time. */
+const replayCheckpointBytes = 2 << 20;
+/** The most of the heap's limit that a replay applies between checkpoints. The changes take several times as much. */
+const replayHeapShare = 1 / 32;
 
 /**
- * Applies the entries after the checkpoint. The store starts checkpoints as it does for writes. The replay waits for
- * each, so it holds at most one checkpoint's worth of changes in memory.
+ * Applies the entries after the checkpoint. The store starts checkpoints as it does for writes, and the replay waits for
+ * each. A small heap needs more of them, because the last process may have run out of it with these very changes.
  *
  * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
  */
@@ -271,25 +276,38 @@ export async function replayLog(
   { machine, clock, turns }: Pick<LocalLogParts, 'machine' | 'clock' | 'turns'>,
 ): Promise<void> {
   machine.logDurable(log.lastIndex);
+  const bytesMax = Math.max(replayCheckpointBytes, heapLimitBytes() * replayHeapShare);
   let since = clock.now();
-  for (const entry of prefetched(machine, log.behind(machine.applied().index))) {
+  let bytes = 0;
+  for (const { entry, entryBytes } of prefetched(machine, log.behind(machine.applied().index))) {
     await prepared(machine, entry);
     machine.apply(entry);
-    if (store.runningCheckpoint !== undefined) await store.runningCheckpoint;
+    bytes += entryBytes;
+    const checkpoint = store.runningCheckpoint ?? (bytes >= bytesMax ? machine.checkpointNow() : undefined);
+    if (checkpoint !== undefined) {
+      await checkpoint;
+      bytes = 0;
+    }
     if (clock.now() - since < sliceMs) continue;
     await new Promise<void>((resolve) => turns.defer(resolve));
     since = clock.now();
   }
+  if (bytes >= replayCheckpointBytes) await machine.checkpointNow();
+}
+
+interface Replayed {
+  readonly entry: CommittedEntry;
+  readonly entryBytes: number;
 }
 
 /** Prefetches in groups, because a lone writer's entry has one key, and a read of its own costs more than its apply. */
-function* prefetched(machine: MvccStateMachine, entries: Iterable<Entry>): Generator<CommittedEntry, void> {
-  const group: CommittedEntry[] = [];
+function* prefetched(machine: MvccStateMachine, entries: Iterable<Entry>): Generator<Replayed, void> {
+  const group: Replayed[] = [];
   let bytes = 0;
   for (const encoded of entries) {
     const entry = decodeLocalEntry(encoded);
     machine.foresee(entry);
-    group.push(entry);
+    group.push({ entry, entryBytes: encoded.data.length });
     bytes += encoded.data.length;
     if (group.length < replayGroup.entries && bytes < replayGroup.bytes) continue;
     yield* group.splice(0);

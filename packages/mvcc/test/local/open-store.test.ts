@@ -70,7 +70,7 @@ function killedCopy(dir: string): string {
   return copy;
 }
 
-it('a replay writes only the checkpoints that its memory budget requires', async () => {
+it('a replay writes the checkpoints that its memory budget requires, and one at its end', async () => {
   const dir = fresh();
   const store = await openStore({ dir, memoryBytes: 512 << 20 });
   const value = 'v'.repeat(60_000);
@@ -85,9 +85,11 @@ it('a replay writes only the checkpoints that its memory budget requires', async
     const { stateHash: found, store: after } = await again.diagnostics();
     expect(found).toEqual(stateHash);
     expect((await again.range({ all: true })).entries.map((entry) => entry.value)).toEqual(Array(120).fill(value));
+    await using third = await openStore({ dir: killedCopy(options.dir!) });
+    expect((await third.diagnostics()).store.checkpoints, 'a process that does not close replays again').toBe(0);
     return after.checkpoints;
   };
-  expect(await checkpointsOfReplay({ dir: large, memoryBytes: 512 << 20 })).toBe(0);
+  expect(await checkpointsOfReplay({ dir: large, memoryBytes: 512 << 20 })).toBe(1);
   // Each of the seven full entries reaches this threshold, and none may be applied during a checkpoint.
   expect(await checkpointsOfReplay({ dir: small, limits: { checkpointBytes: 1 << 20 } })).toBeGreaterThanOrEqual(7);
 });

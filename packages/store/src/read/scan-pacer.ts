@@ -10,7 +10,6 @@ export class ScanPacer {
   readonly #defer: Defer;
   readonly #waiting: { readonly start: () => void; readonly cost: number }[] = [];
   #used = 0;
-  #deferred = false;
 
   constructor(defer: Defer) {
     this.#defer = defer;
@@ -24,31 +23,16 @@ export class ScanPacer {
     });
   }
 
-  /**
-   * Makes further pages wait for the next iteration. Call it when a scan has ended, because its caller's work on the
-   * result is not counted, and may be followed by the next scan.
-   */
-  endTurn(): void {
-    this.#used = recordsPerTurn;
-    this.#deferNextTurn();
-  }
-
-  #deferNextTurn(): void {
-    if (!this.#deferred) this.#defer(this.#nextTurn);
-    this.#deferred = true;
-  }
-
   #admit(): void {
-    if (this.#waiting.length > 0) this.#deferNextTurn();
     while (this.#waiting.length > 0 && this.#used < recordsPerTurn) {
       const { start, cost } = this.#waiting.shift()!;
+      if (this.#used === 0) this.#defer(this.#nextTurn);
       this.#used += cost;
       start();
     }
   }
 
   readonly #nextTurn = (): void => {
-    this.#deferred = false;
     this.#used = 0;
     this.#admit();
   };
