@@ -283,3 +283,16 @@ test.each([1, 2, 5, 10])('apply stops reading an image that a checkpoint replace
   // Only the range under way is finished.
   expect(iterate.mock.calls.length).toBeLessThanOrEqual(reads + 1);
 });
+
+test('a scan that has ended does not delay the others', async () => {
+  const world = new World(1);
+  const writer = new Writer(await world.open(roomy));
+  writer.apply([['a', bytes('v')]]);
+  await checkpoint(world, writer);
+  const view = writer.store.view();
+  for (let n = 0; n < 3; n++) await world.schedule.until(read(view));
+  await world.schedule.until(read(view));
+  // No further iteration runs, and a reader with a limit needs none.
+  const first = view.scan({ range: { start: '' }, reverse: false, cached: true, pageBytes: 400 }).next();
+  expect(await Promise.race([first, new Promise((resolve) => setImmediate(resolve))])).toMatchObject({ done: false });
+});

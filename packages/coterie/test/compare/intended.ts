@@ -39,16 +39,6 @@ const closingSingletons = /^createSingletons \/ all close \//;
 
 const table: Readonly<Record<string, readonly Row[]>> = {
   // 0.7.0
-  'A range returns one event-loop iteration earlier.': [
-    // A trim runs beside the publisher, and now lists the topic one message earlier.
-    [baselines, /^createTopics \/ tour/, /^step 10, sleep/, '27'],
-    [
-      baselines,
-      /^createTopics \/ tour/,
-      /^keys left$/,
-      /^\S+short\/messages\/# \(expires\) ×13; (\S+ \(expires\); ){4}\S+ \S+ ×4$/,
-    ],
-  ],
   'Hooks wait until finished jobs, cron runs and releases are recorded.': [
     [baselines, /^onClose: the end of a mutex/, keysAtHook, ''],
     [v060, /^onClose: the end of a (leader|singleton|job|request)/, keysAtHook, ''],

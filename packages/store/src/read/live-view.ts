@@ -71,7 +71,7 @@ export class LiveView implements StoreView {
 
   async *scan(what: ViewRange & PageSize): AsyncGenerator<readonly KeyedRecord[], undefined, undefined> {
     this.#check();
-    const { memtables, pacer, defer } = this.#source;
+    const { memtables, defer } = this.#source;
     const { reverse } = what;
     let { pageRecords } = what;
     const storedPages = this.#storedPages(what);
@@ -79,7 +79,7 @@ export class LiveView implements StoreView {
     let stored: readonly KeyedRecord[] = [];
     let more = true;
     try {
-      for (let first = true; ; first = false) {
+      for (;;) {
         if (stored.length === 0 && more) {
           stored = (await storedPages.next()).value ?? [];
           this.#check();
@@ -88,17 +88,13 @@ export class LiveView implements StoreView {
         const remembered = memtables.created(rest, reverse, this.revision);
         const { page, taken } = fillPage(stored, more, remembered, what, pageRecords);
         const last = page.at(-1);
-        if (last === undefined) {
-          if (!first) pacer.endTurn();
-          return;
-        }
+        if (last === undefined) return;
         stored = stored.slice(taken);
         rest = behind(rest, last.key, reverse);
         pageRecords = nextPageRecords(pageRecords);
-        // Only between pages. After the last, the results of all concurrent scans would outlive V8's young generation.
-        if (!first) await nextTurn(defer);
-        this.#check();
         yield page;
+        // Also after the last page, so that a loop of small scans yields too.
+        await nextTurn(defer);
         this.#check();
       }
     } finally {

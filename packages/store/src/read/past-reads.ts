@@ -53,7 +53,7 @@ export class PastReads {
     this.#check(revision);
     if (revision === this.#sources.recent.lastRevision) return views.open(revision);
     const { later, changes } = this.#hold(revision);
-    return new PastView(revision, later, changes, layers, this.#pageQueue, views.pacer, this.#defer);
+    return new PastView(revision, later, changes, layers, this.#pageQueue, this.#defer);
   }
 
   /** See `Store.versions`. */

@@ -8,7 +8,6 @@ import type { KeyedRecord, KeyRecord, PageSize, StoreView, ViewRange } from '../
 import type { Candidate, LaterChanges } from './later-changes.js';
 import { pageRecordBytes } from './live-view.js';
 import type { PageQueue } from './page-queue.js';
-import type { ScanPacer } from './scan-pacer.js';
 
 /** A key that existed at the view's revision: with its newest record, or alone if it was deleted since. */
 type Member = KeyedRecord | BinaryKey;
@@ -28,7 +27,6 @@ export class PastView implements StoreView {
     private readonly changes: LaterChanges,
     private readonly layers: Pick<Layers, 'peek'>,
     private readonly pageQueue: PageQueue,
-    private readonly pacer: ScanPacer,
     private readonly defer: Defer,
   ) {}
 
@@ -66,20 +64,18 @@ export class PastView implements StoreView {
   async *#pages(what: ViewRange & PageSize): AsyncGenerator<readonly KeyedRecord[], void> {
     const { range, reverse, cached = false, pageBytes, pageRecords } = what;
     const valuesThrough = Math.min(what.valuesThrough ?? Infinity, this.revision);
-    let first = true;
     for await (const batch of this.#members({ range, reverse, pageBytes, pageRecords, cached, valuesThrough })) {
       if (batch.length === 0) yield [];
       const members = batch.map((member) => this.#withCachedRecord(member));
       const changed = members.filter((member) => !this.#isResolved(member));
       const candidates = changed.length === 0 ? noCandidates : await this.changes.locate(changed.map(keyOf));
-      for (; members.length > 0; first = false) {
+      while (members.length > 0) {
         const page = members.splice(0, pageLength(members, candidates, what));
-        if (!first) await nextTurn(this.defer);
-        this.changes.check();
         yield await this.#records(page, candidates);
+        await nextTurn(this.defer);
+        this.changes.check();
       }
     }
-    if (!first) this.pacer.endTurn();
   }
 
   async count(range: KeyRange, check?: () => void): Promise<number> {

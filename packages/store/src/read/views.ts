@@ -15,11 +15,11 @@ const heldTooLong = (): Error =>
 
 /** A store's open views, and the memory that old ones retain. */
 export class Views {
-  readonly pacer: ScanPacer;
   readonly #layers: Layers;
   readonly #reads: PointReads;
   readonly #limits: StoreLimits;
   readonly #defer: Defer;
+  readonly #pacer: ScanPacer;
   readonly #open = new OpenList<LiveView>();
   /** Memtables that are on disk. The set is weak, so that each is freed with the last view that reads it. */
   readonly #retired = new WeakSet<Memtable>();
@@ -29,7 +29,7 @@ export class Views {
     this.#reads = reads;
     this.#limits = limits;
     this.#defer = defer;
-    this.pacer = new ScanPacer(defer);
+    this.#pacer = new ScanPacer(defer);
   }
 
   /** @throws CoterieError ERR_OVERLOADED */
@@ -44,7 +44,7 @@ export class Views {
       layers: this.#layers,
       revision,
       reads: this.#reads,
-      pacer: this.pacer,
+      pacer: this.#pacer,
       defer: this.#defer,
       closed: (error) => {
         remove();
