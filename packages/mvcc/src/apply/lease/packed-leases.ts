@@ -6,6 +6,8 @@ export type Place = number;
 
 /** Above the longest packed lease, which has four keys of 4 KiB. */
 const lengthLimit = 2 ** 16;
+/** A view of a shorter lease costs more than copying its bytes one by one. A lease contains its key. */
+const viewBytesMin = 96;
 const nothing = new Uint8Array(0);
 
 export const lengthAt = (place: Place): number => Math.abs(place) & (lengthLimit - 1);
@@ -32,11 +34,12 @@ export class PackedLeases {
     return this.#bufferOf(place).subarray(offsetAt(place), offsetAt(place) + lengthAt(place));
   }
 
-  /** A view of each lease would cost more than copying its few bytes one by one. */
   copy(place: Place, to: Uint8Array, offset: number): void {
     const from = this.#bufferOf(place);
     const start = offsetAt(place);
-    for (let at = lengthAt(place) - 1; at >= 0; at--) to[offset + at] = from[start + at]!;
+    const length = lengthAt(place);
+    if (length >= viewBytesMin) to.set(from.subarray(start, start + length), offset);
+    else for (let at = length - 1; at >= 0; at--) to[offset + at] = from[start + at]!;
   }
 
   canShare(base: Uint8Array): boolean {
