@@ -98,6 +98,17 @@ describe.skipIf(process.platform === 'win32')('a directory that is lost while it
 });
 
 describe.each(['store', 'peer', 'thread', 'shared host', 'state machine'] as const)('a %s behind a link', (kind) => {
+  test.skipIf(process.platform === 'win32')("follows a link's `..` as the system does", async () => {
+    await using site = await Site.of(1);
+    for (const dir of ['releases/1', 'releases/state', 'state'])
+      fs.mkdirSync(`${site.dir}/${dir}`, { recursive: true });
+    fs.symlinkSync('releases/1', `${site.dir}/current`);
+    fs.symlinkSync('current/../state', `${site.dir}/data`);
+    const dataDir = `${site.dir}/data`;
+    await (await (kind === 'state machine' ? openCounter(site, dataDir) : site.open(kind, { dataDir }))).close();
+    expect(fs.readdirSync(`${site.dir}/state`)).toEqual([]);
+  });
+
   test.each(['current', 'current/not/created/yet'])('keeps %s when the link is switched', async (given) => {
     await using site = await Site.of(1);
     const open = (dataDir: string) =>

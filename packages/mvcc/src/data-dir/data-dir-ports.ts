@@ -102,8 +102,9 @@ function absolute(dir: string): string {
 /** Resolved once, so that a deploy may switch a link on the way while the directory is open. */
 function withoutLinks(dir: string): string {
   try {
-    // As the lock does. The native variant would also replace a mapped drive on Windows, and fails on some volumes.
-    return fs.realpathSync(dir);
+    // Only the native variant follows a `..` behind a link as the system does. But on Windows, it would also replace a
+    // mapped drive, and fails on some volumes.
+    return process.platform === 'win32' ? fs.realpathSync(dir) : fs.realpathSync.native(dir);
   } catch {
     // It is not created yet, or opening it will report the error.
     const parent = path.dirname(dir);
