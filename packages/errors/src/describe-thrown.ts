@@ -28,7 +28,8 @@ export function describeThrown(thrown: unknown, depth: number = causesMax): stri
 
 /** An object's own `toString` is preferred, because its author chose what to show. */
 function describeData(thrown: { toString?: () => string }): string {
-  const text = Array.isArray(thrown) ? undefined : thrown.toString?.();
+  const isInherited = Array.isArray(thrown) || thrown.toString === Error.prototype.toString;
+  const text = isInherited ? undefined : thrown.toString?.();
   if (typeof text === 'string' && !text.startsWith('[object ')) return text;
   // A `toJSON` may return nothing.
   return JSON.stringify(thrown, plainFields) || 'undefined';

@@ -18,6 +18,7 @@ test('any thrown value has a text', () => {
     [{ toString: () => 'its own text' }, 'its own text'],
     [{ toJSON: () => undefined }, 'undefined'],
     [Object.create(null), '{}'],
+    [Object.assign(new Error(), { message: undefined, status: 502 }), '{"name":"Error","status":502}'],
     [new AggregateError([1, 2, 3, 4], 'all'), 'AggregateError: all; caused by 1; caused by 2; caused by 3'],
     [circular, Array(4).fill('Error: loop').join('; caused by ')],
     [revoked.proxy, unreadable],
