@@ -71,13 +71,16 @@ export async function removeFailed(
   opts: FailedJobOptions | undefined,
 ): Promise<boolean> {
   const [prefix, limits] = selected(place, id, opts);
-  const [{ deleted }, record] = await Promise.all([
-    clear(place.kv, { prefix }, limits),
-    place.kv.get(resultKey(place, id), limits),
-  ]);
-  // Like its job, the record may have no TTL.
+  if ((await clear(place.kv, { prefix }, limits)).deleted === 0) return false;
+  // The job is gone, so an error must not claim otherwise. Readers ignore a record without its job.
+  await removeRecord(place, id, prefix, limits).catch(() => undefined);
+  return true;
+}
+
+/** Like its job, the record of a failure may have no TTL. */
+async function removeRecord(place: QueuePlace, id: string, removed: string, limits: CallOptions): Promise<void> {
+  const record = await place.kv.get(resultKey(place, id), limits);
   const failed = decodeOutcome(record?.value)?.failed;
-  if (deleted > 0 && failed !== undefined && (failedPrefix(place, id) + failed).startsWith(prefix))
+  if (failed !== undefined && (failedPrefix(place, id) + failed).startsWith(removed))
     await place.kv.delete(record!.key, { ...limits, ifRevision: record!.modRevision });
-  return deleted > 0;
 }

@@ -351,6 +351,7 @@ describe('typical mistakes', () => {
 
   it('keeps a queue assignable to the released interface', () => {
     const queue: Queue<number> = createQueue<number, string>(threeProcesses().a.kv, { name: 'q' });
-    expect(queue.name).toBe('q');
+    const inferred: Queue<number> = createQueue(threeProcesses().a.kv, { name: 'q' });
+    expect([queue.name, inferred.name]).toEqual(['q', 'q']);
   });
 });
