@@ -115,11 +115,11 @@ test.each(['before it', 'after it', 'in another list'])(
   'a store %s stays open while a server drains',
   async (place) => {
     const { server, request, headers } = await visit();
-    const store = { close: vi.fn(), txn: vi.fn() };
+    const store = { close: vi.fn() };
     const orders = { 'before it': [[store, server]], 'after it': [[server, store]] }[place] ?? [[store], [server]];
     const lists = orders.map((things) => new CloseInOrder(things, loggerFor(false), 10_000));
     await request();
-    for (const list of lists) void list.run(CloseInOrder.barriers(lists), CloseInOrder.drains(lists));
+    for (const list of lists) void list.run(CloseInOrder.barriers(lists), CloseInOrder.startDrains(lists));
     await vi.advanceTimersByTimeAsync(400);
     expect(store.close).not.toHaveBeenCalled();
     await request();
@@ -134,42 +134,25 @@ test('the lists of two copies of this package close side by side', async () => {
   const copy = await import('../src/signals/close-in-order.js');
   const store = { close: vi.fn() };
   const lists = [CloseInOrder, copy.CloseInOrder].map((List) => new List([store], loggerFor(false), 10_000));
-  await Promise.all(lists.map((list) => list.run(CloseInOrder.barriers(lists), CloseInOrder.drains(lists))));
+  await Promise.all(lists.map((list) => list.run(CloseInOrder.barriers(lists), CloseInOrder.startDrains(lists))));
   expect(store.close).toHaveBeenCalledTimes(2);
 });
 
-test.each(['before it', 'after it', 'in another list'])('a worker %s does not wait for a drain', async (place) => {
-  const { server, request, headers } = await visit();
+test.each([
+  ['before it', true],
+  ['in another list', true],
+  ['after it', false],
+])('a worker %s closes while a server drains: %s', async (place, isEarly) => {
+  const { server, request } = await visit();
   const worker = { close: vi.fn(), [Symbol.for('coterie.worker')]: true };
-  const pool = { close: vi.fn() };
-  const orders = { 'before it': [[worker, server, pool]], 'after it': [[server, worker, pool]] }[place];
-  const lists = (orders ?? [[worker], [server, pool]]).map((list) => new CloseInOrder(list, loggerFor(false), 10_000));
+  const orders = { 'before it': [[worker, server]], 'after it': [[server, worker]] }[place] ?? [[worker], [server]];
+  const lists = orders.map((things) => new CloseInOrder(things, loggerFor(false), 10_000));
   await request();
-  for (const list of lists) void list.run(CloseInOrder.barriers(lists), CloseInOrder.drains(lists));
-  await vi.advanceTimersByTimeAsync(40);
+  for (const list of lists) void list.run(CloseInOrder.barriers(lists), CloseInOrder.startDrains(lists));
+  await vi.advanceTimersByTimeAsync(400);
+  expect(worker.close).toHaveBeenCalledTimes(Number(isEarly));
+  await vi.advanceTimersByTimeAsync(200);
   expect(worker.close).toHaveBeenCalledOnce();
-  await vi.advanceTimersByTimeAsync(300);
-  const last = await request('/held');
-  await vi.advanceTimersByTimeAsync(2_000);
-  expect(pool.close).not.toHaveBeenCalled();
-  last.end();
-  expect(await headers).toEqual(['keep-alive', 'close']);
-  await vi.advanceTimersByTimeAsync(100);
-  expect(pool.close).toHaveBeenCalledOnce();
-});
-
-test('a hook before a server runs at once, and connections stay alive until it has ended', async () => {
-  const { server, request, headers } = await visit();
-  const hook = { close: vi.fn(() => new Promise((resolve) => setTimeout(resolve, 3_000))) };
-  const list = new CloseInOrder([hook, server], loggerFor(false), 10_000);
-  await request();
-  void list.run(new Map());
-  expect(hook.close).toHaveBeenCalledOnce();
-  await vi.advanceTimersByTimeAsync(2_900);
-  await request();
-  await vi.advanceTimersByTimeAsync(300);
-  await request();
-  expect(await headers).toEqual(['keep-alive', 'keep-alive', 'close']);
 });
 
 test('adds no listener for finish, of which an application may have nine', async () => {

@@ -1,11 +1,11 @@
-import { isPlainObject, type Logger } from '@coterie/kv';
+import type { Logger } from '@coterie/kv';
 import { closeThing, wholeOf, type Closing } from './close-thing.js';
 import type { KeepAliveDrain } from './keep-alive-drain.js';
 import { serverOf, SocketTracker } from './socket-tracker.js';
 
 /** The polling interval for a closing server. */
 const pollMs = 20;
-/** How long servers may wait for their kept-alive connections. By default, PM2 kills after 1.6 s. */
+/** How long after the signal servers may wait for their kept-alive connections. By default, PM2 kills after 1.6 s. */
 const drainMsMax = 500;
 /** Most of a short timeout is needed for closing. */
 const drainShareMax = 0.25;
@@ -16,39 +16,24 @@ interface Neighbor {
   readonly drains?: readonly KeepAliveDrain[];
 }
 
-interface Item {
-  readonly thing: Closing;
-  readonly name: string;
-  readonly tracker: SocketTracker | undefined;
-  /** Whether no request can need it, so that it does not wait for servers to drain. */
-  readonly skipsDrain: boolean;
-}
-
 /** Closes resources in order, and tracks the sockets of their servers until then. */
 export class CloseInOrder implements Neighbor {
-  readonly #things: readonly Item[];
+  readonly #things: readonly { readonly thing: Closing; readonly name: string; readonly tracker?: SocketTracker }[];
   readonly #logger: Logger;
   /** For each resource, a promise that resolves when its turn has come. */
   readonly turns: Map<Closing, Promise<void>> = new Map();
   readonly drains: readonly KeepAliveDrain[];
   readonly #reach = new Map<Closing, () => void>();
   #late = false;
-  /** Set when this list first reaches a resource that waits for the drains. */
-  #draining: { readonly drains: readonly KeepAliveDrain[]; readonly untilMs: number } | undefined;
   readonly timeoutMs: number;
 
   constructor(things: readonly Closing[], logger: Logger, timeoutMs: number) {
     this.timeoutMs = timeoutMs;
     this.#logger = logger;
-    const servers = things.map(serverOf);
-    const firstServer = servers.findIndex((server) => server !== undefined);
     this.#things = things.map((thing, i) => {
-      const server = servers[i];
-      // Such a hook prepares the shutdown. A store may come first too, but the last requests still need it.
-      const isEarlyHook = i < firstServer && isPlainObject(thing) && !('txn' in thing);
-      const skipsDrain = isEarlyHook || Symbol.for('coterie.worker') in thing;
+      const server = serverOf(thing);
       const name = `${i + 1}: ${thing.constructor?.name ?? 'object'}`;
-      return { thing: wholeOf(thing), name, tracker: server && new SocketTracker(server), skipsDrain };
+      return { thing: wholeOf(thing), name, ...(server === undefined ? {} : { tracker: new SocketTracker(server) }) };
     });
     this.drains = this.#things.flatMap(({ tracker }) => tracker?.drain ?? []);
     for (const { thing } of this.#things)
@@ -63,8 +48,11 @@ export class CloseInOrder implements Neighbor {
     return all;
   }
 
-  static drains(lists: readonly Neighbor[]): readonly KeepAliveDrain[] {
-    return lists.flatMap((list) => list.drains ?? []);
+  /** Starts to drain the servers of all lists. @returns those that have connections to wait for */
+  static startDrains(lists: readonly Neighbor[]): readonly KeepAliveDrain[] {
+    const drains = lists.flatMap((list) => list.drains ?? []);
+    for (const drain of drains) drain.start();
+    return drains.filter((drain) => !drain.isDone);
   }
 
   /** Stops tracking the servers. */
@@ -86,33 +74,31 @@ export class CloseInOrder implements Neighbor {
    */
   async run(
     barriers: ReadonlyMap<Closing, Promise<unknown>>,
-    drains: readonly KeepAliveDrain[] = this.drains,
+    drains: readonly KeepAliveDrain[] = CloseInOrder.startDrains([this]),
   ): Promise<void> {
     const open = new Set<string>();
     const closing: Promise<void>[] = [];
     const alone: Promise<void>[] = [];
-    /** The servers that were closed while they could still get requests. */
-    const passed: [Promise<void>, SocketTracker][] = [];
-    const drained = async (): Promise<void> => {
-      while (this.#isDraining) await nextPoll();
-      for (const [done, tracker] of passed.splice(0)) await this.#until(done, tracker);
-    };
-    for (const { thing, name, tracker, skipsDrain } of this.#things) {
-      if (!skipsDrain) this.#startDrains(drains);
+    const drainUntilMs = performance.now() + Math.min(drainMsMax, this.timeoutMs * drainShareMax);
+    const isDraining = (): boolean => performance.now() < drainUntilMs && drains.some((drain) => !drain.isDone);
+    let followsServer = false;
+    for (const { thing, name, tracker } of this.#things) {
+      followsServer ||= tracker !== undefined;
+      // Waiting would let it start more jobs. Behind a server, the last requests may need their results.
+      const isEarlyWorker = !followsServer && Symbol.for('coterie.worker') in thing;
       // Only a plain server can stop listening and still answer. The last requests may need anything else, and a
       // framework that is closing would fail them, as Fastify does with 503.
-      if (!skipsDrain && serverOf(thing) !== thing && (this.#isDraining || passed.length > 0)) await drained();
-      const restore = this.#isDraining ? tracker?.spareIdle() : undefined;
+      if (serverOf(thing) !== thing && !isEarlyWorker) while (isDraining()) await nextPoll();
+      const restore = isDraining() ? tracker?.spareIdle() : undefined;
       this.#reach.get(thing)?.();
       const barrier = tracker === undefined ? barriers.get(thing) : undefined;
       const done = this.#close(thing, name, barrier, () => open.add(name)).then(() => void open.delete(name));
       restore?.();
       closing.push(done);
       if (tracker === undefined) alone.push(done);
-      else if (restore !== undefined) passed.push([done, tracker]);
+      while (tracker?.drain.isDone === false && isDraining()) await nextPoll();
       await this.#until(done, tracker);
     }
-    if (passed.length > 0) await drained();
     await this.#until(Promise.all(alone));
     for (const { tracker } of this.#things) {
       if (tracker !== undefined) await this.#until(Promise.all(closing), tracker);
@@ -122,18 +108,6 @@ export class CloseInOrder implements Neighbor {
     if (this.#late && open.size > 0)
       this.#logger.warn({ open: [...open] }, 'closing is taking too long: the remaining sockets were destroyed');
     await Promise.all(closing);
-  }
-
-  #startDrains(drains: readonly KeepAliveDrain[]): void {
-    if (this.#draining !== undefined) return;
-    for (const drain of drains) drain.start();
-    const untilMs = performance.now() + Math.min(drainMsMax, this.timeoutMs * drainShareMax);
-    this.#draining = { drains: drains.filter((drain) => drain.isWaiting), untilMs };
-  }
-
-  get #isDraining(): boolean {
-    const { drains = [], untilMs = 0 } = this.#draining ?? {};
-    return performance.now() < untilMs && drains.some((drain) => drain.isWaiting);
   }
 
   async #close(thing: Closing, name: string, barrier: Promise<unknown> | undefined, begin: () => void): Promise<void> {
@@ -151,7 +125,7 @@ export class CloseInOrder implements Neighbor {
   async #until(done: Promise<unknown>, tracker?: SocketTracker): Promise<void> {
     await new Promise<void>((resolve) => {
       const poll = (): void => {
-        if (!this.#isDraining) tracker?.endIdle();
+        tracker?.endIdle();
         if (this.#late || tracker?.quiet === true) settle();
       };
       const timer = setInterval(poll, pollMs);

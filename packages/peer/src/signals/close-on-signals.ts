@@ -41,9 +41,9 @@ const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder
  * left does not delay the next item, so a peer and its server can be listed in either order. Remaining sockets are
  * closed last. After 80 % of the timeout, everything still open is closed regardless of order.
  *
- * HTTP servers answer their last requests with `Connection: close`. They wait for up to 500 ms in all, while a
- * kept-alive connection remains that had a request in the last second. Queue workers do not wait for that, nor does a
- * plain `{ close }` that is listed before the first server.
+ * From the signal on, HTTP servers answer with `Connection: close`. They wait for up to 500 ms in all, while a
+ * kept-alive connection remains that had a request in the last second. So do the other items, except for queue workers
+ * that no server precedes in their list.
  *
  * Calls with the same signals close their lists side by side, each with its own timeout. An item of several lists,
  * other than a server, is closed when all of them have reached it. The process ends when each list is closed or has
@@ -90,7 +90,7 @@ export function closeOnSignals(things: readonly Closing[], opts: OrSilent<CloseO
     logger.info({ signal }, 'closing');
     const lists = [...group.lists];
     const barriers = CloseInOrder.barriers(lists);
-    const drains = CloseInOrder.drains(lists);
+    const drains = CloseInOrder.startDrains(lists);
     const open = new Set(lists);
     const run = async (list: CloseInOrder): Promise<void> => {
       const timers = [after(list.timeoutMs * inOrderShare, () => list.hurry())];

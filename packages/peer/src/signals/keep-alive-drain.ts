@@ -18,9 +18,8 @@ export class KeepAliveDrain {
     this.#lastOpenResponse = lastOpenResponse;
   }
 
-  /** Whether it has started, and has connections to wait for. */
-  get isWaiting(): boolean {
-    return this.#started && this.#reusable.size > 0;
+  get isDone(): boolean {
+    return this.#reusable.size === 0;
   }
 
   start(): void {

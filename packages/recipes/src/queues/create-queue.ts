@@ -59,7 +59,10 @@ export interface Queue<T> {
    *
    * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_CLOSED
    */
-  process(handler: (job: QueueJob<T>) => unknown, opts?: QueueWorkerOptions<T>): QueueWorker;
+  process(
+    handler: (job: QueueJob<T>) => unknown,
+    opts?: Omit<QueueWorkerOptions, 'onCompleted' | 'onFailed'>,
+  ): QueueWorker;
   /** Deletes the waiting or delayed job with this id. @returns false if it is running or finished */
   cancel(id: string, opts?: CallOptions): Promise<boolean>;
   /** Its cost grows with the number of jobs. */
