@@ -3,7 +3,7 @@ import type { Clock, CommittedEntry, Entry, SubmitResult, TurnScheduler, WallClo
 import type { MvccStateMachine } from '../machine.js';
 import { whyBehind } from '../session/write-admission.js';
 import type { Store } from '@coterie/store';
-import { heapLimitBytes } from '@coterie/system';
+import { freeHeapBytes } from '@coterie/system';
 import type { LogToReplay, Wal } from '@coterie/wal';
 import { decodeLocalEntry, encodeLocalEntry, localTerm } from './local-entry.js';
 
@@ -261,12 +261,12 @@ export class LocalLog {
 const replayGroup = { entries: 64, bytes: 64 << 10 };
 /** A replay of so many bytes of entries ends with a checkpoint. A process that never closes would repeat it each time. */
 const replayCheckpointBytes = 2 << 20;
-/** The most of the heap's limit that a replay applies between checkpoints. The changes take several times as much. */
+/** The share of the free heap that a replay applies between checkpoints. The changes take several times as much. */
 const replayHeapShare = 1 / 32;
 
 /**
  * Applies the entries after the checkpoint. The store starts checkpoints as it does for writes, and the replay waits for
- * each. A small heap needs more of them, because the last process may have run out of it with these very changes.
+ * each. A small or full heap needs more of them, because the last process may have run out of it with these very changes.
  *
  * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
  */
@@ -276,7 +276,7 @@ export async function replayLog(
   { machine, clock, turns }: Pick<LocalLogParts, 'machine' | 'clock' | 'turns'>,
 ): Promise<void> {
   machine.logDurable(log.lastIndex);
-  const bytesMax = Math.max(replayCheckpointBytes, heapLimitBytes() * replayHeapShare);
+  const bytesMax = Math.max(replayCheckpointBytes, freeHeapBytes() * replayHeapShare);
   let since = clock.now();
   let bytes = 0;
   for (const { entry, entryBytes } of prefetched(machine, log.behind(machine.applied().index))) {

@@ -9,6 +9,7 @@ const keys = 200_000;
 const program = `
   import fs from 'node:fs';
   import { openStore } from ${JSON.stringify(new URL('../../dist/index.js', import.meta.url).href)};
+  globalThis.held = Array.from({ length: Number(process.argv[2]) }, () => new Array(131_072).fill(0.5));
   const kv = await openStore({ dir: process.argv[1], memoryBytes: 512 << 20 });
   let at = Number((await kv.get('at'))?.value ?? 0);
   fs.writeSync(1, String(at));
@@ -19,8 +20,11 @@ const program = `
   await kv.close();
 `;
 
-it('opens again with the heap that it has run out of, and makes progress', { timeout: 300_000 }, () => {
-  const args = ['--max-old-space-size=48', '--input-type=module', '-e', program, fresh()];
+it.each([
+  [48, 0],
+  [1_024, 970],
+])('opens again after it ran out of a heap of %i MiB, with %i in use', { timeout: 300_000 }, (heapMiB, heldMiB) => {
+  const args = [`--max-old-space-size=${heapMiB}`, '--input-type=module', '-e', program, fresh(), String(heldMiB)];
   const starts: number[] = [];
   for (let status: number | null = null; status !== 0;) {
     const run = spawnSync(process.execPath, args, { encoding: 'utf8' });
