@@ -59,8 +59,6 @@ export interface ErrorFields {
     }[];
   };
   ERR_NO_INSTANCE: object;
-  ERR_JOB_FAILED: object;
-  ERR_JOB_UNKNOWN: object;
   ERR_SESSION_EXPIRED: object;
   ERR_RESULT_GONE: object;
   ERR_REMOVED: object;

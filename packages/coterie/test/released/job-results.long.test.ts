@@ -10,7 +10,7 @@ import { installRelease, releasesWithPages } from './released-build.mjs';
 
 const patiently = { timeout: 30_000 };
 const empty = { waiting: 0, delayed: 0, active: 0, failed: 0 };
-const unknown = { code: 'ERR_JOB_UNKNOWN' };
+const unknown = { code: 'ERR_RESULT_GONE' };
 
 /** One queue, through a member of this build with a retention, and through a client of 0.6.0, which has no results. */
 async function mixedQueue() {

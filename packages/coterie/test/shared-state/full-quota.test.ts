@@ -126,7 +126,7 @@ it('an instance is drained', async () => {
 it.each([
   ['', 'small', 'small'],
   ['', 'x'.repeat(5_000), undefined],
-  ['~recipes/queue/q/results/', 'small', 'ERR_JOB_UNKNOWN'],
+  ['~recipes/queue/q/results/', 'small', 'ERR_RESULT_GONE'],
 ])("a full quota on '%s' does not keep a job with a result from completing, %#", async (prefix, value, expected) => {
   const { peer, fill } = await open();
   const queue = createQueue<string>(peer, { name: 'q', resultRetentionMs: 60_000, logger: false });

@@ -119,7 +119,7 @@ const results: Scenario = async (run) => {
       const status = await queue.get(id);
       const result = await queue.result(id).catch(codeOf);
       if (status === undefined) {
-        run.check(run.fault === 'ERR_NO_SPACE' && result === 'ERR_JOB_UNKNOWN', `'${id}' has a record`);
+        run.check(run.fault === 'ERR_NO_SPACE' && result === 'ERR_RESULT_GONE', `'${id}' has a record`);
         run.check(run.a.logged.join().includes('without a record'), 'a refused record is reported');
         continue;
       }
@@ -137,12 +137,12 @@ const results: Scenario = async (run) => {
 const waiting: Scenario = async (run) => {
   const { a, b } = run;
   const [asking, queue] = [queueOf(run, a), queueOf(run, b)];
-  const expected = { good: 'done', bad: 'ERR_JOB_FAILED', canceled: 'ERR_JOB_UNKNOWN' };
+  const expected = { good: 'done', bad: 'ERR_JOB_FAILED', canceled: 'ERR_RESULT_GONE' };
   await queue.addBulk(Object.keys(expected).map((id) => ({ id, data: id, delayMs: id === 'canceled' ? 60_000 : 0 })));
   let open = 0;
   for (const [id, answer] of Object.entries(expected)) {
     open++;
-    void patiently(run, () => asking.result(id), 'ERR_JOB_FAILED', 'ERR_JOB_UNKNOWN').then((result) => {
+    void patiently(run, () => asking.result(id), 'ERR_JOB_FAILED', 'ERR_RESULT_GONE').then((result) => {
       open--;
       run.check(result === undefined || result === answer, `the result of '${id}' is ${answer}, not ${result}`);
     });
@@ -176,7 +176,7 @@ const waiting: Scenario = async (run) => {
 /** Each job adds a successor under its own id, in the commit that completes it. The worker is in `a`. */
 const successors: Scenario = async (run) => {
   const queue = queueOf(run, run.b);
-  const expected = { finished: 'second step', canceled: 'ERR_JOB_UNKNOWN' };
+  const expected = { finished: 'second step', canceled: 'ERR_RESULT_GONE' };
   const ids = Object.keys(expected);
   await queue.addBulk(ids.map((id) => ({ id, data: 'first step' })));
   const answers = ids.map((id) => queue.result(id).catch(codeOf));

@@ -100,15 +100,17 @@ export async function awaitResult(place: QueuePlace, id: string, opts?: CallOpti
     return (entry !== undefined && entry.modRevision > addedAt && decodeOutcome(entry.value)) || false;
   };
   const outcome = await until(kv, [only(taken), only(stored)], look, call, clock, { since: 'now' });
-  const job = `job '${id}' of the queue '${name}'`;
   if (outcome !== false) {
     if (outcome.failed === undefined) return outcome.result;
     // An earlier record may have outlived its job: release 0.6.0 leaves it in place when it retries or removes one.
     const error =
       (addedAt > 0 ? outcome.error : undefined) ??
       (await failedStatus(place, failedPrefix(place, id) + outcome.failed, { ...call.rest(), revision }))?.error;
-    if (error !== undefined) throw new CoterieError('ERR_JOB_FAILED', { message: `the ${job} failed: ${error}` });
+    // The application's own error, so not a `CoterieError`.
+    if (error !== undefined) throw Object.assign(new Error(error), { code: 'ERR_JOB_FAILED' });
   }
   const causes = 'it was never added, was canceled, has expired, or ran without resultRetentionMs';
-  throw new CoterieError('ERR_JOB_UNKNOWN', { message: `the ${job} has no result: ${causes}` });
+  throw new CoterieError('ERR_RESULT_GONE', {
+    message: `the job '${id}' of the queue '${name}' has no result: ${causes}`,
+  });
 }

@@ -67,7 +67,7 @@ describe('get', () => {
     await queue.add('good', { id: 'x', delayMs: 500 });
     if (end === 'is canceled') await queue.cancel('x');
     await world.pass(6_000, 500);
-    expect([await queue.get('x'), (await failure(queue.result('x'))).code]).toEqual([undefined, 'ERR_JOB_UNKNOWN']);
+    expect([await queue.get('x'), (await failure(queue.result('x'))).code]).toEqual([undefined, 'ERR_RESULT_GONE']);
     expect(await queue.failed()).toHaveLength(1);
   });
 
@@ -137,7 +137,7 @@ describe('result', () => {
     await queue.cancel('canceled');
     await world.pass(200);
     await a.close();
-    const codes = ['ERR_JOB_FAILED', 'ERR_JOB_UNKNOWN', 'ERR_JOB_UNKNOWN', 'ERR_CLOSED', 'ERR_TIMEOUT'];
+    const codes = ['ERR_JOB_FAILED', 'ERR_RESULT_GONE', 'ERR_RESULT_GONE', 'ERR_CLOSED', 'ERR_TIMEOUT'];
     expect((await errors).map(({ code }) => code)).toEqual(codes);
     expect((await errors)[0]!.message).toContain('no paper');
   });
@@ -153,7 +153,7 @@ describe('result', () => {
     const error = failure(keeping(a).result('x'));
     await world.settle();
     queueIn(a).process(({ data }) => data);
-    expect((await error).code).toBe('ERR_JOB_UNKNOWN');
+    expect((await error).code).toBe('ERR_RESULT_GONE');
   });
 
   it('is that of a retry, and undefined after job.complete', async () => {

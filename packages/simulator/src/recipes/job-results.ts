@@ -1,5 +1,4 @@
 import { isDeepStrictEqual } from 'node:util';
-import { hasCode } from '@coterie/errors';
 import { prefixRange, type WriteRequest } from '@coterie/kv/commands';
 import type { SeededRandom } from '@coterie/raft/testing';
 import {
@@ -158,9 +157,10 @@ export class JobResults extends JobQueues {
         this.#answered('result', id, await this.queueIn(app).result(id, opts), from);
         this.context.count('result returned');
       } catch (error) {
-        if (!hasCode(error, 'ERR_JOB_FAILED') && !hasCode(error, 'ERR_JOB_UNKNOWN')) throw error;
-        this.#answered('result', id, error.code, from);
-        this.context.count(error.code === 'ERR_JOB_FAILED' ? 'result of a failed job' : 'result unknown');
+        const { code } = error as { code?: string };
+        if (code !== 'ERR_JOB_FAILED' && code !== 'ERR_RESULT_GONE') throw error;
+        this.#answered('result', id, code, from);
+        this.context.count(code === 'ERR_JOB_FAILED' ? 'result of a failed job' : 'result unknown');
       }
     });
   }
@@ -171,7 +171,7 @@ export class JobResults extends JobQueues {
       const states = this.#outcomes.answersIn(id, span);
       const right = states.map((answers) => answers[call]);
       // `remove` deletes a failed job before its record. In between, the id may count as failed or as unknown.
-      if (call === 'result' && states.some(({ get }) => get === undefined)) right.push('ERR_JOB_UNKNOWN');
+      if (call === 'result' && states.some(({ get }) => get === undefined)) right.push('ERR_RESULT_GONE');
       if (right.some((each) => isDeepStrictEqual(each, answer))) return undefined;
       const [given, expected] = [answer, right].map((value) => JSON.stringify(value));
       return `${call}('${id}') gives ${given} between ${span.from} and ${span.to}, not one of ${expected}`;

@@ -50,7 +50,7 @@ interface Newest {
   outcome?: Outcome | undefined;
 }
 
-const noAnswers: Answers = { get: undefined, result: 'ERR_JOB_UNKNOWN' };
+const noAnswers: Answers = { get: undefined, result: 'ERR_RESULT_GONE' };
 const nothing = { progress: undefined, result: undefined, error: undefined };
 const keyOf = (event: RawEvent): string => (event.type === 'put' ? event.entry.key : event.key);
 
