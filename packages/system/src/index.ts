@@ -27,8 +27,8 @@ export { sameFile, sameLock } from './same-file.js';
 export { syncFile } from './sync-file.js';
 export { isBusy, retryWhileBusy, retryWhileBusySync } from './system-busy-files.js';
 export {
-  freeHeapBytes,
   heapLimitBytes,
+  usedHeapShare,
   memoryLimitBytes,
   SystemClock,
   systemRandom,

@@ -6,8 +6,8 @@ import { clearInterval, monotonicNow, setImmediate, setInterval, wallNow } from 
 /** The size at which this thread's heap is exhausted. */
 export const heapLimitBytes = (): number => getHeapStatistics().heap_size_limit;
 
-/** How far the JavaScript heap can still grow. Garbage counts as used. */
-export const freeHeapBytes = (): number => heapLimitBytes() - getHeapStatistics().used_heap_size;
+/** The used part of {@link heapLimitBytes}, from 0 to 1. Garbage counts as used. */
+export const usedHeapShare = (): number => getHeapStatistics().used_heap_size / heapLimitBytes();
 
 /** The container's limit, or the machine's memory. Without a limit, Node reports 0, undefined or 2⁶⁴. */
 export const memoryLimitBytes = (): number =>

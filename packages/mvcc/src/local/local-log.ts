@@ -3,7 +3,7 @@ import type { Clock, CommittedEntry, Entry, SubmitResult, TurnScheduler, WallClo
 import type { MvccStateMachine } from '../machine.js';
 import { whyBehind } from '../session/write-admission.js';
 import type { Store } from '@coterie/store';
-import { freeHeapBytes } from '@coterie/system';
+import { usedHeapShare } from '@coterie/system';
 import type { LogToReplay, Wal } from '@coterie/wal';
 import { decodeLocalEntry, encodeLocalEntry, localTerm } from './local-entry.js';
 
@@ -259,14 +259,14 @@ export class LocalLog {
 
 /** A replay prefetches the keys of this many entries together, or of this many bytes of them. */
 const replayGroup = { entries: 64, bytes: 64 << 10 };
-/** A replay of so many bytes of entries ends with a checkpoint. A process that never closes would repeat it each time. */
+/** A replay of so many bytes ends with a checkpoint. Otherwise a process that never closes repeats it at each start. */
 const replayCheckpointBytes = 2 << 20;
-/** The share of the free heap that a replay applies between checkpoints. The changes take several times as much. */
-const replayHeapShare = 1 / 32;
+/** Beyond this share of the heap, it writes one after each such step. It is low: V8's limit includes young space. */
+const fullHeapShare = 1 / 4;
 
 /**
- * Applies the entries after the checkpoint. The store starts checkpoints as it does for writes, and the replay waits for
- * each. A small or full heap needs more of them, because the last process may have run out of it with these very changes.
+ * Applies the entries after the checkpoint. The store starts checkpoints as it does for writes, and the replay waits
+ * for each. A small or full heap needs more, because the last process may have run out of it with these very changes.
  *
  * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
  */
@@ -276,14 +276,16 @@ export async function replayLog(
   { machine, clock, turns }: Pick<LocalLogParts, 'machine' | 'clock' | 'turns'>,
 ): Promise<void> {
   machine.logDurable(log.lastIndex);
-  const bytesMax = Math.max(replayCheckpointBytes, freeHeapBytes() * replayHeapShare);
   let since = clock.now();
   let bytes = 0;
   for (const { entry, entryBytes } of prefetched(machine, log.behind(machine.applied().index))) {
     await prepared(machine, entry);
     machine.apply(entry);
+    const endsStep = (bytes % replayCheckpointBytes) + entryBytes >= replayCheckpointBytes;
     bytes += entryBytes;
-    const checkpoint = store.runningCheckpoint ?? (bytes >= bytesMax ? machine.checkpointNow() : undefined);
+    // Measured each time, because the application and other replays use the same heap.
+    const isDue = endsStep && usedHeapShare() > fullHeapShare;
+    const checkpoint = store.runningCheckpoint ?? (isDue ? machine.checkpointNow() : undefined);
     if (checkpoint !== undefined) {
       await checkpoint;
       bytes = 0;

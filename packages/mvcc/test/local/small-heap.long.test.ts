@@ -21,10 +21,11 @@ const program = `
 `;
 
 it.each([
-  [48, 0],
-  [1_024, 970],
-])('opens again after it ran out of a heap of %i MiB, with %i in use', { timeout: 300_000 }, (heapMiB, heldMiB) => {
-  const args = [`--max-old-space-size=${heapMiB}`, '--input-type=module', '-e', program, fresh(), String(heldMiB)];
+  ['--max-old-space-size=48', 0],
+  ['--max-old-space-size=1024', 970],
+  ['--max-old-space-size=256 --max-semi-space-size=128', 215],
+])('opens again after it ran out of heap with %s, and %i MiB in use', { timeout: 300_000 }, (flags, heldMiB) => {
+  const args = [...flags.split(' '), '--input-type=module', '-e', program, fresh(), String(heldMiB)];
   const starts: number[] = [];
   for (let status: number | null = null; status !== 0;) {
     const run = spawnSync(process.execPath, args, { encoding: 'utf8' });
