@@ -85,7 +85,7 @@ test('a job that 0.6.0 has retried and run does not keep its old failure', async
   const { old, queue } = await mixedQueue();
   const { id } = await queue.add('bad');
   const worker = queue.process(() => Promise.reject(new Error('refused')));
-  await expect(queue.result(id)).rejects.toMatchObject({ code: 'ERR_JOB_FAILED' });
+  await expect(queue.result(id)).rejects.toMatchObject({ code: 'JOB_FAILED' });
   await worker.close();
   expect(await old.retry(id)).toBe(true);
   old.process(() => undefined);

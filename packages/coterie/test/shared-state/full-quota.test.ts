@@ -162,7 +162,7 @@ it.each([undefined, 'x'.repeat(256)])('get and result find a job that fails in a
     await job.progress('p'.repeat(100));
     throw new Error(`no paper${'!'.repeat(1_000)}`);
   });
-  const failed = { code: 'ERR_JOB_FAILED', message: expect.stringContaining('no paper') };
+  const failed = { code: 'JOB_FAILED', message: expect.stringContaining('no paper') };
   expect([await early, await queue.result(id).catch((error: unknown) => error)]).toMatchObject([failed, failed]);
   expect(await queue.get(id)).toMatchObject({ state: 'failed', attempt: 1, error: failed.message });
 });

@@ -104,7 +104,7 @@ test(
       const status = await queue.get(id);
       const attempt = id.startsWith('flaky') ? 2 : 1;
       if (id.startsWith('invalid')) {
-        expect([result, status], id).toMatchObject(['ERR_JOB_FAILED', { state: 'failed', attempt }]);
+        expect([result, status], id).toMatchObject(['JOB_FAILED', { state: 'failed', attempt }]);
         continue;
       }
       expect(status, id).toMatchObject({ state: 'completed', attempt, result, progress: result });

@@ -21,7 +21,7 @@ it('every recipe accepts logger: false, which silences only that recipe', async 
   for (const [name, opts] of Object.entries({ silent, loud: {} })) {
     const queue = coterie.createQueue(kv, { name, resultRetentionMs: 10_000, ...opts });
     queue.process(() => Promise.reject(new Error('no')));
-    await expect(queue.result((await queue.add(1)).id)).rejects.toMatchObject({ code: 'ERR_JOB_FAILED' });
+    await expect(queue.result((await queue.add(1)).id)).rejects.toMatchObject({ code: 'JOB_FAILED' });
   }
   expect(logger.warn.mock.calls.map(([fields]) => fields.queue).filter(Boolean)).toEqual(['loud']);
 });

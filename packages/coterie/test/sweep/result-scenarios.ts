@@ -124,7 +124,7 @@ const results: Scenario = async (run) => {
         continue;
       }
       const isRefused = id === 'huge' || (run.fault === 'ERR_NO_SPACE' && status.error !== undefined);
-      const expected = id === 'invalid' ? 'ERR_JOB_FAILED' : isRefused || id === 'effects' ? undefined : runs.get(id);
+      const expected = id === 'invalid' ? 'JOB_FAILED' : isRefused || id === 'effects' ? undefined : runs.get(id);
       run.check(result === expected, `the result of '${id}' is ${expected}, not ${result}`);
       const progress = isDeferred && id === 'invalid' ? undefined : runs.get(id);
       run.check(status.progress === progress, `'${id}' keeps the progress of its last run`);
@@ -137,12 +137,12 @@ const results: Scenario = async (run) => {
 const waiting: Scenario = async (run) => {
   const { a, b } = run;
   const [asking, queue] = [queueOf(run, a), queueOf(run, b)];
-  const expected = { good: 'done', bad: 'ERR_JOB_FAILED', canceled: 'ERR_RESULT_GONE' };
+  const expected = { good: 'done', bad: 'JOB_FAILED', canceled: 'ERR_RESULT_GONE' };
   await queue.addBulk(Object.keys(expected).map((id) => ({ id, data: id, delayMs: id === 'canceled' ? 60_000 : 0 })));
   let open = 0;
   for (const [id, answer] of Object.entries(expected)) {
     open++;
-    void patiently(run, () => asking.result(id), 'ERR_JOB_FAILED', 'ERR_RESULT_GONE').then((result) => {
+    void patiently(run, () => asking.result(id), 'JOB_FAILED', 'ERR_RESULT_GONE').then((result) => {
       open--;
       run.check(result === undefined || result === answer, `the result of '${id}' is ${answer}, not ${result}`);
     });

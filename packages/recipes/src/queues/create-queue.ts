@@ -106,7 +106,7 @@ export interface ExtendedQueue<T, R = unknown> extends Queue<T> {
    * Waits until the newest job with this id has ended, and returns its result. It needs `resultRetentionMs`. There is
    * no default timeout, and an outage does not end the wait.
    *
-   * @throws Error with the job's error as its message and the `code` ERR_JOB_FAILED, if the job has failed
+   * @throws Error with the job's error as its message and the `code` JOB_FAILED, if the job has failed
    * @throws CoterieError ERR_RESULT_GONE without a job or a record; ERR_TIMEOUT, ERR_ABORTED,
    *   ERR_CLOSED, ERR_PERMISSION, ERR_INVALID_ARGUMENT
    */

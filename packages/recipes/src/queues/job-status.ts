@@ -107,7 +107,7 @@ export async function awaitResult(place: QueuePlace, id: string, opts?: CallOpti
       (addedAt > 0 ? outcome.error : undefined) ??
       (await failedStatus(place, failedPrefix(place, id) + outcome.failed, { ...call.rest(), revision }))?.error;
     // The application's own error, so not a `CoterieError`.
-    if (error !== undefined) throw Object.assign(new Error(error), { code: 'ERR_JOB_FAILED' });
+    if (error !== undefined) throw Object.assign(new Error(error), { code: 'JOB_FAILED' });
   }
   const causes = 'it was never added, was canceled, has expired, or ran without resultRetentionMs';
   throw new CoterieError('ERR_RESULT_GONE', {

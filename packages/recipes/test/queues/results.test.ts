@@ -137,7 +137,7 @@ describe('result', () => {
     await queue.cancel('canceled');
     await world.pass(200);
     await a.close();
-    const codes = ['ERR_JOB_FAILED', 'ERR_RESULT_GONE', 'ERR_RESULT_GONE', 'ERR_CLOSED', 'ERR_TIMEOUT'];
+    const codes = ['JOB_FAILED', 'ERR_RESULT_GONE', 'ERR_RESULT_GONE', 'ERR_CLOSED', 'ERR_TIMEOUT'];
     expect((await errors).map(({ code }) => code)).toEqual(codes);
     expect((await errors)[0]!.message).toContain('no paper');
   });
@@ -269,8 +269,8 @@ describe('progress', () => {
 describe('the end of a job', () => {
   it('comes at once for an UnrecoverableError of any copy of the package, but not for its name', async () => {
     const { world, a } = threeProcesses();
-    const hostile = new Proxy({}, { has: () => expect.unreachable() });
-    const thrown = [
+    const hostile = new Proxy({} as Error, { has: () => expect.unreachable() });
+    const thrown: Error[] = [
       new UnrecoverableError('no user'),
       new (class Own extends UnrecoverableError {})('subclass'),
       Object.assign(new Error('copy'), { [Symbol.for('coterie.unrecoverable')]: true }),
@@ -279,7 +279,7 @@ describe('the end of a job', () => {
     ];
     const queue = queueIn<number>(a, { attempts: 3, backoff: 0 });
     await queue.addBulk(thrown.map((_, data) => ({ data })));
-    queue.process(({ data }) => Promise.reject(thrown[data]));
+    queue.process(({ data }) => Promise.reject(thrown[data]!));
     await world.pass(200);
     const failed = await queue.failed();
     expect(failed.map(({ attempts }) => attempts)).toEqual([1, 1, 1, 3, 3]);

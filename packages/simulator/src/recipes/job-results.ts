@@ -158,9 +158,9 @@ export class JobResults extends JobQueues {
         this.context.count('result returned');
       } catch (error) {
         const { code } = error as { code?: string };
-        if (code !== 'ERR_JOB_FAILED' && code !== 'ERR_RESULT_GONE') throw error;
+        if (code !== 'JOB_FAILED' && code !== 'ERR_RESULT_GONE') throw error;
         this.#answered('result', id, code, from);
-        this.context.count(code === 'ERR_JOB_FAILED' ? 'result of a failed job' : 'result unknown');
+        this.context.count(code === 'JOB_FAILED' ? 'result of a failed job' : 'result unknown');
       }
     });
   }

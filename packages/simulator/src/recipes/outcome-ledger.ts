@@ -193,7 +193,7 @@ export class OutcomeLedger {
     const ended = { ...status, attempt: outcome.attempt, progress: outcome.progress, error: outcome.error };
     if (job.completedAt !== undefined)
       return { get: { ...ended, state: 'completed', result: outcome.result }, result: outcome.result };
-    return { get: job.state === 'failed' ? { ...ended, state: 'failed' } : undefined, result: 'ERR_JOB_FAILED' };
+    return { get: job.state === 'failed' ? { ...ended, state: 'failed' } : undefined, result: 'JOB_FAILED' };
   }
 
   #report(job: SimJob, problem: string): void {
