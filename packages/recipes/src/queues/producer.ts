@@ -95,7 +95,7 @@ export class Producer {
     this.#unique = unique;
   }
 
-  /** @param surplus is passed by callers who are used to BullMQ */
+  /** @param surplus the third argument of BullMQ's `add(name, data, options)`, which causes a warning */
   async add(data: unknown, opts: AddOptions | undefined, surplus?: unknown): Promise<AddedJob> {
     const { logger, name: queue } = this.#place;
     if (surplus !== undefined) warn(logger, { queue, remedy: jobsHaveNoName }, 'add ignores its third argument');
