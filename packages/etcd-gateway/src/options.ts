@@ -66,7 +66,7 @@ export interface EtcdOptions {
    */
   readonly splitDeletes?: boolean | undefined;
   readonly limits?: { readonly [K in keyof EtcdLimits]?: number | undefined } | undefined;
-  /** Handles HTTP/1.1 requests for paths that are not etcd's, without authentication. Default: 404. */
+  /** Handles HTTP requests for paths that are not etcd's, without authentication. Default: 404. */
   readonly fallback?: ((request: IncomingMessage, response: ServerResponse) => unknown) | undefined;
 }
 
