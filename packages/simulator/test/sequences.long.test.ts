@@ -89,6 +89,13 @@ test.each([
     false,
     'remove follower, replaceDisk previous, restoreOn previous',
   ],
+  [
+    'the last founder is restored and gets the addresses of the others',
+    167_356_773,
+    'restore',
+    true,
+    'newName leader, remove leader, restoreOn leader',
+  ],
 ])('%s', async (_, seed, beginning, autopilot, steps) => {
   const sequence = { beginning, autopilot, steps: steps.split(', ').map((step) => step.split(' ')) };
   expect((await runSeed(seed, { sequence: sequence as unknown as Sequence })).problems).toEqual([]);

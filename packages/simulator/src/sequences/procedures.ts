@@ -209,6 +209,10 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
     for (const each of world.intents) each.hasOtherList = listOf(each) !== listOf(member);
     world.histories.of(await new OfflineTools(world, world.random).restore(member.name, backup));
     await this.#regroup(member, others);
+    const { peers = {}, join } = member.options;
+    if (Object.keys(peers).length !== 1 || join !== undefined || others.length === 0) return;
+    member.options.join = others.map(({ address }) => address);
+    await this.#reopen(member);
   }
 
   // ------------------------------------------------------------------------------------------------------------- parts
