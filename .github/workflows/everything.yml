@@ -23,13 +23,9 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2
-      - name: Install the other platforms
+      - name: Prepare the container
         run: |
           chown -R root: .
           apt-get update
-          apt-get install -y --no-install-recommends iproute2 exfat-fuse exfatprogs wine64 wine
-          micromamba create -y -p /opt/windows --platform win-64 -c conda-forge nodejs=20
-          npm install --global bun deno
+          apt-get install -y --no-install-recommends iproute2
       - run: .ci/run --all
-        env:
-          COTERIE_WINDOWS_NODE: /opt/windows/node.exe
