@@ -23,7 +23,8 @@ import { record, type Recording } from './recording.js';
 /** `COTERIE_FAULTS=all`: every call, each in every way, instead of a share that another seed draws each time. */
 const all = process.env['COTERIE_FAULTS'] === 'all';
 const seed = Number(process.env['COTERIE_FAULTS_SEED'] ?? Date.now() % 1_000_000);
-const hangMs = 1_800_000;
+/** In full, the largest test has over 10,000 cases instead of 150. */
+const hangMs = all ? 7_200_000 : 1_800_000;
 /** Shown of one kind. */
 const failuresMax = 5;
 
