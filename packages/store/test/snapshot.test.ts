@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { blockHeadBytes, decodeBlock } from '../src/snapshot/snapshot-format.js';
 import type { StoreState } from '../src/types.js';
 import { allChanges, settled, tinyLimits, bytes } from './fixture.js';
 import { Member, conf, open, readAll, receive, send, sender, transfer } from './snapshot-member.js';
@@ -35,6 +36,37 @@ test('a member that installs a snapshot has its state and its history, goes on f
   await expectSame(to, from, opened.state);
   expect(to.world.disk.files.readdir('/data')).toContain('CURRENT');
 });
+
+test.each([300_000, 4 * 2 ** 20])(
+  'a history of many blocks survives a power loss after its installation, in files of %i bytes',
+  async (segmentBytes) => {
+    const limits = { segmentBytes, sliceBytes: 2 ** 19 };
+    const from = await new Member(1).start({ sliceBytes: 2 ** 16 });
+    // A revision spans blocks, so its first events outlive their frame.
+    for (let at = 0; at < 12; at++)
+      from.model.take(from.writer.apply([...'abc'].map((key) => [key, bytes(`${key}${at}`.repeat(15_000))]))!);
+    from.writer.compact(2);
+    await from.settle();
+    await from.run(from.store.checkpointNow());
+    const opened = await open(from);
+    expect(opened.meta.size).toBeGreaterThan(2 * 2 ** 20);
+
+    const to = await new Member(2).start(limits);
+    const sink = await to.run(to.store.receiveSnapshot(opened.meta));
+    const content = await readAll(from, opened);
+    while (sink.offset < content.length) {
+      const { content: block } = decodeBlock(content.subarray(sink.offset))!;
+      const frame = new Uint8Array(content.subarray(sink.offset, sink.offset + blockHeadBytes + block.length));
+      await to.run(sink.write(frame));
+      frame.fill(0xaa);
+    }
+    await to.run(sink.commit());
+    to.store.installSnapshot(opened.meta);
+    await to.world.crash();
+    await to.start(limits, opened.meta.index);
+    await expectSame(to, from, opened.state);
+  },
+);
 
 test('the export is a function of the state: members with other checkpoints and other files send the same bytes', async () => {
   const one = await new Member(1).start({ ...tinyLimits, checkpointBytes: 3_000, segmentBytes: 900 });
