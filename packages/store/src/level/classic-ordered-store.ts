@@ -4,6 +4,7 @@ import { dirname } from 'node:path';
 import { isBusy, lacksDescriptor, retryWhileBusy, retryWhileBusySync, syncFile } from '@coterie/system';
 import { classicLevel } from '#engines';
 import { nodeBackgroundFiles, noSpaceError, readError } from '@coterie/wal';
+import { BatchPool, type LevelBatch } from './batch-pool.js';
 import { cannotOpenYet, levelError, levelReadError, retryRead } from './classic-error.js';
 import { completion } from '../completion.js';
 import { ClassicPage, PageEstimate, type Level, type LevelSnapshot } from './classic-page.js';
@@ -206,6 +207,7 @@ class ClassicOrderedStore implements OrderedStore {
   readonly #directory: string;
   readonly #fence: SnapshotFence;
   readonly #snapshots = new Set<OrderedSnapshot>();
+  readonly #batches: BatchPool;
   readonly #tables: LevelTables;
   readonly #reopening: LevelReopening;
   readonly #spare = new SpareDescriptor();
@@ -223,6 +225,7 @@ class ClassicOrderedStore implements OrderedStore {
     this.#fence = new SnapshotFence(checkInPlace);
     this.#directoryHandle = directoryHandle;
     this.#directory = directory;
+    this.#batches = new BatchPool(level);
     this.#tables = new LevelTables(level, this.#fence, directory, opened);
     this.#reopening = new LevelReopening(level, this.#fence, directory, async (files) => {
       await openLevel(() => level, directory, files, checkInPlace);
@@ -312,7 +315,7 @@ class ClassicOrderedStore implements OrderedStore {
 
   batch(): OrderedBatch {
     try {
-      return new ClassicBatch(this.#level, this.#fence, this.#directoryHandle, this.#tables, this.#reopening);
+      return new ClassicBatch(this.#batches, this.#fence, this.#directoryHandle, this.#tables, this.#reopening);
     } catch (error) {
       throw levelError('cannot write', error);
     }
@@ -359,18 +362,18 @@ class ClassicOrderedStore implements OrderedStore {
 }
 
 class ClassicBatch implements OrderedBatch {
-  readonly #batch: ReturnType<Level['batch']> & { put(key: string, value: Uint8Array): unknown };
+  readonly #batch: LevelBatch;
   #fault: Error | undefined;
   #bytes = 0;
 
   constructor(
-    level: Level,
+    private readonly pool: BatchPool,
     private readonly fence: SnapshotFence,
     private readonly directoryHandle: FileHandle | undefined,
     private readonly tables: LevelTables,
     private readonly reopening: LevelReopening,
   ) {
-    this.#batch = level.batch();
+    this.#batch = pool.acquire();
   }
 
   put(key: string, value: Uint8Array): void {
@@ -397,6 +400,7 @@ class ClassicBatch implements OrderedBatch {
     await this.fence.writing(() => this.#batch.write(options).catch(recover));
     this.tables.written(this.#bytes);
     if (options.sync) await syncFile(this.directoryHandle);
+    this.pool.release(this.#batch);
   }
 
   discard(): void {
