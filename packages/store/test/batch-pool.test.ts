@@ -26,6 +26,19 @@ test('the native memory of a long write does not grow with its batches', async (
   expect(new Set(write.mock.calls.map(([native]) => native)).size).toBe(1);
 });
 
+test('a write that is retried keeps its changes while other batches begin', async () => {
+  const store = await open();
+  const write = vi.spyOn(binding, 'batch_write').mockRejectedValueOnce(new Error('IO error: Too many open files'));
+  onTestFinished(() => write.mockRestore());
+  store.retryWith!((attempt) => {
+    store.batch().discard();
+    return attempt();
+  });
+  await new SyncedBatches(store, 1).put('key', bytes('value'));
+  expect(write).toHaveBeenCalledTimes(2);
+  expect(text(store.getSync('key', undefined))).toBe('value');
+});
+
 test.each([1, 2, 3])(
   'overlapping batches write only their own changes, also across reopenings: seed %i',
   async (seed) => {

@@ -3,6 +3,8 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, onTestFinished, test } from 'vitest';
 import { ChangeIndex } from '../src/history/change-index.js';
+import { BatchPool, type LevelBatch } from '../src/level/batch-pool.js';
+import type { Level } from '../src/level/classic-page.js';
 import { Layers } from '../src/memory/layers.js';
 import type { StoreView } from '../src/types.js';
 import { World, Writer, bytes } from './fixture.js';
@@ -112,4 +114,12 @@ test('the import of an installed snapshot is freed', async () => {
   await to.world.schedule.drain();
   await expectFreed([sink]);
   await to.run(to.store.close());
+});
+
+test('the last written batch of an idle store is freed', async () => {
+  const pool = new BatchPool({ batch: () => ({}) } as Level);
+  const written = new WeakRef<LevelBatch>(pool.acquire());
+  pool.release(written.deref()!);
+  await expectFreed([written]);
+  expect(pool.acquire()).toEqual({});
 });
