@@ -261,7 +261,7 @@ export class LocalLog {
 const replayGroup = { entries: 64, bytes: 64 << 10 };
 /** A replay of so many bytes ends with a checkpoint. Otherwise a process that never closes repeats it at each start. */
 const replayCheckpointBytes = 2 << 20;
-/** Beyond this share of the heap, it writes one after each such step. It is low: V8's limit includes young space. */
+/** Beyond this share of the heap, it writes one after each such step. It is low, because the share is an estimate. */
 const fullHeapShare = 1 / 4;
 
 /**

@@ -4,11 +4,12 @@ import { expect, it } from 'vitest';
 
 const fresh = temporaryPaths();
 const keys = 200_000;
+const built = JSON.stringify(new URL('../../dist/index.js', import.meta.url).href);
 
 /** Resumes an import of long keys, whose changes since the last checkpoint exceed a small heap. */
 const program = `
   import fs from 'node:fs';
-  import { openStore } from ${JSON.stringify(new URL('../../dist/index.js', import.meta.url).href)};
+  import { openStore } from ${built};
   globalThis.held = Array.from({ length: Number(process.argv[2]) }, () => new Array(131_072).fill(0.5));
   const kv = await openStore({ dir: process.argv[1], memoryBytes: 512 << 20 });
   let at = Number((await kv.get('at'))?.value ?? 0);
@@ -21,7 +22,8 @@ const program = `
 `;
 
 it.each([
-  ['--max-old-space-size=48', 0],
+  // V8's limit includes the young generation. These are the defaults of Node 20 and 24, and a tuned size.
+  ...[16, 64, 128].map((semi): [string, number] => [`--max-old-space-size=48 --max-semi-space-size=${semi}`, 0]),
   ['--max-old-space-size=1024', 970],
   ['--max-old-space-size=256 --max-semi-space-size=128', 215],
 ])('opens again after it ran out of heap with %s, and %i MiB in use', { timeout: 300_000 }, (flags, heldMiB) => {
@@ -34,4 +36,18 @@ it.each([
     starts.push(Number(run.stdout));
     status = run.status;
   }
+});
+
+it('writes a single checkpoint in a replay on a large, empty heap', () => {
+  const crashing = `
+    import fs from 'node:fs';
+    import { openStore } from ${built};
+    const kv = await openStore({ dir: process.argv[1], memoryBytes: 512 << 20 });
+    fs.writeSync(1, String((await kv.diagnostics()).store.checkpoints));
+    for (let at = 0; at < 100; at++) await kv.put('key' + at, 'x'.repeat(100_000));
+    process.exit();
+  `;
+  const args = ['--max-old-space-size=1024', '--input-type=module', '-e', crashing, fresh()];
+  const start = (): string => spawnSync(process.execPath, args, { encoding: 'utf8' }).stdout;
+  expect([start(), start()]).toEqual(['0', '1']);
 });
