@@ -12,7 +12,6 @@ import { temporaryDirectory } from '@coterie/test-support/temporary-paths';
 
 /** As in the crash tests: a share that another seed draws each time, or more of it. */
 const rounds = process.env['COTERIE_FAULTS'] === 'all' ? 600 : 60;
-const hangMs = rounds * 10_000;
 const seed = Number(process.env['COTERIE_FAULTS_SEED'] ?? Date.now() % 1_000_000);
 
 const root = temporaryDirectory();
@@ -146,7 +145,7 @@ test('a directory that nothing happened to is right', async () => {
 });
 
 describe('a wrong bit anywhere in', () => {
-  test('a table is refused before anything is read', { timeout: hangMs }, async () => {
+  test('a table is refused before anything is read', { timeout: 600_000 }, async () => {
     expect(await everywhere(homes.tables, /\.ldb$/, somewhere)).toBe(rounds);
   });
 
@@ -155,7 +154,7 @@ describe('a wrong bit anywhere in', () => {
     ['a MANIFEST', 'logs', /MANIFEST-\d+$/],
     ['CURRENT', 'tables', /CURRENT$/],
     ['a file of history', 'logs', /\.history$/],
-  ] as const)('%s is refused, or what is told is right', { timeout: hangMs }, async (_, home, pattern) => {
+  ] as const)('%s is refused, or what is told is right', { timeout: 600_000 }, async (_, home, pattern) => {
     expect(await everywhere(homes[home], pattern, somewhere)).toBeGreaterThan(rounds / 4);
   });
 });
@@ -177,7 +176,7 @@ describe('pages that a lying disk has lost from', () => {
     ['a file of history', 'logs', /\.history$/],
   ] as const)(
     '%s, in the middle or at the end: refused, or what is told is right',
-    { timeout: hangMs },
+    { timeout: 600_000 },
     async (_, home, pattern) => {
       const zeros = await everywhere(homes[home], pattern, zeroed);
       const cuts = await everywhere(homes[home], pattern, cut);
