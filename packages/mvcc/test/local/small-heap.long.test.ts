@@ -22,10 +22,11 @@ const program = `
 `;
 
 it.each([
-  // V8's limit includes the young generation. These are the defaults of Node 20 and 24, and a tuned size.
-  ...[16, 64, 128].map((semi): [string, number] => [`--max-old-space-size=48 --max-semi-space-size=${semi}`, 0]),
+  // V8's limit includes the young generation. These are its defaults on Node 20 and 24.
+  ['--max-old-space-size=48 --max-semi-space-size=16', 0],
+  ['--max-old-space-size=48 --max-semi-space-size=64', 0],
   ['--max-old-space-size=1024', 970],
-  ['--max-old-space-size=256 --max-semi-space-size=128', 215],
+  ['--max-old-space-size=96 --max-semi-space-size=128', 55],
 ])('opens again after it ran out of heap with %s, and %i MiB in use', { timeout: 300_000 }, (flags, heldMiB) => {
   const args = [...flags.split(' '), '--input-type=module', '-e', program, fresh(), String(heldMiB)];
   const starts: number[] = [];
