@@ -43,7 +43,7 @@ test.each([1, 2, 3])(
   'overlapping batches write only their own changes, also across reopenings: seed %i',
   async (seed) => {
     const random = new SeededRandom(seed);
-    const keys = [...'abcdefgh'];
+    const keys = Array.from({ length: 8 }, (_, at) => `key-${at}`);
     const stores = [await open(), await open()].map((store) => ({
       store,
       model: new Map<string, string | undefined>(),

@@ -1,6 +1,8 @@
 import { setImmediate } from 'node:timers/promises';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
+import { ClassicLevel } from 'classic-level';
 import { expect, onTestFinished, test } from 'vitest';
 import { ChangeIndex } from '../src/history/change-index.js';
 import { BatchPool, type LevelBatch } from '../src/level/batch-pool.js';
@@ -9,6 +11,8 @@ import { Layers } from '../src/memory/layers.js';
 import type { StoreView } from '../src/types.js';
 import { World, Writer, bytes } from './fixture.js';
 import { Member, open, readAll, send, sender } from './snapshot-member.js';
+
+const fresh = temporaryPaths();
 
 setFlagsFromString('--expose-gc');
 const gc = runInNewContext('gc') as () => void;
@@ -117,9 +121,13 @@ test('the import of an installed snapshot is freed', async () => {
 });
 
 test('the last written batch of an idle store is freed', async () => {
-  const pool = new BatchPool({ batch: () => ({}) } as Level);
+  const level: Level = new ClassicLevel(fresh());
+  await level.open();
+  onTestFinished(() => level.close());
+  const pool = new BatchPool(level);
   const written = new WeakRef<LevelBatch>(pool.acquire());
+  await written.deref()!.write();
   pool.release(written.deref()!);
   await expectFreed([written]);
-  expect(pool.acquire()).toEqual({});
+  expect(pool.acquire()).toHaveLength(0);
 });

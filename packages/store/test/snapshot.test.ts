@@ -44,7 +44,7 @@ test.each([300_000, 4 * 2 ** 20])(
     const from = await new Member(1).start({ sliceBytes: 2 ** 16 });
     // A revision spans blocks, so its first events outlive their frame.
     for (let at = 0; at < 12; at++)
-      from.model.take(from.writer.apply([...'abc'].map((key) => [key, bytes(`${key}${at}`.repeat(15_000))]))!);
+      from.model.take(from.writer.apply(['a', 'b', 'c'].map((key) => [key, bytes(`${key}${at}`.repeat(15_000))]))!);
     from.writer.compact(2);
     await from.settle();
     await from.run(from.store.checkpointNow());
