@@ -21,7 +21,7 @@ const delayable = [coterie, coterieBudget, coterieWorkers, coterieGo, etcdGo];
 
 /** Every case, beside etcd with its Go client. */
 export const clusterSuite = suiteOf(
-  'every operation beside etcd with its Go client, and one host beside Redis; about an hour',
+  'every operation beside etcd with its Go client, and one host beside Redis; about two hours',
   [
     coterie,
     etcdGo,
