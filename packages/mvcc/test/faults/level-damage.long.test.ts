@@ -48,6 +48,12 @@ async function checkpoint(writer: Writer): Promise<void> {
   expect(writer.failures).toEqual([]);
 }
 
+/** After damage, LevelDB skips the rest of a 32 KiB block and continues, so the log must have several. */
+function hasLongLog(home: string): boolean {
+  const logs = filesOf(home, /kv.\d+\.log$/);
+  return logs.length === 1 && readFileSync(join(home, logs[0]!)).length > 2 * 32_768;
+}
+
 beforeAll(async () => {
   const live = join(root, 'live');
   const writer = new Writer(await open(live, 0));
@@ -55,10 +61,14 @@ beforeAll(async () => {
   // Opened again, LevelDB makes a table of what its log has.
   await writer.store.close();
   writer.adopt(await open(live, 0));
-  // More than a block of its log: LevelDB gives up what is left of a block, and goes on at the next one.
-  for (let more = 0; more < 20; more++) await checkpoint(writer);
-  // Windows cannot read LevelDB's lock file while it is held.
-  cpSync(live, homes.logs, { recursive: true, filter: (from) => !from.endsWith('LOCK') });
+  for (let more = 1; more < 20; more++) await checkpoint(writer);
+  // A background compaction can empty the log after any checkpoint.
+  do {
+    await checkpoint(writer);
+    rmSync(homes.logs, { recursive: true, force: true });
+    // Windows cannot read LevelDB's lock file while it is held.
+    cpSync(live, homes.logs, { recursive: true, filter: (from) => !from.endsWith('LOCK') });
+  } while (!hasLongLog(homes.logs));
   await writer.store.close();
   await (await open(live, 0)).close();
   cpSync(live, homes.tables, { recursive: true });
