@@ -283,7 +283,8 @@ export class MembershipManager {
   #reportWiped({ name, incarnation }: ControlMessage): void {
     const former = this.#host.directory.members.filter((member) => member.name === name);
     if (this.#host.status().leader !== 0 || former.length === 0) return;
-    if (former.some((member) => member.incarnation === incarnation)) return;
+    // A starting peer answers without an incarnation until it has read its directory.
+    if (incarnation === '' || former.some((member) => member.incarnation === incarnation)) return;
     const message =
       'its data directory is new, so it cannot vote until a majority of members with intact data admits it: bring the old ' +
       'directory back, or see docs/operations/recovery.md';

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { StoredIdentity } from '../../src/lifecycle/stored-identity.js';
 import { MembershipManager } from '../../src/membership/membership-manager.js';
 import type { ControlMessage } from '../../src/network/control-message.js';
 import { LinkDirectory } from '../../src/network/link-directory.js';
@@ -68,6 +69,19 @@ test('what does not fit in the others is told: a wiped disk that nobody can let 
   expect(said({ state: 'promised' })).toEqual([]);
   expect(said({ uid: 8 })).toEqual(['a other-founding']);
   expect(said({ names: ['a', 'c'] })).toEqual(['a other-list']);
+});
+
+test('a restarting member is not reported as wiped, before or after it has read its directory', () => {
+  const { manager, problems } = managerOf({}, [{ id: 1, name: 'a', url: '', incarnation: 'a1' }]);
+  const stored = new StoredIdentity({ saveIdentity: () => undefined }, console);
+  const answer = () => manager.onControl(0, stored.describe(directoryOf('a', [])));
+  answer();
+  stored.save({ format: 1, clusterId: 'x', name: 'a', incarnation: 'a1', uid: 7, memberId: 1 });
+  answer();
+  expect(problems).toEqual([]);
+  stored.save({ format: 1, clusterId: 'x', name: 'a', incarnation: 'a2' });
+  answer();
+  expect(problems).toEqual(['a wiped']);
 });
 
 test('a member that has applied its own removal goes on until another one has applied it too', () => {
