@@ -17,3 +17,7 @@ test.each(cases)('the cluster converges after this event: %s', async (event, hel
   }
   expect(events).toBeGreaterThan(0);
 });
+
+test('a new leader promotes nobody after an inherited removal has cost it the quorum', async () => {
+  expect((await runSeed(267_338_414, { membership: {}, meanMs: 60_000 })).problems).toEqual([]);
+});

@@ -11,6 +11,7 @@ import type { MemberContext } from './member-context.js';
 import { isJoining, type MemberTracker, type TrackedMember } from './member-states.js';
 import { promoteAll, type MembershipPolicy } from './membership-policy.js';
 import { nextEdit } from './next-edit.js';
+import { changesVoters, whyNoQuorum } from './quorum-check.js';
 
 /** The dependencies of a {@link ChangeLeader}. */
 export interface ChangeLeaderHost extends MemberContext {
@@ -201,6 +202,9 @@ export class ChangeLeader {
 
   /** An edit that takes this member's vote starts a leadership transfer instead. The next leader is asked again. */
   #propose(edit: ConfEdit, status: CoreStatus, members: readonly TrackedMember[]): void {
+    // The current voters commit the entry. Without their majority it would wait in the log, and take effect when the
+    // health that justified it is outdated.
+    if (changesVoters(edit, members) && whyNoQuorum({}, this.#states(status)) !== undefined) return;
     const host = this.#host;
     const context = { status, members, founders: host.identity.founders ?? [], version: host.directory.version };
     const { change, records } = encodeEdit(edit, { ...context, movedTo: host.movedTo(), hasList: host.hasList });
