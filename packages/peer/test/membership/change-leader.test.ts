@@ -1,34 +1,30 @@
 import { featureLevels } from '@coterie/kv/commands';
-import { expect, test, vi } from 'vitest';
+import type { ConfChange } from '@coterie/raft';
+import { expect, test } from 'vitest';
 import { ChangeLeader } from '../../src/membership/change-leader.js';
 
+const responding = { healthy: true, caughtUp: true, silentMs: 0, stalledMs: 0 };
+const silent = { healthy: false, caughtUp: false, silentMs: 9000, stalledMs: 9000 };
+
 function member(id: number, name: string, more = {}) {
-  const state = { voter: true, leader: id === 1, healthy: true, caughtUp: true, silentMs: 0, stalledMs: 0, lag: 0 };
+  const state = { voter: true, leader: id === 1, lag: 0, ...responding };
   return { id, name, url: `m://${name}`, incarnation: `${name}-${id}`, rev: id, ...state, ...more };
 }
 
-const silent = { healthy: false, caughtUp: false, silentMs: 9000, stalledMs: 9000 };
+interface Change {
+  readonly learner?: ReturnType<typeof member>;
+  readonly request?: object;
+  /** The step that the leader is expected to propose. */
+  readonly step: string;
+}
 
-/** Each change leaves a responding majority, even if the voters lack one response before it. */
-const changes = {
-  promotion: () => ({ learner: member(20, 'new', { voter: false, joining: true }) }),
-  replacement: (last: string) => ({ learner: member(20, last, { voter: false, joining: true }) }),
-  'requested promotion': () => ({
-    learner: member(20, 'new', { voter: false, wanted: 'learner' }),
-    request: { kind: 'promote', name: 'new' },
-  }),
-  'requested removal': (last: string) => ({ request: { kind: 'remove', name: last } }),
-  'requested demotion': (last: string) => ({ request: { kind: 'demote', name: last } }),
-};
-
-/** Whether a leader proposes the change while the first `up` of `count` voters respond. */
-function proposes(kind: keyof typeof changes, count: number, up: number): boolean {
-  const { learner, request } = { learner: undefined, request: undefined, ...changes[kind](`n${count}`) };
-  const voters = Array.from({ length: count }, (_, at) => member(at + 1, `n${at + 1}`, at < up ? {} : silent));
+/** Returns a function that tells whether the leader has proposed the change, once the first `up` voters respond. */
+function leaderOf(count: number, { learner, request, step }: Change): (up: number) => boolean {
+  const voters = Array.from({ length: count }, (_, at) => member(at + 1, `n${at + 1}`));
   const members = learner === undefined ? voters : [...voters, learner];
   const conf = { voters: voters.map(({ id }) => id), votersOutgoing: [], learners: learner ? [learner.id] : [] };
   const status = { id: 1, role: 'leader', term: 2, applied: 30, lastIndex: 30, conf };
-  const change = vi.fn(() => ({ ok: true, term: 2, index: 31 }));
+  const proposed: string[] = [];
   const leader = new ChangeLeader({
     tracker: { states: () => members },
     directory: { members, version: 20 },
@@ -40,20 +36,44 @@ function proposes(kind: keyof typeof changes, count: number, up: number): boolea
     now: () => 0,
     movedTo: () => undefined,
     ping: () => undefined,
-    change,
+    change: ({ steps }: ConfChange) => {
+      proposed.push(...steps.map(({ op, id }) => `${op} ${id}`));
+      return { ok: true, term: 2, index: status.applied };
+    },
   } as never);
-  for (let round = 0; round < 2; round++) {
-    if (request === undefined) leader.tick(status as never);
-    else leader.onChange({ term: 2, version: 20, nonce: 1, name: 'n1', change: request } as never);
-    for (const { id, healthy } of members) if (healthy) leader.answered(id);
-  }
-  return change.mock.calls.length > 0;
+  return (up) => {
+    for (const voter of voters) Object.assign(voter, voter.id <= up ? responding : silent);
+    for (let round = 0; round < 2; round++) {
+      if (request === undefined) leader.tick(status as never);
+      else leader.onChange({ term: 2, version: 20, nonce: 1, name: 'n1', change: request } as never);
+      for (const { id, healthy } of members) if (healthy) leader.answered(id);
+    }
+    return proposed.includes(step);
+  };
 }
 
-test.each(Object.keys(changes) as (keyof typeof changes)[])(
-  'a %s is proposed only while a majority of the current voters responds',
-  (kind) => {
-    for (let count = 2; count <= 8; count++)
-      for (let up = 1; up < count; up++) expect(proposes(kind, count, up), `${up} of ${count}`).toBe(2 * up > count);
-  },
-);
+const joining = { voter: false, joining: true };
+const learner = member(20, 'new', { voter: false, wanted: 'learner' });
+
+/** Each change leaves a responding majority, even if only half of the voters respond before it. */
+const changes: Record<string, (last: number) => Change> = {
+  promotion: () => ({ learner: member(20, 'new', joining), step: 'addVoter 20' }),
+  replacement: (last) => ({ learner: member(20, `n${last}`, joining), step: 'addVoter 20' }),
+  'requested promotion': () => ({ learner, request: { kind: 'promote', name: 'new' }, step: 'addVoter 20' }),
+  'requested removal': (last) => ({ request: { kind: 'remove', name: `n${last}` }, step: `remove ${last}` }),
+  'requested demotion': (last) => ({ request: { kind: 'demote', name: `n${last}` }, step: `addLearner ${last}` }),
+};
+
+test.each(Object.entries(changes))('a %s waits until a majority of the current voters responds', (kind, changeOf) => {
+  for (let count = 2; count <= 8; count++) {
+    const proposes = leaderOf(count, changeOf(count));
+    // Only a silent voter is replaced.
+    const most = kind === 'replacement' ? count - 1 : count;
+    for (let up = 1; up <= most; up++) expect(proposes(up), `${up} of ${count}`).toBe(2 * up > count);
+  }
+});
+
+test('a change that leaves the voters alone does not depend on their health', () => {
+  const expired = member(20, 'new', { ...joining, ...silent, stalledMs: 61_000 });
+  expect(leaderOf(4, { learner: expired, step: 'remove 20' })(2)).toBe(true);
+});
