@@ -87,7 +87,9 @@ export class OtherClusters {
 
   /** @param link 0 for an authenticated request, or for the answer to a request */
   observe(link: NodeId, message: ControlMessage): void {
-    const { name, uid, state } = message;
+    const { name, uid, state, incarnation } = message;
+    // A starting peer answers before it has read its directory.
+    if (incarnation === '') return;
     const outside = state === 'member' && uid !== undefined && uid !== this.#host.identity.uid;
     const known = this.#outsiders.get(name);
     if (!outside || message.type === 'iam') this.#assessed?.add(link);

@@ -25,6 +25,11 @@ class Restored {
     return this.#others.refusal !== undefined;
   }
 
+  refusesBesideEmpty(incarnation: string): boolean {
+    this.#others.observe(0, { type: 'iam', name: 'a', incarnation, state: 'empty', names: ['a'], url: 'm://a' });
+    return this.#others.refusal !== undefined;
+  }
+
   #start(): OtherClusters {
     return new OtherClusters({
       identity: this.identity,
@@ -55,6 +60,11 @@ test('a rival stays one when another process joins it under this name, also afte
   expect([b.refusesBeside(), b.refusesBeside('later')]).toEqual([true, true]);
   b.restart();
   expect(b.refusesBeside('later')).toBe(true);
+});
+
+test('a rival that has yet to read its directory stays one, and an emptied one does not', () => {
+  const b = new Restored();
+  expect([b.refusesBeside(), b.refusesBesideEmpty(''), b.refusesBesideEmpty('new')]).toEqual([true, true, false]);
 });
 
 test('a replaced cluster that drops the previous member is no rival, also after a restart', () => {
