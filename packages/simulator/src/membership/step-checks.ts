@@ -68,8 +68,9 @@ export class StepChecks {
     );
     if (reborn !== undefined) this.#fail('revived', step, `adds the id ${reborn}, which is no member`);
     const same = after.voters.length === before.voters.length && after.voters.every((id) => before.voters.includes(id));
-    if (!same && !isQuorum(after, (id) => this.#responds(step, id)))
-      this.#fail('quorum', step, `only ${after.voters.filter((id) => this.#responds(step, id)).join()} will respond`);
+    const up = [...new Set([...before.voters, ...after.voters])].filter((id) => this.#responds(step, id));
+    if (!same && !isQuorum(after, (id) => up.includes(id)))
+      this.#fail('quorum', step, `only ${up.join()} respond, and both the old and the new voters need a majority`);
   }
 
   #responds({ leader }: Step, id: NodeId): boolean {
