@@ -75,7 +75,8 @@ export class UrlJoiner {
       const from = targets[this.#next++ % targets.length]!;
       this.#send({ ...from, anyName: true }, { ...this.#me(), type: 'who' }, (answer) => {
         if (answer?.type === 'iam' && answer.state === 'member') round.answers.push({ ...answer, from });
-        else if (answer !== undefined && host.joinOnly === true) this.#report(from, 'not-admitted', noCluster);
+        else if (answer !== undefined && answer.incarnation !== '' && host.joinOnly === true)
+          this.#report(from, 'not-admitted', noCluster);
         if (this.#round === round && host.requests.pending === 0) this.#endRound();
       });
     }
