@@ -3,6 +3,8 @@ import v8 from 'node:v8';
 import { PeerEngine } from '@coterie/peer/parts';
 import { afterEach, expect, it, vi } from 'vitest';
 import { CoterieError, openSharedPeer, type Entry, type SharedPeer } from 'coterie';
+// eslint-disable-next-line coterie/package-borders -- only it shows which gets were direct
+import { HostedGets } from '../../client/src/hosted-gets.js';
 // eslint-disable-next-line coterie/package-borders -- only the port shows whether a get was a message
 import { SocketPort } from '../../transport-ws/src/clients/socket-port.js';
 import { hostOptions } from './hosts.js';
@@ -31,6 +33,22 @@ async function idle(): Promise<void> {
 function sentGets(): () => number {
   const post = vi.spyOn(SocketPort.prototype, 'postMessage');
   return () => post.mock.calls.filter(([message]) => (message as { method?: string }).method === 'get').length;
+}
+
+/** Records the route of each get, in call order. */
+function routesOfGets(): ('direct' | 'message')[] {
+  const routes: ('direct' | 'message')[] = [];
+  const [get, post] = [Reflect.get(HostedGets.prototype, 'get'), Reflect.get(SocketPort.prototype, 'postMessage')];
+  vi.spyOn(HostedGets.prototype, 'get').mockImplementation(function (this: HostedGets, ...call) {
+    const answer = get.apply(this, call);
+    if (answer !== undefined) routes.push('direct');
+    return answer;
+  });
+  vi.spyOn(SocketPort.prototype, 'postMessage').mockImplementation(function (this: SocketPort, message) {
+    if ((message as { method?: string }).method === 'get') routes.push('message');
+    post.call(this, message);
+  });
+  return routes;
 }
 
 it.each(consistencies)('a loop of %s gets sends no messages, and yields after each', async (consistency) => {
@@ -96,28 +114,34 @@ it(`no get overtakes an earlier get, write or watch (seed ${seed})`, async () =>
   const pending: Promise<unknown>[] = [];
   const faults: string[] = [];
   let [called, returned, puts, acknowledged] = [0, 0, 0, 0];
+  const routes = routesOfGets();
+  const pipelined = new Set<number>();
+  const put = (): Promise<unknown> => {
+    if (puts++ > acknowledged) pipelined.add(puts);
+    return kv.put('k', String(puts)).then(() => acknowledged++);
+  };
   const get = async (): Promise<void> => {
-    const [number, floor] = [++called, acknowledged];
+    const [number, floor, putsBefore] = [++called, acknowledged, puts];
     const value = Number((await kv.get('k'))!.value);
     if (number !== ++returned) faults.push(`get ${number} returned as number ${returned}`);
     if (value < floor) faults.push(`get ${number} read ${value} after put ${floor}`);
-    if (value > acknowledged && value <= putsBefore[number]!) faults.push(`get ${number} passed put ${value}`);
+    // A client pulls the results of its writes. After one result, the next pull waits behind the gets already sent.
+    const mayPass = routes[number - 1] === 'message' && pipelined.has(value);
+    if (value > acknowledged && value <= putsBefore && !mayPass) faults.push(`get ${number} passed put ${value}`);
   };
-  const putsBefore: number[] = [];
   const steps = [
-    () => ((putsBefore[called + 1] = puts), get()),
-    () => Promise.all(Array.from({ length: below(400) }, () => steps[0]!())),
-    () => kv.put('k', String(++puts)).then(() => acknowledged++),
+    get,
+    () => Promise.all(Array.from({ length: below(400) }, get)),
+    put,
     async () => {
       const key = `watched/${below(1e9)}`;
       await using watch = kv.watch(key);
-      await steps[0]!();
+      await get();
       // The peer's own handle does not wait behind the connection.
       const { revision } = await kv.peer!.put(key, '');
       expect((await watch.next()).value).toMatchObject({ revision });
     },
   ] as (() => Promise<unknown>)[];
-  const sent = sentGets();
   for (let step = 0; step < 400; step++) {
     pending.push(steps[[0, 0, 0, 0, 0, 1, 2, 3][below(8)]!]!());
     if (below(6) === 0) await Promise.all(pending.splice(0));
@@ -125,8 +149,8 @@ it(`no get overtakes an earlier get, write or watch (seed ${seed})`, async () =>
   }
   await Promise.all(pending);
   expect(faults.slice(0, 5)).toEqual([]);
-  expect(sent()).toBeGreaterThan(0);
-  expect(sent()).toBeLessThan(called);
+  expect(routes).toHaveLength(called);
+  expect(new Set(routes)).toEqual(new Set(['direct', 'message']));
 });
 
 it('a get waits for a burst of watches that takes several iterations to open', async () => {
