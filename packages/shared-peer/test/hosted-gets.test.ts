@@ -153,6 +153,21 @@ it(`no get overtakes an earlier get, write or watch (seed ${seed})`, async () =>
   expect(new Set(routes)).toEqual(new Set(['direct', 'message']));
 });
 
+it('gets are messages until a pending write has returned', async () => {
+  await using kv = await openHost();
+  const routes = routesOfGets();
+  for (let round = 1; round <= 50; round++) {
+    let returned = false;
+    const put = kv.put('k', String(round)).then(() => (returned = true));
+    for (await turn(); !returned; await turn()) {
+      const { value } = (await kv.get('k'))!;
+      if (value === String(round)) expect(returned).toBe(true);
+    }
+    await put;
+  }
+  expect(new Set(routes)).toEqual(new Set(['message']));
+});
+
 it('a get waits for a burst of watches that takes several iterations to open', async () => {
   await using kv = await openHost();
   const watches = Array.from({ length: 900 }, () => kv.watch('k'));
