@@ -46,6 +46,16 @@ const exhaustive = [
   'packages/mvcc/test/maintenance/auto-compaction.test.ts',
   'packages/session/test/slow-leader.test.ts',
   'scripts/test/ci.test.ts',
+  'packages/*/test/fuzz/fuzz.test.ts',
+  'packages/coterie/test/sweep/slack-bound.test.ts',
+  'packages/mvcc/test/{txn/executor,machine/determinism,lease/mass-expiry,session/postponed-writes}.test.ts',
+  'packages/raft/test/node/node-trace.test.ts',
+  'packages/wal/test/{log/load-end,files/memory-disk}.test.ts',
+  'packages/store/test/{past-reads,unfinished-checkpoint,retained-memory}.test.ts',
+  'packages/recipes/test/growth.test.ts',
+  'packages/{etcd-gateway,console}/test/limits.test.ts',
+  'packages/client/test/{roles,account-limits}.test.ts',
+  'packages/simulator/test/*-world.test.ts',
 ];
 const tidy = ['scripts/test/tidy.test.ts', 'scripts/test/readme-examples.long.test.ts'];
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];
@@ -91,7 +101,7 @@ export default defineConfig({
       { extends: true, test: { name: 'apply', include: [generatedApply] } },
       // These kill processes, mock modules and use worker threads: one process a file.
       { extends: true, test: { name: 'alone', include: all, exclude: [...slow, ...installed, ...shared] } },
-      // Searches that are alike on every platform. `npm test` has no time for them, but CI runs all of them.
+      // Searches, and tests at the limits. `npm test` has no time for them, but CI runs all of them.
       { extends: true, test: { name: 'exhaustive', include: exhaustive, isolate: false } },
       // Part of `npm run check`, where they compete with the linter.
       { extends: true, test: { name: 'tidy', include: tidy, testTimeout: 300_000 } },

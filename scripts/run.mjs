@@ -28,17 +28,17 @@ const program =
   };
 
 const vitest = program('node_modules/vitest/vitest.mjs', 'run');
-const quick = ['--project=shared', '--project=alone', '--project=apply'];
+const quick = ['--project=shared', '--project=alone'];
+const exhaustive = ['--project=exhaustive', '--project=apply'];
 
 /** @type {Record<string, (args: string[]) => Promise<number>>} */
 const tasks = {
   build: async () => 0,
   // What takes minutes is left out, unless it is asked for: so all the rest can be run after each change.
   test: (args) => vitest(args.every((arg) => arg.startsWith('-')) ? [...quick, ...args] : args),
-  'test:long': (args) =>
-    vitest(['--project=long', '--project=released', '--project=drill', '--project=exhaustive', ...args]),
+  'test:long': (args) => vitest(['--project=long', '--project=released', '--project=drill', ...exhaustive, ...args]),
   coverage: async (args) => {
-    const code = await vitest([...quick, '--project=exhaustive', '--coverage', '--testTimeout=300000', ...args]);
+    const code = await vitest([...quick, ...exhaustive, '--coverage', '--testTimeout=300000', ...args]);
     printCoverage(root);
     return code;
   },

@@ -48,7 +48,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        project: [exhaustive, released]
+        project: [exhaustive, apply, released]
     runs-on: ubuntu-latest
     timeout-minutes: 30
     steps:
