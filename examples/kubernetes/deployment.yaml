@@ -55,7 +55,7 @@ spec:
         - name: shop
           image: shop:1
           command: [node, server.mjs]
-          # The formulas of docs/operations/production.md, for the default quota of 2 GiB and 350,000 keys with a TTL.
+          # The formulas of docs/operations/sizing.md, for the default quota of 2 GiB and 350,000 keys with a TTL.
           # This limit gives a memory budget of 64 MiB, and leaves about 160 MiB to the application.
           resources:
             requests: { memory: 512Mi, ephemeral-storage: 12Gi }

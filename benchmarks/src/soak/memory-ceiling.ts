@@ -5,7 +5,7 @@ import { MiB, smallestBudget } from './workload.js';
 /** The heap that every process of the soak test gets. */
 export const smallHeap = '--max-old-space-size=128';
 
-/** The inputs of the formula in `docs/operations/production.md`. */
+/** The inputs of the formula in `docs/operations/sizing.md`. */
 export interface MemoryTerms {
   /** In one process. Default 1. */
   readonly members?: number;

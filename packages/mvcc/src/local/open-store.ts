@@ -49,7 +49,7 @@ export interface OpenStoreOptions {
    */
   readonly featureLevelMax?: number | undefined;
   /**
-   * The memory for caches and buffers, at least 64 MiB (`docs/operations/production.md`). Default: an eighth of the
+   * The memory for caches and buffers, at least 64 MiB (`docs/operations/sizing.md`). Default: an eighth of the
    * container's limit or the machine's memory, from 64 to 512 MiB.
    */
   readonly memoryBytes?: number | undefined;

@@ -2,7 +2,7 @@ import type { Logger } from '@coterie/kv';
 import { featureLevels } from '@coterie/kv/commands';
 import type { MemorySizes } from '@coterie/store';
 
-/** The fixed term of the formula in `docs/operations/production.md`. */
+/** The fixed term of the formula in `docs/operations/sizing.md`. */
 const runtimeBytes = 160 * 2 ** 20;
 /** Without pages, a checkpoint has copies of all leases in its record, its batches and LevelDB's buffers. */
 const unpagedCopies = 5;
