@@ -55,8 +55,9 @@ function linkModules(from, to) {
  *
  * @param {string} folder
  * @param {number} level its newest feature level
+ * @param {string} version
  */
-function writeData(folder, level) {
+function writeData(folder, level, version) {
   const states = ['recipe', 'feature', 'queue', 'machine'].map((name) => `${name}-state.mjs`);
   for (const program of ['write-data.mjs', 'content.mjs', ...states])
     fs.copyFileSync(path.join(checkout, 'packages/coterie/test/released', program), path.join(folder, program));
@@ -66,6 +67,7 @@ function writeData(folder, level) {
     ...(level >= 7 ? ['queues'] : []),
     ...(level >= 8 ? ['machine'] : []),
     ...(level >= 9 ? ['paged'] : []),
+    ...(version.localeCompare('0.7.0', 'en', { numeric: true }) >= 0 ? ['results'] : []),
   ];
   for (const kind of ['store', 'solo', 'killed', 'cluster', 'recipes', ...newer]) {
     const { status, signal } = spawnSync(process.execPath, ['write-data.mjs', kind, data], {
@@ -127,10 +129,10 @@ async function make(given, name, flags) {
     linkDependencies(installed);
     const mvcc = pathToFileURL(path.join(installed, 'node_modules/@coterie/mvcc/dist/index.js'));
     const { newestFeatureLevel } = await import(mvcc.href);
-    const data = filesBelow(writeData(installed, newestFeatureLevel));
     const { version } = JSON.parse(fs.readFileSync(path.join(source, 'package.json'), 'utf8'));
     const committed = git('show', '-s', '--format=%cI', commit);
     const manifest = { commit, version: name ?? version, committed, newestFeatureLevel };
+    const data = filesBelow(writeData(installed, newestFeatureLevel, manifest.version));
 
     fs.mkdirSync(fixture(release, ''), { recursive: true });
     fs.writeFileSync(fixture(release, 'build.br'), pack(files));

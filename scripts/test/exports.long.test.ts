@@ -10,11 +10,7 @@ import { checkout, installRelease, releases } from '../../packages/coterie/test/
  * The public names that the next release adds, as `import path: name`. Each is a promise, so add only what users need.
  * Empty the list when that release is stored.
  */
-const additions: string[] = ['coterie', 'coterie/recipes', '@coterie/recipes'].flatMap((entry) =>
-  ['ExtendedQueue', 'ExtendedQueueJob', 'ExtendedRateLimiter', 'QueueJobStatus', 'UnrecoverableError'].map(
-    (name) => `${entry}: ${name}`,
-  ),
-);
+const additions: string[] = [];
 
 /** The names in the packages that users install. */
 function publicNames(all: ExportedNames): string[] {

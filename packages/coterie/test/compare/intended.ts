@@ -1,7 +1,7 @@
 import type { Difference } from './differences.js';
 
 /** The releases that the current build is compared with. Drop an old one together with its rows. */
-export const baselines: readonly string[] = ['0.4.0', '0.5.0', '0.6.0'];
+export const baselines: readonly string[] = ['0.4.0', '0.5.0', '0.6.0', '0.7.0'];
 
 interface Intended {
   /** From the line of the changelog that announces it. */
@@ -25,6 +25,7 @@ const v040 = ['0.4.0'];
 const v050 = ['0.5.0'];
 const v060 = ['0.6.0'];
 const before060 = [...v040, ...v050];
+const before070 = [...before060, ...v060];
 const except050 = [...v040, ...v060];
 const keysAtHook = /^keys at the hook$/;
 const leadersInOrder = /(; work ends; hook \d){8}(; older hook starts; older hook ends; oldest hook; closed)?$/;
@@ -40,17 +41,17 @@ const closingSingletons = /^createSingletons \/ all close \//;
 const table: Readonly<Record<string, readonly Row[]>> = {
   // 0.7.0
   'Hooks wait until finished jobs, cron runs and releases are recorded.': [
-    [baselines, /^onClose: the end of a mutex/, keysAtHook, ''],
+    [before070, /^onClose: the end of a mutex/, keysAtHook, ''],
     [v060, /^onClose: the end of a (leader|singleton|job|request)/, keysAtHook, ''],
     [v040, /^onClose: the end of a (leader|singleton|job, behind)/, keysAtHook, ''],
     [except050, /^onClose: the end of a cron run/, keysAtHook, '~recipes/cron-runs/j/#:#:#.#; ~recipes/cron/j/state'],
     // Only the entries of `b` are left.
-    [baselines, /^createLocks: a long holder/, keysAtHook, 'n; ~recipes/mutex/m/#.# (expires)'],
+    [before070, /^createLocks: a long holder/, keysAtHook, 'n; ~recipes/mutex/m/#.# (expires)'],
     [except050, /^create(Elections|Singletons) /, keysAtHook, /^\S+ \(expires\)$/],
     [except050, /^(createCron: a long|CoterieModule)/, keysAtHook, /^~recipes\/cron-runs\/a\S+ \S+a\/state; \S+b%/],
   ],
   'After 10 s, its waiting calls merge into one with the newest value.': [
-    [baselines, /^createConfig: slow listeners/, /^release 2 of a/, 'nothing'],
+    [before070, /^createConfig: slow listeners/, /^release 2 of a/, 'nothing'],
     [except050, /^createConfig: an overdue/, /^last value/, '4'],
     [except050, /^createConfig: an overdue/, /^each old value/, 'true'],
   ],

@@ -45,3 +45,26 @@ async function leaveLookAlike(kv, name) {
   }
   throw new Error('there is no delayed job');
 }
+
+/**
+ * Leaves a completed, a failed and a running job, each with its progress. It needs 0.7.0 or later, and the caller must
+ * kill the process.
+ *
+ * @param {typeof import('coterie')} build
+ * @param {import('coterie').Kv} kv
+ * @param {string} name
+ */
+export async function leaveResults(build, kv, name) {
+  const queue = build.createQueue(kv, { name, resultRetentionMs: dayMs, logger: false });
+  for (const id of ['completed', 'failed', 'running']) await queue.add(id, { id });
+  queue.process(
+    async ({ id, progress }) => {
+      await progress({ of: id });
+      if (id === 'failed') throw new Error('refused');
+      return id === 'running' ? sleep(dayMs) : { pages: 3 };
+    },
+    { ttlMs: returnMs },
+  );
+  await Promise.allSettled([queue.result('completed'), queue.result('failed')]);
+  while ((await queue.get('running'))?.progress === undefined) await sleep(10);
+}

@@ -6,7 +6,7 @@ import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { createQueue, openPeer, restoreBackup, type Kv } from '../../src/index.js';
 import { unpack } from '@coterie/test-support/archive';
-import { fixture, releasesWithMachines, releasesWithQueues } from './released-build.mjs';
+import { fixture, releasesWithMachines, releasesWithQueues, releasesWithResults } from './released-build.mjs';
 
 const cluster = { id: 'released', solo: true } as const;
 
@@ -55,5 +55,26 @@ describe.concurrent.each(releasesWithQueues)('waiting, delayed, running and fail
     await restoreBackup(fs.createReadStream(path.join(folder, 'queues.backup')), options);
     await using peer = await openPeer(options);
     await drainAll(peer);
+  });
+});
+
+describe.concurrent.each(releasesWithResults)('job results and progress of %s', (release) => {
+  const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-results-'));
+  beforeAll(() => unpack(fixture(release, 'data.br'), folder));
+  afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
+
+  async function readResults(kv: Kv, name: string): Promise<void> {
+    const queue = createQueue<string>(kv, { name, resultRetentionMs: 60_000 });
+    for (const [id, state] of Object.entries({ completed: 'completed', failed: 'failed', running: 'active' }))
+      expect(await queue.get(id)).toMatchObject({ state, data: id, attempt: 1, progress: { of: id } });
+    expect(await queue.result('completed')).toEqual({ pages: 3 });
+    await expect(queue.result('failed')).rejects.toMatchObject({ code: 'JOB_FAILED', message: 'Error: refused' });
+    queue.process(() => 'resumed');
+    expect(await queue.result('running', { timeoutMs: 40_000 })).toBe('resumed');
+  }
+
+  test('are read on a peer that was killed, and the running job is repeated', async () => {
+    await using peer = await openPeer({ name: 'results', dataDir: path.join(folder, 'results'), cluster });
+    await Promise.all([readResults(peer, 'checkpointed'), readResults(peer, 'logged')]);
   });
 });

@@ -31,6 +31,9 @@ export const releasesWithMachines = releases.slice(4);
 /** The releases that have lease pages and scheduled backups: 0.6.0 and later. */
 export const releasesWithPages = releases.slice(5);
 
+/** The releases that store the results and the progress of jobs: 0.7.0 and later. */
+export const releasesWithResults = releases.slice(6);
+
 /** @param {string} release */
 function madeAt(release) {
   return Date.parse(JSON.parse(fs.readFileSync(fixture(release, 'manifest.json'), 'utf8')).committed);

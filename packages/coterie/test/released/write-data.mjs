@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, describeTtlKeys, fill, goOn, putTtlKeys } from './content.mjs';
 import { writeFeatures } from './feature-state.mjs';
 import { machineNames, openList } from './machine-state.mjs';
-import { leaveJobs } from './queue-state.mjs';
+import { leaveJobs, leaveResults } from './queue-state.mjs';
 import { holdRecipes } from './recipe-state.mjs';
 
 const { openPeer } = coterie;
@@ -144,6 +144,14 @@ const kinds = {
     );
     // From another peer, because a backup writes a checkpoint.
     await source.backup(fs.createWriteStream(at('queues.backup')));
+    die();
+  },
+  /** A peer that was killed with the results and the progress of jobs, in a checkpoint and only in the log. */
+  async results() {
+    const peer = await solo('results');
+    await leaveResults(coterie, peer, 'checkpointed');
+    await peer.compact(2, { physical: true });
+    await leaveResults(coterie, peer, 'logged');
     die();
   },
   /** A state machine with a snapshot and later commands in its log. One member closed early, and two were killed. */
