@@ -14,13 +14,13 @@ export interface ReadWaiter {
 }
 
 interface Round {
-  readonly waiters: ReadWaiter[];
+  waiters: ReadWaiter[];
   askedAtTick: number;
 }
 
 interface Confirmed {
   readonly index: Index;
-  readonly waiters: ReadWaiter[];
+  waiters: ReadWaiter[];
 }
 
 /**
@@ -122,12 +122,14 @@ export class ReadQueue {
     }
   }
 
-  /** Drops cancelled reads, so that they do not fill the queue during an outage. */
+  /** Drops cancelled reads, which would fill the queue and the heap during an outage, or while the member lags. */
   sweep(): void {
-    if (this.#gathering.length === 0) return;
-    const before = this.#gathering.length;
-    this.#gathering = this.#gathering.filter((waiter) => !waiter.cancelled);
-    this.#count -= before - this.#gathering.length;
+    if (this.#count === 0 && this.#waiting.length === 0) return;
+    this.#gathering = this.#dropCancelled(this.#gathering);
+    // An empty round stays until the core answers or refuses it, because its answer also serves the earlier rounds.
+    for (const round of this.#rounds.values()) round.waiters = this.#dropCancelled(round.waiters);
+    for (const entry of this.#waiting) entry.waiters = this.#dropCancelled(entry.waiters);
+    this.#waiting = this.#waiting.filter((entry) => entry.waiters.length > 0);
   }
 
   fail(error: Error): void {
@@ -141,6 +143,13 @@ export class ReadQueue {
     this.#waiting = [];
     this.#count = 0;
     for (const waiter of all) waiter.settle(error, 0);
+  }
+
+  #dropCancelled(waiters: ReadWaiter[]): ReadWaiter[] {
+    if (!waiters.some((waiter) => waiter.cancelled)) return waiters;
+    const pending = waiters.filter((waiter) => !waiter.cancelled);
+    this.#count -= waiters.length - pending.length;
+    return pending;
   }
 
   #take(waiter: ReadWaiter): boolean {

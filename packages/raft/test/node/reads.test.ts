@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
+import { ReadQueue, type ReadWaiter } from '../../src/node/reads.js';
 import { command, DriverWorld } from './driver-world.js';
 
 test('reads asked of a leader that falls are asked again of the next one, none is lost', () => {
@@ -55,4 +56,44 @@ test('a late answer serves a read that was already asked again', () => {
   expect(results).toEqual([]);
   world.run(300);
   expect(results).toEqual([undefined]);
+});
+
+describe.each<[string, (queue: ReadQueue) => void]>([
+  ['a leader', () => undefined],
+  ["the leader's response", (queue) => queue.open(0)],
+  ['the local replica', (queue) => queue.answered([{ token: queue.open(0), index: 7 }], () => undefined)],
+])('reads that wait for %s', (_, advance) => {
+  test('free their places once they are cancelled, and the others are served in order', () => {
+    const queue = new ReadQueue(4);
+    const settled: string[] = [];
+    const read = (name: string): ReadWaiter => {
+      const waiter: ReadWaiter = { cancelled: false, settle: (error) => settled.push(error ? `${name} fails` : name) };
+      queue.add(waiter);
+      return waiter;
+    };
+    read('first');
+    for (let n = 0; n < 10; n++) {
+      const abandoned = [read('abandoned'), read('abandoned')];
+      advance(queue);
+      for (const waiter of abandoned) waiter.cancelled = true;
+      queue.sweep();
+    }
+    for (const name of ['second', 'third', 'fourth', 'fifth']) read(name);
+    queue.answered([{ token: queue.open(0), index: 7 }], () => undefined);
+    queue.applied(7);
+    expect(settled).toEqual(['fifth fails', 'first', 'second', 'third', 'fourth']);
+  });
+});
+
+test('the response to a cancelled read serves an earlier one whose request was lost', () => {
+  const queue = new ReadQueue(4);
+  const served: number[] = [];
+  queue.add({ cancelled: false, settle: (_, index) => served.push(index) });
+  queue.open(0);
+  queue.add({ cancelled: true, settle: () => undefined });
+  const token = queue.open(0);
+  queue.sweep();
+  queue.answered([{ token, index: 7 }], () => undefined);
+  queue.applied(7);
+  expect(served).toEqual([7]);
 });
