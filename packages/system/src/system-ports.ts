@@ -12,7 +12,10 @@ export const heapLimitBytes = (): number => getHeapStatistics().heap_size_limit;
  */
 const youngBytesMax = 384 * 2 ** 20;
 
-/** An upper bound on the used part of the old generation: above 1 on a small heap. Garbage counts as used. */
+/**
+ * An upper bound on the used part of the old generation: above 1 on a small heap. Garbage counts as used. Coterie does
+ * not call it, and exports it only because a release did.
+ */
 export const usedHeapShare = (): number =>
   getHeapStatistics().used_heap_size / Math.max(1, heapLimitBytes() - youngBytesMax);
 

@@ -2,8 +2,6 @@ import { invariant, type CoterieError } from '@coterie/errors';
 import type { Clock, CommittedEntry, Entry, SubmitResult, TurnScheduler, WallClock } from '@coterie/raft';
 import type { MvccStateMachine } from '../machine.js';
 import { whyBehind } from '../session/write-admission.js';
-import type { Store } from '@coterie/store';
-import { usedHeapShare } from '@coterie/system';
 import type { LogToReplay, Wal } from '@coterie/wal';
 import { decodeLocalEntry, encodeLocalEntry, localTerm } from './local-entry.js';
 
@@ -259,63 +257,57 @@ export class LocalLog {
 
 /** A replay prefetches the keys of this many entries together, or of this many bytes of them. */
 const replayGroup = { entries: 64, bytes: 64 << 10 };
-/** A replay of so many bytes ends with a checkpoint. Otherwise a process that never closes repeats it at each start. */
+/**
+ * After this many bytes of entries, a replay writes a checkpoint and clears the caches. It must need far less memory
+ * than the writes did, because the last process may have run out of it with these very changes.
+ */
 const replayCheckpointBytes = 2 << 20;
-/** Beyond this share of the heap, it writes one after each such step. It is low, because the share is an estimate. */
-const fullHeapShare = 1 / 4;
 
 /**
- * Applies the entries after the checkpoint. The store starts checkpoints as it does for writes, and the replay waits
- * for each. A small or full heap needs more, because the last process may have run out of it with these very changes.
+ * Applies the entries after the checkpoint.
  *
  * @throws CoterieError ERR_CORRUPT, ERR_STORAGE
  */
 export async function replayLog(
   log: LogToReplay,
-  store: Pick<Store, 'runningCheckpoint'>,
   { machine, clock, turns }: Pick<LocalLogParts, 'machine' | 'clock' | 'turns'>,
 ): Promise<void> {
   machine.logDurable(log.lastIndex);
   let since = clock.now();
   let bytes = 0;
-  for (const { entry, entryBytes } of prefetched(machine, log.behind(machine.applied().index))) {
-    await prepared(machine, entry);
-    machine.apply(entry);
-    const endsStep = (bytes % replayCheckpointBytes) + entryBytes >= replayCheckpointBytes;
-    bytes += entryBytes;
-    // Measured each time, because the application and other replays use the same heap.
-    const isDue = endsStep && usedHeapShare() > fullHeapShare;
-    const checkpoint = store.runningCheckpoint ?? (isDue ? machine.checkpointNow() : undefined);
-    if (checkpoint !== undefined) {
-      await checkpoint;
-      bytes = 0;
+  for (const group of inGroups(log.behind(machine.applied().index))) {
+    // A lone writer's entry has one key, and a disk read of its own would cost more than its apply.
+    for (const entry of group.entries) machine.foresee(entry);
+    for (const entry of group.entries) {
+      await prepared(machine, entry);
+      machine.apply(entry);
+      if (clock.now() - since < sliceMs) continue;
+      await new Promise<void>((resolve) => turns.defer(resolve));
+      since = clock.now();
     }
-    if (clock.now() - since < sliceMs) continue;
-    await new Promise<void>((resolve) => turns.defer(resolve));
-    since = clock.now();
-  }
-  if (bytes >= replayCheckpointBytes) await machine.checkpointNow();
-}
-
-interface Replayed {
-  readonly entry: CommittedEntry;
-  readonly entryBytes: number;
-}
-
-/** Prefetches in groups, because a lone writer's entry has one key, and a read of its own costs more than its apply. */
-function* prefetched(machine: MvccStateMachine, entries: Iterable<Entry>): Generator<Replayed, void> {
-  const group: Replayed[] = [];
-  let bytes = 0;
-  for (const encoded of entries) {
-    const entry = decodeLocalEntry(encoded);
-    machine.foresee(entry);
-    group.push({ entry, entryBytes: encoded.data.length });
-    bytes += encoded.data.length;
-    if (group.length < replayGroup.entries && bytes < replayGroup.bytes) continue;
-    yield* group.splice(0);
+    bytes += group.bytes;
+    if (bytes < replayCheckpointBytes) continue;
     bytes = 0;
+    // Only between groups, because the caches hold what is prefetched.
+    await machine.unload();
   }
-  yield* group;
+}
+
+interface EntryGroup {
+  readonly entries: CommittedEntry[];
+  bytes: number;
+}
+
+function* inGroups(entries: Iterable<Entry>): Generator<EntryGroup, void> {
+  let group: EntryGroup = { entries: [], bytes: 0 };
+  for (const encoded of entries) {
+    group.entries.push(decodeLocalEntry(encoded));
+    group.bytes += encoded.data.length;
+    if (group.entries.length < replayGroup.entries && group.bytes < replayGroup.bytes) continue;
+    yield group;
+    group = { entries: [], bytes: 0 };
+  }
+  yield group;
 }
 
 async function prepared(machine: MvccStateMachine, entry: CommittedEntry): Promise<void> {

@@ -39,16 +39,28 @@ it.each([
   }
 });
 
-it('writes a single checkpoint in a replay on a large, empty heap', () => {
+// A container's limit also counts the memtables and caches, which are outside the heap.
+it.each([
+  { valueBytes: 2_000, together: 20 },
+  { valueBytes: 10_000, together: 1 },
+  { valueBytes: 500_000, together: 4 },
+])('a replay of 24 MB keeps only its end in memory: %o', ({ valueBytes, together }) => {
   const crashing = `
     import fs from 'node:fs';
     import { openStore } from ${built};
-    const kv = await openStore({ dir: process.argv[1], memoryBytes: 512 << 20 });
-    fs.writeSync(1, String((await kv.diagnostics()).store.checkpoints));
-    for (let at = 0; at < 100; at++) await kv.put('key' + at, 'x'.repeat(100_000));
+    const kv = await openStore({ dir: process.argv[1], memoryBytes: 512 << 20, durability: 'os' });
+    const { checkpoints } = (await kv.diagnostics()).store;
+    gc();
+    gc();
+    fs.writeSync(1, JSON.stringify({ checkpoints, bufferBytes: process.memoryUsage().arrayBuffers }));
+    for (let at = 0; at < ${24e6 / valueBytes}; )
+      await Promise.all(Array.from({ length: ${together} }, () => kv.put('key' + at++, 'x'.repeat(${valueBytes}))));
     process.exit();
   `;
-  const args = ['--max-old-space-size=1024', '--input-type=module', '-e', crashing, fresh()];
-  const start = (): string => spawnSync(process.execPath, args, { encoding: 'utf8' }).stdout;
-  expect([start(), start()]).toEqual(['0', '1']);
+  const args = ['--expose-gc', '--input-type=module', '-e', crashing, fresh()];
+  const start = () => JSON.parse(spawnSync(process.execPath, args, { encoding: 'utf8' }).stdout);
+  const empty = start();
+  const replayed = start();
+  expect(replayed.bufferBytes - empty.bufferBytes).toBeLessThan(12e6);
+  expect(replayed.checkpoints).toBeGreaterThanOrEqual(8);
 });
