@@ -15,7 +15,8 @@ import { inspectDataDir, openPeer, recoverCluster, restoreBackup, type PeerOptio
 
 let root: string;
 beforeEach(() => {
-  root = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-open-'));
+  // Errors show the resolved path, and on macOS the temporary folder is behind a symbolic link.
+  root = fs.realpathSync(fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-open-')));
 });
 afterEach(() => fs.rmSync(root, { recursive: true, force: true, maxRetries: 5 }));
 
