@@ -1,4 +1,5 @@
 import { configMutants } from './config-mutants.mjs';
+import { flowMutants } from './flow-mutants.mjs';
 import { membershipMutants } from './membership-mutants.mjs';
 import { operationsMutants } from './operations-mutants.mjs';
 import { queueMutants } from './queue-mutants.mjs';
@@ -388,4 +389,5 @@ export const mutants = [
   ...configMutants,
   ...membershipMutants,
   ...operationsMutants,
+  ...flowMutants,
 ];
