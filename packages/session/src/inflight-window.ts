@@ -9,10 +9,9 @@ import {
   replicatedLimits,
   type WriteRequest,
 } from '@coterie/kv/commands';
-import type { Flight } from '@coterie/system';
 import type { Call } from './call.js';
 import { CommandWindow } from './command-window.js';
-import { WindowPacer } from './window-pacer.js';
+import { WindowPacer, type SessionFlight } from './window-pacer.js';
 import { requestBytes } from './write-queue.js';
 
 /** The limits of one `submit` batch. The first command always fits. */
@@ -34,7 +33,7 @@ export interface InflightCommand {
   substitute?: Uint8Array;
   readonly trace?: WriteTrace | undefined;
   /** Set by `push`. */
-  flight?: Flight | undefined;
+  flight?: SessionFlight | undefined;
 }
 
 /**

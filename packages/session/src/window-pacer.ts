@@ -4,12 +4,22 @@ import { allowedFlightMs, resizedWindow, type Flight } from '@coterie/system';
 const idleMs = 500;
 /** A blocked event loop counts for at most this long. A narrower window would not shorten that wait. */
 const blockedMsMax = 100;
+/**
+ * A lease expires by the real clock, also while the event loop is blocked. So in real time, a flight may take only this
+ * much longer than a round trip. Without blocks, `allowedFlightMs` is at least as strict.
+ */
+const queuedMsMax = 1_000;
 /** The first window, and the narrowest. */
 const bytesMin = 128 * 1024;
 /** What an idle session keeps. It may have measured alone, and many sessions can resume together. */
 const idleBytesMax = 1024 * 1024;
 /** Twice what a leader sends per round trip, and half of its queue, beyond which it drops commands. */
 const bytesMax = 8 * 1024 * 1024;
+
+/** A flight of a session, whose `startMs` lacks the time of a blocked event loop. */
+export interface SessionFlight extends Flight {
+  readonly realStartMs: number;
+}
 
 /**
  * Limits a session's bytes in flight to what it delivers in `allowedFlightMs`, by its shortest recent round trip.
@@ -25,8 +35,13 @@ export class WindowPacer {
   #ceilingBytes = bytesMax;
   /** The shortest round trip of the current bulk write, or else the latest one. */
   #roundTripMs = Infinity;
+  /** In real time: the shortest round trip since the latest write that had less than `bytesMin` ahead of it. */
+  #realRoundTripMs = Infinity;
   /** The time of flights, which lacks that of a blocked event loop. */
   #nowMs = 0;
+  /** The same with the blocks. It lacks only the pauses between writes, in which ticks are rare. */
+  #realMs = 0;
+  #wasWriting = false;
   /** By the real clock: the last tick, and the last one with writes. */
   #tickedMs = 0;
   #busyMs = 0;
@@ -55,7 +70,11 @@ export class WindowPacer {
 
   /** Call it periodically, also for a while after the last command has settled. */
   tick(clockMs: number, inFlightBytes: number): void {
-    this.#nowMs += Math.round(Math.min(blockedMsMax, clockMs - this.#tickedMs));
+    const elapsedMs = Math.round(clockMs - this.#tickedMs);
+    const countedMs = Math.min(blockedMsMax, elapsedMs);
+    this.#nowMs += countedMs;
+    this.#realMs += this.#wasWriting ? elapsedMs : countedMs;
+    this.#wasWriting = inFlightBytes > 0;
     this.#tickedMs = clockMs;
     if (inFlightBytes > 0) this.#busyMs = this.#tickedMs;
     if (!this.isIdle) return;
@@ -64,13 +83,14 @@ export class WindowPacer {
   }
 
   /** @param inFlightBytes including the new command */
-  issued(inFlightBytes: number, oldest: Flight | undefined): Flight {
+  issued(inFlightBytes: number, oldest: Flight | undefined): SessionFlight {
     const startMs = this.#nowMs;
-    return { startMs, bytes: inFlightBytes, ageMs: startMs - (oldest?.startMs ?? startMs) };
+    const ageMs = startMs - (oldest?.startMs ?? startMs);
+    return { startMs, realStartMs: this.#realMs, bytes: inFlightBytes, ageMs };
   }
 
   /** @param laterBytes those that are still in flight */
-  settled(flight: Flight, commandBytes: number, laterBytes: number): void {
+  settled(flight: SessionFlight, commandBytes: number, laterBytes: number): void {
     const tookMs = this.#nowMs - flight.startMs;
     // So little says nothing about the rate, and has not waited behind its own session.
     if (flight.bytes + laterBytes < bytesMin) {
@@ -80,7 +100,10 @@ export class WindowPacer {
     this.#busyMs = this.#tickedMs;
     this.#roundTripMs = Math.min(this.#roundTripMs, tookMs);
     this.#ceilingBytes = Math.min(bytesMax, this.#ceilingBytes + (bytesMin * commandBytes) / this.#ceilingBytes);
-    const allowedMs = allowedFlightMs(this.#roundTripMs);
+    const realMs = this.#realMs - flight.realStartMs;
+    const wasQueued = flight.bytes - commandBytes >= bytesMin;
+    this.#realRoundTripMs = wasQueued ? Math.min(this.#realRoundTripMs, realMs) : realMs;
+    const allowedMs = this.#allowedMs(tookMs, realMs);
     this.#windowBytes = Math.min(this.#ceilingBytes, resizedWindow(this.#windowBytes, flight, this.#nowMs, allowedMs));
   }
 
@@ -92,5 +115,12 @@ export class WindowPacer {
     if (inFlightBytes < 2 * bytesMin) return;
     this.#ceilingBytes = Math.min(this.#ceilingBytes, inFlightBytes / 2);
     this.#windowBytes = Math.min(this.#windowBytes, this.#ceilingBytes);
+  }
+
+  /** The stricter of the two limits, on the clock of flights. */
+  #allowedMs(tookMs: number, realMs: number): number {
+    const allowedRealMs = this.#realRoundTripMs + queuedMsMax;
+    const countedShare = tookMs === 0 ? 1 : tookMs / realMs;
+    return Math.min(allowedFlightMs(this.#roundTripMs), allowedRealMs * countedShare);
   }
 }
