@@ -1,11 +1,23 @@
 /** Limits both the depth of causes and the errors of an `AggregateError`. */
 const causesMax = 3;
-/** What is kept of a thrown object that has no message. */
+/** The length of one value's text, without its code and causes, so that a long message does not displace them. */
+const ownLengthMax = 4_000;
+/** The length of a code, and of a cause that is a primitive, such as the body of a response. */
+const detailLengthMax = 200;
+const totalLengthMax = 16_000;
+/** What is kept of an object that has no message. */
 const plainFields = ['name', 'code', 'status', 'statusCode', 'error', 'reason', 'message'];
+/** The most values that are read from such an object. The limit also ends a cycle. */
+const valuesMax = 200;
+const unreadable = 'the handler threw a value that cannot be read';
+
+type Fields = Readonly<Record<string, unknown>>;
+
+const isObject = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
 
 /**
- * The text for any value that the application's code throws, with its code and its causes. It never throws, as
- * `String` does for an object without a prototype.
+ * The text for any value that the application's code throws, with its code and its causes, in at most 16,000
+ * characters. It never throws, as `String` does for an object without a prototype.
  *
  * An error's other properties are left out. Those of HTTP clients, for example, contain credentials.
  *
@@ -13,24 +25,74 @@ const plainFields = ['name', 'code', 'status', 'statusCode', 'error', 'reason', 
  */
 export function describeThrown(thrown: unknown, depth: number = causesMax): string {
   try {
-    if (typeof thrown !== 'object' || thrown === null) return String(thrown);
-    const { name = 'Error', message, code, cause, errors } = thrown as Partial<AggregateError & { code: unknown }>;
-    if (typeof message !== 'string') return describeData(thrown);
-    const own = `${name}: ${message}${typeof code === 'string' ? ` (${code})` : ''}`;
+    if (!isObject(thrown)) return String(thrown).slice(0, ownLengthMax);
+    const { message, code, cause, errors } = thrown;
+    if (typeof message !== 'string') return describeData(thrown).slice(0, ownLengthMax);
+    const suffix = typeof code === 'string' ? ` (${code.slice(0, detailLengthMax)})` : '';
+    const own = describeError(thrown, message).slice(0, ownLengthMax) + suffix;
     if (depth === 0) return own;
     const causes = [cause, ...(Array.isArray(errors) ? (errors.slice(0, causesMax) as unknown[]) : [])];
-    const texts = causes.filter((each) => each !== undefined).map((each) => describeThrown(each, depth - 1));
-    return [own, ...texts].join('; caused by ');
+    const texts = causes.flatMap((each) => describeCause(each, depth - 1) ?? []);
+    return [own, ...texts].join('; caused by ').slice(0, totalLengthMax);
   } catch {
-    return 'the handler threw a value that cannot be read';
+    return unreadable;
   }
 }
 
-/** An object's own `toString` is preferred, because its author chose what to show. */
-function describeData(thrown: { toString?: () => string }): string {
-  const isInherited = Array.isArray(thrown) || thrown.toString === Error.prototype.toString;
-  const text = isInherited ? undefined : thrown.toString?.();
-  if (typeof text === 'string' && !text.startsWith('[object ')) return text;
+function describeError(error: Fields, message: string): string {
+  const { name, code } = error;
+  const standard = `${typeof name === 'string' ? name : 'Error'}: ${message}`;
+  const text = ownTextOf(error);
+  // The `toString` of Node's errors only adds the code, which follows anyway. Another realm's adds nothing.
+  const addsOnlyCode = typeof code === 'string' && text?.replace(` [${code}]`, '') === standard;
+  return text === undefined || text === name || addsOnlyCode ? standard : text;
+}
+
+/** A cause is often the input that failed. So one without a message is never asked for its own text. */
+function describeCause(cause: unknown, depth: number): string | undefined {
+  try {
+    if (cause === undefined || typeof cause === 'function') return undefined;
+    if (!isObject(cause)) return describeThrown(cause).slice(0, detailLengthMax);
+    if (typeof cause['message'] === 'string') return describeThrown(cause, depth);
+    const data = plainDataOf(cause);
+    return hasFields(data) ? JSON.stringify(data).slice(0, ownLengthMax) : undefined;
+  } catch {
+    return unreadable;
+  }
+}
+
+function describeData(thrown: Fields): string {
+  if (isOpaque(thrown)) return Object.prototype.toString.call(thrown);
   // A `toJSON` may return nothing.
-  return JSON.stringify(thrown, plainFields) || 'undefined';
+  return ownTextOf(thrown) ?? (JSON.stringify(plainDataOf(thrown)) || 'undefined');
+}
+
+/** An object's own `toString` is preferred, because its author chose what to show. */
+function ownTextOf(value: { toString?: () => unknown }): string | undefined {
+  try {
+    const isInherited = Array.isArray(value) || value.toString === Error.prototype.toString;
+    const text = isInherited ? undefined : value.toString?.();
+    return typeof text === 'string' && text !== '' && !text.startsWith('[object ') ? text : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** A URL would print its password, and binary data all its bytes. */
+const isOpaque = (value: unknown): boolean => value instanceof URL || ArrayBuffer.isView(value);
+
+const hasFields = (data: unknown): boolean =>
+  Array.isArray(data) ? data.some(hasFields) : isObject(data) && Object.keys(data).length > 0;
+
+/** A copy of bounded size that has only the `plainFields`, and that `JSON.stringify` accepts. */
+function plainDataOf(given: unknown, budget = { values: valuesMax }): unknown {
+  if (given === undefined || budget.values-- <= 0 || isOpaque(given)) return undefined;
+  const hasJson = isObject(given) && typeof given['toJSON'] === 'function';
+  const value = hasJson ? (given as { toJSON(): unknown }).toJSON() : given;
+  if (typeof value === 'string' || typeof value === 'bigint') return String(value).slice(0, ownLengthMax);
+  if (typeof value === 'function') return undefined;
+  if (!isObject(value)) return value;
+  if (Array.isArray(value)) return value.slice(0, budget.values).map((each) => plainDataOf(each, budget));
+  const fields = plainFields.map((field) => [field, plainDataOf(value[field], budget)] as const);
+  return Object.fromEntries(fields.filter(([, each]) => each !== undefined));
 }
