@@ -12,7 +12,7 @@ import type { Feed } from './feed.js';
 import { InstanceReporter, type ConfigInstance } from './instances.js';
 import { itemChanged } from './item-changes.js';
 import type { LastGoodFile } from './last-good-file.js';
-import { Listeners, subscriptionOf, type ConfigSubscription } from './listeners.js';
+import { Listeners, subscriptionOf, type ConfigSubscription, type Merge } from './listeners.js';
 import type { Accepted } from './live-state.js';
 
 /** The configuration of one instance, kept up to date in memory. After `close()` it keeps its last release. */
@@ -46,11 +46,16 @@ export interface ClientSettings {
   readonly file: LastGoodFile | undefined;
 }
 
-type KeyChange = [value: unknown, old: unknown, release: unknown];
+type KeyChange = [before: Accepted | undefined, after: Accepted | undefined];
 type KeyListeners = Listeners<KeyChange>;
 
-/** `old` stays the value that the listener last received, whose resources it may have to release. */
-const mergeChanges = ([, old]: KeyChange, [value, , release]: KeyChange): KeyChange => [value, old, release];
+/**
+ * `old` stays the value that the listener last received, whose resources it may have to release. If the item is back
+ * at that value, there is no call: a listener that opens `value` and closes `old` would close what it needs.
+ */
+function mergeChangesOf(key: string): Merge<KeyChange> {
+  return ([before], [, after]) => (itemChanged(key, before, after) ? [[before, after]] : []);
+}
 
 const noValues: ReadonlyMap<string, unknown> = new Map();
 const problemLengthMax = 1_000;
@@ -121,9 +126,13 @@ export class FeedClient<C> implements ConfigClient<C> {
     checkFunction(fn);
     const { name } = this.#context;
     const listeners: KeyListeners =
-      this.#listeners.get(key) ?? new Listeners(this.#context, `a listener for '${key}' in '${name}'`, mergeChanges);
+      this.#listeners.get(key) ??
+      new Listeners(this.#context, `a listener for '${key}' in '${name}'`, mergeChangesOf(key));
     this.#listeners.set(key, listeners);
-    const remove = listeners.add(fn as (...args: unknown[]) => unknown);
+    const listener = fn as (...args: unknown[]) => unknown;
+    const remove = listeners.add((before, after) =>
+      listener(after?.values.get(key), before?.values.get(key), after?.release),
+    );
     return subscriptionOf(() => {
       remove();
       if (listeners.size === 0 && this.#listeners.get(key) === listeners) this.#listeners.delete(key);
@@ -188,14 +197,13 @@ export class FeedClient<C> implements ConfigClient<C> {
   }
 
   #switchTo(accepted: Accepted | undefined): void {
-    const [previous, before] = [this.#accepted, this.#values];
-    const after = accepted?.values ?? noValues;
+    const previous = this.#accepted;
     this.#accepted = accepted;
-    this.#values = after;
+    this.#values = accepted?.values ?? noValues;
     // Prepared first: a listener that another one adds has already seen the new release.
     const calls = [...this.#listeners]
       .filter(([key]) => itemChanged(key, previous, accepted))
-      .map(([key, listeners]) => listeners.prepare(after.get(key), before.get(key), accepted?.release));
+      .map(([, listeners]) => listeners.prepare(previous, accepted));
     for (const call of calls) call();
     for (const wake of this.#waiters) wake();
   }

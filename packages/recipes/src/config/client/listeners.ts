@@ -7,8 +7,11 @@ import { ofHandler, report, warn } from '../../kernel/report.js';
  * would add up. Side by side, an older one could end last.
  */
 const turnMsMax = 10_000;
-/** The most calls that wait for one listener. Beyond that, the oldest are dropped. */
+/** The most calls that wait for one listener. Beyond that, the oldest are merged. */
 const waitingMax = 1_000;
+
+/** Gives the call that replaces those from `oldest` to `newest`, or none if they cancel each other out. */
+export type Merge<A> = (oldest: A, newest: A) => [A] | [];
 
 interface Entry<A extends readonly unknown[]> {
   readonly fn: (...args: A) => unknown;
@@ -26,10 +29,9 @@ export class Listeners<A extends readonly unknown[]> {
   readonly #entries = new Set<Entry<A>>();
   readonly #background: Background;
   readonly #description: string;
-  readonly #merge: (oldest: A, newest: A) => A;
+  readonly #merge: Merge<A>;
 
-  /** @param merge gives the arguments of one call that replaces several */
-  constructor(background: Background, description: string, merge = (_oldest: A, newest: A): A => newest) {
+  constructor(background: Background, description: string, merge: Merge<A> = (_oldest, newest) => [newest]) {
     this.#background = background;
     this.#description = description;
     this.#merge = merge;
@@ -54,7 +56,7 @@ export class Listeners<A extends readonly unknown[]> {
     const entries = [...this.#entries];
     return () => {
       for (const entry of entries) {
-        if (entry.waiting.push(args) > waitingMax) entry.waiting.shift();
+        if (entry.waiting.push(args) > waitingMax) this.#mergeOldest(entry.waiting, 2);
         this.#callNext(entry);
       }
     };
@@ -62,6 +64,10 @@ export class Listeners<A extends readonly unknown[]> {
 
   clear(): void {
     for (const entry of this.#entries) if (this.#entries.delete(entry)) entry.endTurn?.();
+  }
+
+  #mergeOldest(waiting: A[], count: number): void {
+    waiting.splice(0, count, ...this.#merge(waiting[0]!, waiting[count - 1]!));
   }
 
   #callNext(entry: Entry<A>): void {
@@ -79,9 +85,9 @@ export class Listeners<A extends readonly unknown[]> {
           this.#callNext(entry);
         };
         const overdue = (): void => {
+          if (waiting.length > 1) this.#mergeOldest(waiting, waiting.length);
           if (waiting.length > 0)
             warn(logger, { turnMsMax }, `${this.#description} is called again before it has ended`);
-          if (waiting.length > 1) waiting.splice(0, Infinity, this.#merge(waiting[0]!, waiting.at(-1)!));
           endTurn();
         };
         const timer = startIdleTimer(clock, overdue, turnMsMax);
