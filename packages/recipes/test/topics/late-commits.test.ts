@@ -1,0 +1,33 @@
+import { expect, it } from 'vitest';
+import { createTopics } from '../../src/index.js';
+import { threeProcesses } from '../world.js';
+import { checkLateCommits } from './late-commits.js';
+
+const seed = Number(process.env['SIM_SEED'] ?? 3);
+
+it(`late commits leave no silent hole (seed ${seed})`, () => checkLateCommits(seed, 9));
+
+it.each([undefined, 'mailer'])('a replay begins after the hole that a failed trim left, group: %s', async (group) => {
+  const { world, a } = threeProcesses();
+  const topic = createTopics(a.kv, { clock: a.clock, logger: false }).topic('orders', { retention: { count: 10 } });
+  const operations = Array.from({ length: 200 }, (_, n) => topic.publishOp(n));
+  await world.settle();
+  for (const operation of operations) await a.kv.txn({ success: [operation] });
+  a.fates.push('lost');
+  await world.pass(5_000, 1_000);
+  expect((await world.keys()).length).toBeGreaterThan(100);
+  expect((await topic.subscribe({ from: 'earliest', group }).next()).value).toMatchObject({ data: 190 });
+});
+
+it('replays a trimmed topic whose keys were copied to a store with lower revisions', async () => {
+  const source = threeProcesses();
+  const target = threeProcesses();
+  const open = ({ kv, clock } = source.a) => createTopics(kv, { clock }).topic('orders', { retention: { count: 3 } });
+  const topic = open();
+  for (let n = 0; n < 20; n++) await topic.publish(n);
+  await source.world.pass(5_000, 1_000);
+  for (const { key, value } of (await source.a.kv.range({ prefix: '~recipes/' })).entries)
+    await target.a.kv.put(key, value);
+  const first = open(target.a).subscribe({ from: 'earliest' }).next();
+  expect(await Promise.race([first, target.world.settle()])).toMatchObject({ value: { data: 17 } });
+});
