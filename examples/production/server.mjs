@@ -94,9 +94,11 @@ try {
     else probes(request, response);
   });
   const servers = await starting;
+  const { queueWorkers = [] } = settings.PORT ? await import('./app.mjs') : {};
+  const workers = { close: () => Promise.all(queueWorkers.map((worker) => worker.close())) };
   started = true;
-  // The servers close first, so that their last requests can use the member.
-  closeOnSignals([...servers, metrics, kv]);
+  // One list, in this order: the last requests may wait for a job, and both use the member.
+  closeOnSignals([...servers, metrics, workers, kv]);
 } catch (error) {
   console.error(error);
   // A deploy prints this file, because its user may not be allowed to read the journal.

@@ -31,10 +31,12 @@ test.each(['', 'MANAGER=Systemd'])('a deploy is refused before it stops anything
   );
 });
 
-test.each(['shop.service', 'pm2-shop.conf'])('%s waits for the network, the data and the backup share', (file) => {
+test.each(['shop.service', 'pm2-shop.conf'])('%s requires the data, and only waits for the backup share', (file) => {
   const unit = fs.readFileSync(path.join(example, file), 'utf8');
   const valuesOf = (name: string, text = unit): string[] => new RegExp(`^${name}=(.*)`, 'm').exec(text)![1]!.split(' ');
   for (const name of ['Wants', 'After']) expect(valuesOf(name)).toContain('network-online.target');
-  for (const folder of ['DATA_DIR', 'BACKUP_TO'].flatMap((name) => valuesOf(name, clean)))
-    expect(valuesOf('RequiresMountsFor').filter((mount) => folder.startsWith(mount))).toHaveLength(1);
+  expect(valuesOf('RequiresMountsFor')).toEqual(valuesOf('DATA_DIR', clean).map((dir) => path.posix.dirname(dir)));
+  const share = valuesOf('BACKUP_TO', clean)[0]!;
+  expect(valuesOf('After')).toContain(`${share.slice(1).replaceAll('/', '-')}.mount`);
+  expect(unit).not.toMatch(/^(Requires|Requisite|BindsTo)=/m);
 });
