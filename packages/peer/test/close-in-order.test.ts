@@ -40,11 +40,11 @@ async function visit() {
 }
 
 /** The servers are inside applications, as with Fastify, so they listen until they have drained. */
-async function scene(count: number, timeoutMs = 10_000) {
+async function scene(count: number, timeoutMs = 10_000, drainMs?: number) {
   const visits = await Promise.all(Array.from({ length: count }, visit));
   const servers = visits.map(({ server }) => server);
   const applications = servers.map((server) => ({ server, close: (done: () => void) => server.close(done) }));
-  const list = new CloseInOrder(applications, loggerFor(false), timeoutMs);
+  const list = new CloseInOrder(applications, loggerFor(false), timeoutMs, drainMs);
   const listening = (): number => servers.filter((server) => server.listening).length;
   return { visits, first: visits[0]!, listening, close: () => void list.run(new Map()) };
 }
@@ -79,11 +79,14 @@ test.each([1, 3])('%i servers answer the next request of a connection, and then 
 });
 
 test.each([
-  [10_000, 500],
-  [Infinity, 500],
-  [400, 100],
-])('with a timeout of %d ms, silent clients delay all servers by %i ms in all', async (timeoutMs, waitMs) => {
-  const { visits, listening, close } = await scene(3, timeoutMs);
+  [10_000, undefined, 500],
+  [Infinity, undefined, 500],
+  [400, undefined, 100],
+  [10_000, 200, 200],
+  [10_000, 2000, 2000],
+  [10_000, Infinity, 2500],
+])('with timeoutMs %d and drainMs %s, silent clients cost %i ms in all', async (timeoutMs, drainMs, waitMs) => {
+  const { visits, listening, close } = await scene(3, timeoutMs, drainMs);
   for (const each of visits) await each.request();
   close();
   await vi.advanceTimersByTimeAsync(waitMs - 1);
@@ -128,6 +131,46 @@ test.each(['before it', 'after it', 'in another list'])(
     expect(store.close).toHaveBeenCalledOnce();
   },
 );
+
+test('with drainMs 0, the first item starts at once, and the server keeps connections alive until its turn', async () => {
+  const { server, request, headers } = await visit();
+  const first = { close: vi.fn(() => new Promise((resolve) => setTimeout(resolve, 100))) };
+  const list = new CloseInOrder([first, server], loggerFor(false), 10_000, 0);
+  await request();
+  void list.run(new Map());
+  expect(first.close).toHaveBeenCalledOnce();
+  await request();
+  await vi.advanceTimersByTimeAsync(100);
+  expect(await headers).toEqual(['keep-alive', 'keep-alive']);
+});
+
+test('drainMs 0 leaves the drain of another list, and the store that they share, alone', async () => {
+  const [undrained, drained] = [await visit(), await visit()];
+  const store = { close: vi.fn() };
+  const lists = [
+    new CloseInOrder([undrained.server, store], loggerFor(false), 10_000, 0),
+    new CloseInOrder([drained.server, store], loggerFor(false), 10_000),
+  ];
+  for (const each of [undrained, drained]) await each.request();
+  for (const list of lists) void list.run(CloseInOrder.barriers(lists), CloseInOrder.startDrains(lists));
+  expect(await undrained.headers).toEqual(['keep-alive']);
+  await vi.advanceTimersByTimeAsync(400);
+  expect(store.close).not.toHaveBeenCalled();
+  await drained.request();
+  expect(await drained.headers).toEqual(['keep-alive', 'close']);
+  await vi.advanceTimersByTimeAsync(60);
+  expect(store.close).toHaveBeenCalled();
+});
+
+test('a response that has ended is sent whole', async () => {
+  const { first, close } = await scene(1, 10_000, 0);
+  const responses = [await first.request('/held'), await first.request('/held')];
+  responses[0]!.end(Buffer.alloc(16 << 20));
+  responses[1]!.end();
+  close();
+  // The second response arrives only after all of the first.
+  expect(await first.headers).toEqual(['keep-alive', 'keep-alive']);
+});
 
 test('the lists of two copies of this package close side by side', async () => {
   vi.resetModules();

@@ -4,6 +4,7 @@ import type { CoterieKv } from '@coterie/kv';
 import { OpenResponses, SocketTracker, toPrometheusText, type Peer, type PeerMetrics } from '@coterie/peer';
 import { clearInterval, monotonicNow, pause, setInterval } from '@coterie/system';
 import type { FastifyInstance, FastifyPluginAsync } from 'fastify';
+import type { Server } from 'node:http';
 import { openKv, whyUnavailable, type KvSource, type OpenedKv } from './kv-source.js';
 
 declare module 'fastify' {
@@ -17,7 +18,7 @@ declare module 'fastify' {
 export interface FastifyCoterieOptions extends KvSource {
   /** Adds `/livez`, `/readyz` and `/metrics`, at the root or below this path, such as `'/ops'`. Default: false. */
   routes?: boolean | string | undefined;
-  /** How long `app.close()` waits for requests before it ends their connections, in ms. Default 10,000. */
+  /** How long `app.close()` waits for requests and downloads before it ends them, in ms. Default 10,000. */
   drainTimeoutMs?: number | undefined;
 }
 
@@ -58,12 +59,22 @@ async function plugin(app: FastifyInstance, options: FastifyCoterieOptions): Pro
 function drainOnClose(app: FastifyInstance, timeoutMs: number): () => Promise<void> {
   const tracker = new SocketTracker(app.server);
   const responses = new OpenResponses();
+  const otherServers = new Set<Partial<Server>>();
+  const endOtherIdle = (): void => {
+    if (app.server.listening) return;
+    for (const server of otherServers) server.closeIdleConnections?.();
+  };
   app.addHook('onRequest', (request, reply, done) => {
     responses.add(request.raw.socket, reply.raw);
+    // Fastify does not expose its second server, which it has only while it listens.
+    const { server } = request.raw.socket as { server?: Server };
+    if (server && server !== app.server && app.server.listening) otherServers.add(server);
     done();
   });
   let timer: NodeJS.Timeout | undefined;
   app.addHook('preClose', async () => {
+    tracker.spareSending();
+    for (const server of otherServers) responses.spareSending(server);
     let startedMs = monotonicNow();
     let busyAtMs = startedMs;
     timer = setInterval(() => {
@@ -71,6 +82,7 @@ function drainOnClose(app: FastifyInstance, timeoutMs: number): () => Promise<vo
       // Later `preClose` hooks are still running.
       if (app.server.listening) startedMs = nowMs;
       tracker.endIdle();
+      endOtherIdle();
       if (!tracker.quiet) busyAtMs = nowMs;
       const late = !app.server.listening && nowMs - startedMs >= timeoutMs;
       if (late || nowMs - busyAtMs >= graceMs) tracker.destroySockets();
@@ -80,6 +92,7 @@ function drainOnClose(app: FastifyInstance, timeoutMs: number): () => Promise<vo
   return async () => {
     while (timer !== undefined && !responses.isEmpty) await pause(pollMs);
     clearInterval(timer);
+    endOtherIdle();
     tracker.stop();
   };
 }

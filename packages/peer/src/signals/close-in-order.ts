@@ -6,7 +6,7 @@ import { serverOf, SocketTracker } from './socket-tracker.js';
 /** The polling interval for a closing server. */
 const pollMs = 20;
 /** How long after the signal servers may wait for their kept-alive connections. By default, PM2 kills after 1.6 s. */
-const drainMsMax = 500;
+export const defaultDrainMs = 500;
 /** Most of a short timeout is needed for closing. */
 const drainShareMax = 0.25;
 
@@ -24,18 +24,20 @@ export class CloseInOrder implements Neighbor {
   readonly turns: Map<Closing, Promise<void>> = new Map();
   readonly drains: readonly KeepAliveDrain[];
   readonly #reach = new Map<Closing, () => void>();
+  readonly #drainMs: number;
   #late = false;
   readonly timeoutMs: number;
 
-  constructor(things: readonly Closing[], logger: Logger, timeoutMs: number) {
+  constructor(things: readonly Closing[], logger: Logger, timeoutMs: number, drainMs: number = defaultDrainMs) {
     this.timeoutMs = timeoutMs;
+    this.#drainMs = Math.min(drainMs, timeoutMs * drainShareMax);
     this.#logger = logger;
     this.#things = things.map((thing, i) => {
       const server = serverOf(thing);
       const name = `${i + 1}: ${thing.constructor?.name ?? 'object'}`;
       return { thing: wholeOf(thing), name, ...(server === undefined ? {} : { tracker: new SocketTracker(server) }) };
     });
-    this.drains = this.#things.flatMap(({ tracker }) => tracker?.drain ?? []);
+    this.drains = drainMs === 0 ? [] : this.#things.flatMap(({ tracker }) => tracker?.drain ?? []);
     for (const { thing } of this.#things)
       this.turns.set(thing, new Promise((resolve) => this.#reach.set(thing, resolve)));
   }
@@ -79,8 +81,9 @@ export class CloseInOrder implements Neighbor {
     const open = new Set<string>();
     const closing: Promise<void>[] = [];
     const alone: Promise<void>[] = [];
-    const drainUntilMs = performance.now() + Math.min(drainMsMax, this.timeoutMs * drainShareMax);
+    const drainUntilMs = performance.now() + this.#drainMs;
     const isDraining = (): boolean => performance.now() < drainUntilMs && drains.some((drain) => !drain.isDone);
+    for (const { tracker } of this.#things) tracker?.spareSending();
     let followsServer = false;
     for (const { thing, name, tracker } of this.#things) {
       followsServer ||= tracker !== undefined;
@@ -100,8 +103,10 @@ export class CloseInOrder implements Neighbor {
       await this.#until(done, tracker);
     }
     await this.#until(Promise.all(alone));
-    for (const { tracker } of this.#things) {
+    for (const { thing, tracker } of this.#things) {
       if (tracker !== undefined) await this.#until(Promise.all(closing), tracker);
+      // A framework runs its own hooks after its last connection, and needs the rest of the timeout for them.
+      if (serverOf(thing) !== thing) tracker?.destroySending();
       // The sockets' owners have had time to close them.
       tracker?.endSockets();
     }

@@ -2,7 +2,7 @@ import { onStopRequest, stopSignals, timerMsMax } from '@coterie/system';
 import { invalid } from '@coterie/errors';
 import { guardedLogger, loggerFor, nearestName, shown, type Logger, type OrSilent } from '@coterie/kv';
 import { warnOfIgnored } from '../options/ignored-options.js';
-import { CloseInOrder } from './close-in-order.js';
+import { CloseInOrder, defaultDrainMs } from './close-in-order.js';
 import type { Closing } from './close-thing.js';
 import { endBySignal } from './end-process.js';
 import os from 'node:os';
@@ -16,11 +16,22 @@ export interface CloseOnSignalsOptions {
    * the timeout.
    */
   timeoutMs?: number | undefined;
+  /**
+   * How long this call waits for kept-alive connections to receive `Connection: close`, in ms. Default 500. At most a
+   * quarter of `timeoutMs` is used. With 0, closing starts at the signal, and this call's servers work as usual until
+   * their turn. A request that is on its way then may be reset.
+   */
+  drainMs?: number | undefined;
   /** Without one, what needs a person becomes a process warning. `false` turns those off. */
   logger?: Logger | undefined;
 }
 
-const known: Readonly<Record<keyof CloseOnSignalsOptions, true>> = { signals: true, timeoutMs: true, logger: true };
+const known: Readonly<Record<keyof CloseOnSignalsOptions, true>> = {
+  signals: true,
+  timeoutMs: true,
+  drainMs: true,
+  logger: true,
+};
 const defaultTimeoutMs = 10_000;
 /** The share of the timeout for closing in order. After it, everything still open is closed at once. */
 const inOrderShare = 0.8;
@@ -41,9 +52,11 @@ const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder
  * left does not delay the next item, so a peer and its server can be listed in either order. Remaining sockets are
  * closed last. After 80 % of the timeout, everything still open is closed regardless of order.
  *
- * From the signal on, HTTP servers answer with `Connection: close`. They wait for up to 500 ms in all, while a
+ * From the signal on, HTTP servers answer with `Connection: close`. They wait for up to `drainMs` in all, while a
  * kept-alive connection remains that had a request in the last second. So do the other items, except for queue workers
- * that no server precedes in their list.
+ * that no server precedes in their list. Prefer one list: servers, workers, store.
+ *
+ * A response that has ended is sent whole, up to the timeout. In a framework, it gets 80 % of the timeout.
  *
  * Calls with the same signals close their lists side by side, each with its own timeout. An item of several lists,
  * other than a server, is closed when all of them have reached it. The process ends when each list is closed or has
@@ -55,17 +68,18 @@ const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder
  * Under PM2 with `shutdown_with_message` or `PM2_KILL_USE_MESSAGE`, the message `shutdown` counts as SIGINT.
  *
  * @returns a disposable that removes the handlers
- * @throws CoterieError ERR_INVALID_ARGUMENT for an item that cannot be closed, or invalid `signals` or `timeoutMs`.
+ * @throws CoterieError ERR_INVALID_ARGUMENT for an item that cannot be closed, or an invalid option value.
  *   Unknown options only cause a warning.
  */
 export function closeOnSignals(things: readonly Closing[], opts: OrSilent<CloseOnSignalsOptions> = {}): Disposable {
   if (opts === null) throw invalid('opts', 'must be an object such as { timeoutMs: 5000 }, or omitted, not null');
   const signals = opts.signals ?? stopSignals;
   const timeoutMs = opts.timeoutMs ?? defaultTimeoutMs;
-  check(things, signals, timeoutMs);
+  const drainMs = opts.drainMs ?? defaultDrainMs;
+  check(things, signals, timeoutMs, drainMs);
   const logger = opts.logger ? guardedLogger(opts.logger) : loggerFor(opts.logger === false ? false : undefined);
   warnOfUnknown(opts, logger);
-  const closing = new CloseInOrder(things, logger, timeoutMs);
+  const closing = new CloseInOrder(things, logger, timeoutMs, drainMs);
   const group = (groups[Symbol.for(`coterie.close-on ${[...signals].sort().join()}`)] ??= { lists: new Set() });
   group.lists.add(closing);
   let firstAtMs: number | undefined;
@@ -133,7 +147,12 @@ function warnOfUnknown(opts: unknown, logger: Logger): void {
   }
 }
 
-function check(things: readonly Closing[], signals: readonly NodeJS.Signals[], timeoutMs: number): void {
+function check(
+  things: readonly Closing[],
+  signals: readonly NodeJS.Signals[],
+  timeoutMs: number,
+  drainMs: number,
+): void {
   if (!Array.isArray(things)) throw invalid('things', 'must be a list of the things to close, in order');
   for (const [i, thing] of things.entries()) {
     const { close, [Symbol.asyncDispose]: dispose } = (thing ?? {}) as { close?: unknown } & Partial<AsyncDisposable>;
@@ -145,6 +164,8 @@ function check(things: readonly Closing[], signals: readonly NodeJS.Signals[], t
       `must be a non-negative number of ms, or Infinity for no timeout, not ${String(timeoutMs)}`,
     );
   }
+  if (typeof drainMs !== 'number' || !(drainMs >= 0))
+    throw invalid('drainMs', `must be a non-negative number of ms, or 0 for no drain, not ${shown(drainMs)}`);
   if (!Array.isArray(signals)) throw invalid('signals', 'must be a list of signal names');
   for (const signal of signals as readonly NodeJS.Signals[]) {
     // Windows has fewer signals than a cross-platform program may list.

@@ -1,3 +1,5 @@
+import type { Socket } from 'node:net';
+
 /** A socket or a response. */
 interface Closable {
   readonly destroyed: boolean;
@@ -5,10 +7,22 @@ interface Closable {
   destroy(): unknown;
 }
 
+interface OpenResponse extends Closable {
+  readonly writableEnded?: boolean;
+  readonly req?: { readonly httpVersionMajor: number };
+}
+
+/** A server. Only those for HTTP/1 have this method. */
+interface IdleCloser {
+  closeIdleConnections?(): void;
+}
+
 /** The requests that a server has not answered. A pipelined response never emits `close` if its client leaves. */
 export class OpenResponses {
-  readonly #bySocket = new Map<Closable, Set<Closable>>();
+  readonly #bySocket = new Map<Closable, Set<OpenResponse>>();
   readonly #watched = new WeakSet<Closable>();
+  /** The sockets to close after their last response. */
+  readonly #closing = new WeakSet<Closable>();
   readonly #onClosed: ((socket: object) => void) | undefined;
 
   /** @param onClosed receives each socket that closes. It saves a listener, of which Node warns beyond ten. */
@@ -18,6 +32,35 @@ export class OpenResponses {
 
   get isEmpty(): boolean {
     return this.#bySocket.size === 0;
+  }
+
+  /** The HTTP/1 connections with a response that has ended, but has not been written to the kernel in full. */
+  get sending(): Socket[] {
+    const sockets: Socket[] = [];
+    for (const [socket, responses] of this.#bySocket) {
+      const [first] = responses;
+      // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- HTTP/1 has real sockets
+      if (first?.writableEnded && first.req?.httpVersionMajor === 1) sockets.push(socket as Socket);
+    }
+    return sockets;
+  }
+
+  /**
+   * From now on, the server's `closeIdleConnections`, which its `close` also calls, lets the connections that are
+   * sending finish first. Node counts a connection as idle from `response.end()` on, and destroys it with its unsent
+   * bytes. Node must still choose the others, because only its parser knows whether a request has begun to arrive.
+   */
+  spareSending(server: IdleCloser): void {
+    const closeIdle = server.closeIdleConnections?.bind(server);
+    if (closeIdle === undefined) return;
+    server.closeIdleConnections = () => {
+      const restores = this.sending.map((socket) => this.#deferDestroy(socket));
+      try {
+        closeIdle();
+      } finally {
+        for (const restore of restores) restore();
+      }
+    };
   }
 
   lastOf(socket: Closable): Closable | undefined {
@@ -30,13 +73,22 @@ export class OpenResponses {
     const responses = this.#bySocket.get(socket) ?? new Set();
     this.#bySocket.set(socket, responses.add(response));
     response.once('close', () => {
-      if (responses.delete(response) && responses.size === 0) this.#bySocket.delete(socket);
+      if (!responses.delete(response) || responses.size > 0) return;
+      this.#bySocket.delete(socket);
+      if (this.#closing.has(socket)) socket.destroy();
     });
   }
 
   destroy(): void {
     for (const responses of this.#bySocket.values()) for (const response of responses) response.destroy();
     this.#bySocket.clear();
+  }
+
+  /** Makes `socket.destroy()` take effect after the last response. @returns a function that restores the method */
+  #deferDestroy(socket: Closable): () => void {
+    const destroy: unknown = Reflect.get(socket, 'destroy');
+    socket.destroy = () => this.#closing.add(socket);
+    return () => void Object.assign(socket, { destroy });
   }
 
   /** A method of its own, so that the listener does not retain the socket's first response. */

@@ -70,6 +70,16 @@ export class SocketTracker {
     return () => void Object.assign(this.#server, { closeIdleConnections });
   }
 
+  /** From now on, closing the server or its idle connections does not cut a response that has ended. */
+  spareSending(): void {
+    this.#responses.spareSending(this.#server);
+  }
+
+  /** Cuts the responses that have ended, but are still being sent. */
+  destroySending(): void {
+    for (const socket of this.#responses.sending) socket.destroy();
+  }
+
   /** Closes idle connections once the server has stopped listening. */
   endIdle(): void {
     if (this.#server.listening) return;
@@ -81,7 +91,13 @@ export class SocketTracker {
 
   /** Destroys the remaining sockets after their pending writes. */
   endSockets(): void {
-    for (const socket of this.#sockets) {
+    const sockets = new Set(this.#sockets);
+    for (const socket of this.#responses.sending) {
+      // With TLS, the underlying TCP socket does not count the pending writes.
+      sockets.delete(Reflect.get(socket, '_parent') as Socket);
+      sockets.add(socket);
+    }
+    for (const socket of sockets) {
       if (socket.writableLength === 0) socket.destroy();
       else socket.destroySoon();
     }

@@ -167,6 +167,19 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
     expect(by).toBe('SIGTERM');
   }, 30_000);
 
+  it.each([
+    [undefined, 'close'],
+    [0, 'keep-alive'],
+  ])('with drainMs %s, answers with Connection: %s after the signal', async (drainMs, header) => {
+    const { lines } = await closes(`
+      const server = http.createServer((_, res) => res.end());
+      const url = 'http://127.0.0.1:' + (await listen(server));
+      const visitor = { close: async () => say((await fetch(url)).headers.get('connection')) };
+      closeOnSignals([visitor, server], { drainMs: ${drainMs} });
+    `);
+    expect(lines).toEqual([header, 'server closed']);
+  });
+
   it('gives each call its own timeout', async () => {
     const slow = `{ close: () => sleep(600).then(() => say('slow closed')) }`;
     const finished = await closes(`
@@ -255,6 +268,10 @@ describe('the arguments of closeOnSignals', () => {
     ['timeoutMs', () => closeOnSignals([], { timeoutMs: Number.NaN })],
     ['timeoutMs', () => closeOnSignals([], { timeoutMs: -1 })],
     ['timeoutMs', () => closeOnSignals([], { timeoutMs: '5' as never })],
+    ['drainMs', () => closeOnSignals([], { drainMs: Number.NaN })],
+    ['drainMs', () => closeOnSignals([], { drainMs: -1 })],
+    ['drainMs', () => closeOnSignals([], { drainMs: '5' as never })],
+    ['drainMs', () => closeOnSignals([], { drainMs: false as never })],
     ['signals', () => closeOnSignals([], { signals: ['SIGTRM' as never] })],
     ['signals', () => closeOnSignals([], { signals: ['SIGKILL'] })],
     ['things[1]', () => closeOnSignals([{ close: () => undefined }, undefined as never])],
@@ -268,7 +285,7 @@ describe('the arguments of closeOnSignals', () => {
 
   it.each<[unknown, string]>([
     [{ timeout: 5 }, 'closeOnSignals: the option timeout has no effect: did you mean timeoutMs?'],
-    [{ order: 'any' }, 'closeOnSignals: the option order has no effect: there are signals, timeoutMs, logger'],
+    [{ order: 'any' }, 'closeOnSignals: the option order has no effect: there are signals, timeoutMs, drainMs, logger'],
     [5000, 'closeOnSignals: opts has no effect: it must be an object such as { timeoutMs: 5000 }, not 5000'],
   ])('goes on with %o and warns of it', (opts, text) => {
     const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
