@@ -1,6 +1,16 @@
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { describe, expect, test } from 'vitest';
 import { ReadQueue, type ReadWaiter } from '../../src/node/reads.js';
 import { command, DriverWorld } from './driver-world.js';
+
+setFlagsFromString('--expose-gc');
+const gc = runInNewContext('gc') as () => void;
+
+function retainedBytes(): number {
+  gc();
+  return process.memoryUsage().heapUsed;
+}
 
 test('reads asked of a leader that falls are asked again of the next one, none is lost', () => {
   const world = new DriverWorld(3, 12);
@@ -83,6 +93,22 @@ describe.each<[string, (queue: ReadQueue) => void]>([
     queue.applied(7);
     expect(settled).toEqual(['fifth fails', 'first', 'second', 'third', 'fourth']);
   });
+});
+
+test('cancelled reads leave nothing in the heap of a member that lags', () => {
+  const readsMax = 10_000;
+  const reads = 20 * readsMax;
+  const queue = new ReadQueue(readsMax);
+  const before = retainedBytes();
+  for (let index = 1; index <= reads; index++) {
+    queue.add({ cancelled: true, settle: () => expect.unreachable('a cancelled read was settled') });
+    queue.answered([{ token: queue.open(0), index }], () => undefined);
+    if (index % readsMax === 0) queue.sweep();
+  }
+  // Even an empty object for each read would take more.
+  expect((retainedBytes() - before) / reads).toBeLessThan(16);
+  // This also keeps the queue alive during the measurement.
+  queue.applied(reads);
 });
 
 test('the response to a cancelled read serves an earlier one whose request was lost', () => {
