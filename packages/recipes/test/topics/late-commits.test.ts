@@ -19,6 +19,15 @@ it.each([undefined, 'mailer'])('a replay begins after the hole that a failed tri
   expect((await topic.subscribe({ from: 'earliest', group }).next()).value).toMatchObject({ data: 190 });
 });
 
+it.each([undefined, 'mailer'])('a replay has the rest of a partly trimmed transaction, group: %s', async (group) => {
+  const { world, a } = threeProcesses();
+  const topic = createTopics(a.kv, { clock: a.clock }).topic('orders', { retention: { count: 4 } });
+  await a.kv.txn({ success: Array.from({ length: 8 }, (_, n) => topic.publishOp(n)) });
+  await topic.publish(8);
+  await world.pass(5_000, 1_000);
+  expect((await topic.subscribe({ from: 'earliest', group }).next()).value).toMatchObject({ data: 5 });
+});
+
 it('replays a trimmed topic whose keys were copied to a store with lower revisions', async () => {
   const source = threeProcesses();
   const target = threeProcesses();
