@@ -15,8 +15,6 @@ import { CloseInOrder } from '../../peer/src/signals/close-in-order.js';
 
 /** More than the kernel buffers for a client that does not read. */
 const body = Buffer.alloc(16 << 20, 'x');
-/** Long enough for every poll that could cut a response. */
-const pollsMs = 120;
 const patience = { timeout: 20_000, interval: 5 };
 /** A pre-shared key needs no certificate. */
 const psk = Buffer.alloc(32, 1);
@@ -47,6 +45,14 @@ const kinds = [false, true].flatMap((secure): Kind[] => [
 let kv: Peer;
 beforeAll(async () => void (kv = await openPeer(solo)));
 afterAll(() => kv.close());
+
+/**
+ * Waits for every poll that could cut a response. Each poll of a shutdown starts the next one's timer, so after a
+ * stall of the process, a single long sleep would end before them.
+ */
+async function passPolls(): Promise<void> {
+  for (let poll = 0; poll < 6; poll++) await sleep(20);
+}
 
 async function listen(kind: Kind, handler: http.RequestListener, drainTimeoutMs: number) {
   if (!kind.framework) {
@@ -105,7 +111,7 @@ async function scene(kind: Kind, drainTimeoutMs = Infinity) {
     async stop() {
       const closed = list?.run(new Map()) ?? Promise.resolve(thing.close()).then(store.close);
       await vi.waitUntil(() => !server.listening, patience);
-      await sleep(pollsMs);
+      await passPolls();
       return { closed };
     },
   };
@@ -127,7 +133,7 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
     const { closed } = await stop();
     if (when === 'after') {
       download.response.end(body);
-      await sleep(pollsMs);
+      await passPolls();
     }
     if (idle) {
       // If its connection were still open, Fastify would answer with 503.
@@ -160,7 +166,7 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
     await vi.waitUntil(() => store.close.mock.calls.length > 0, patience);
     // A framework must get to its own hooks. A plain server has none, and can use the rest of the timeout.
     if (!kind.framework) {
-      await sleep(pollsMs);
+      await passPolls();
       expect(await download.read()).toEqual([[200, body.length]]);
     }
     await closed;
