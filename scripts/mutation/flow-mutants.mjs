@@ -43,12 +43,8 @@ export const flowMutants = [
   },
   {
     name: 'pacer-ignores-real-time',
-    place: ['session/window-pacer', 'WindowPacer.settled'],
-    // If no write seems to have queued, each one's own time counts as the round trip.
-    broken: (settled) =>
-      function (flight, _, laterBytes) {
-        settled.call(this, flight, flight.bytes, laterBytes);
-      },
+    place: ['session/window-pacer', 'WindowPacer.protectLeases'],
+    broken: () => () => undefined,
     why: 'a blocked event loop hides a slow link, so the window grows until the lease expires',
     seed: 1,
     world: importing({ members: [thin], clients: [thin], values: 400, blocked: { machine: 1, sliceMs: 1_000 } }),

@@ -11,7 +11,8 @@ import {
 } from '@coterie/kv/commands';
 import type { Call } from './call.js';
 import { CommandWindow } from './command-window.js';
-import { WindowPacer, type SessionFlight } from './window-pacer.js';
+import type { SessionFlight } from './renewal-window.js';
+import { WindowPacer } from './window-pacer.js';
 import { requestBytes } from './write-queue.js';
 
 /** The limits of one `submit` batch. The first command always fits. */
@@ -96,6 +97,11 @@ export class InflightWindow {
   endSlowStart(): void {
     this.#commands.endSlowStart();
     this.#pacer.endSlowStart();
+  }
+
+  /** @see WindowPacer.protectLeases */
+  protectLeases(): void {
+    this.#pacer.protectLeases();
   }
 
   lost(): void {

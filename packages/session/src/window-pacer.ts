@@ -1,25 +1,16 @@
-import { allowedFlightMs, resizedWindow, type Flight } from '@coterie/system';
+import { allowedFlightMs, resizedWindow } from '@coterie/system';
+import { RenewalWindow, type SessionFlight } from './renewal-window.js';
 
 /** A session is idle after this long without writes. */
 const idleMs = 500;
 /** A blocked event loop counts for at most this long. A narrower window would not shorten that wait. */
 const blockedMsMax = 100;
-/**
- * A lease expires by the real clock, also while the event loop is blocked. So in real time, a flight may take only this
- * much longer than a round trip. Without blocks, `allowedFlightMs` is at least as strict.
- */
-const queuedMsMax = 1_000;
 /** The first window, and the narrowest. */
 const bytesMin = 128 * 1024;
 /** What an idle session keeps. It may have measured alone, and many sessions can resume together. */
 const idleBytesMax = 1024 * 1024;
 /** Twice what a leader sends per round trip, and half of its queue, beyond which it drops commands. */
 const bytesMax = 8 * 1024 * 1024;
-
-/** A flight of a session, whose `startMs` lacks the time of a blocked event loop. */
-export interface SessionFlight extends Flight {
-  readonly realStartMs: number;
-}
 
 /**
  * Limits a session's bytes in flight to what it delivers in `allowedFlightMs`, by its shortest recent round trip.
@@ -30,18 +21,15 @@ export interface SessionFlight extends Flight {
  */
 export class WindowPacer {
   readonly #flushBytes: number;
+  readonly #renewals = new RenewalWindow();
+  #hasLeases = false;
   #windowBytes = bytesMin;
   /** Lower than `bytesMax` after a loss. */
   #ceilingBytes = bytesMax;
   /** The shortest round trip of the current bulk write, or else the latest one. */
   #roundTripMs = Infinity;
-  /** In real time: the shortest round trip since the latest write that had less than `bytesMin` ahead of it. */
-  #realRoundTripMs = Infinity;
   /** The time of flights, which lacks that of a blocked event loop. */
   #nowMs = 0;
-  /** The same with the blocks. It lacks only the pauses between writes, in which ticks are rare. */
-  #realMs = 0;
-  #wasWriting = false;
   /** By the real clock: the last tick, and the last one with writes. */
   #tickedMs = 0;
   #busyMs = 0;
@@ -52,7 +40,8 @@ export class WindowPacer {
   }
 
   get limitBytes(): number {
-    return Math.min(this.#flushBytes, Math.max(bytesMin, this.#windowBytes));
+    const renewalBytes = this.#hasLeases ? this.#renewals.limitBytes : Infinity;
+    return Math.min(this.#flushBytes, renewalBytes, Math.max(bytesMin, this.#windowBytes));
   }
 
   get isIdle(): boolean {
@@ -64,17 +53,21 @@ export class WindowPacer {
     return inFlightBytes + (inFlightBytes < bytesMin ? 0 : nextBytes / 2) < this.limitBytes;
   }
 
+  /** Only a session with leases pays for their safety beside a blocked event loop, with slower bulk writes. */
+  protectLeases(): void {
+    this.#hasLeases = true;
+  }
+
   endSlowStart(): void {
+    this.#renewals.endSlowStart();
     this.#windowBytes = Infinity;
   }
 
   /** Call it periodically, also for a while after the last command has settled. */
   tick(clockMs: number, inFlightBytes: number): void {
     const elapsedMs = Math.round(clockMs - this.#tickedMs);
-    const countedMs = Math.min(blockedMsMax, elapsedMs);
-    this.#nowMs += countedMs;
-    this.#realMs += this.#wasWriting ? elapsedMs : countedMs;
-    this.#wasWriting = inFlightBytes > 0;
+    this.#nowMs += Math.min(blockedMsMax, elapsedMs);
+    this.#renewals.tick(elapsedMs, inFlightBytes > 0);
     this.#tickedMs = clockMs;
     if (inFlightBytes > 0) this.#busyMs = this.#tickedMs;
     if (!this.isIdle) return;
@@ -83,10 +76,12 @@ export class WindowPacer {
   }
 
   /** @param inFlightBytes including the new command */
-  issued(inFlightBytes: number, oldest: Flight | undefined): SessionFlight {
+  issued(inFlightBytes: number, oldest: SessionFlight | undefined): SessionFlight {
     const startMs = this.#nowMs;
+    const realStartMs = this.#renewals.nowMs;
     const ageMs = startMs - (oldest?.startMs ?? startMs);
-    return { startMs, realStartMs: this.#realMs, bytes: inFlightBytes, ageMs };
+    const realAgeMs = realStartMs - (oldest?.realStartMs ?? realStartMs);
+    return { bytes: inFlightBytes, startMs, ageMs, realStartMs, realAgeMs };
   }
 
   /** @param laterBytes those that are still in flight */
@@ -97,13 +92,11 @@ export class WindowPacer {
       this.#roundTripMs = tookMs;
       return;
     }
+    this.#renewals.settled(flight);
     this.#busyMs = this.#tickedMs;
     this.#roundTripMs = Math.min(this.#roundTripMs, tookMs);
     this.#ceilingBytes = Math.min(bytesMax, this.#ceilingBytes + (bytesMin * commandBytes) / this.#ceilingBytes);
-    const realMs = this.#realMs - flight.realStartMs;
-    const wasQueued = flight.bytes - commandBytes >= bytesMin;
-    this.#realRoundTripMs = wasQueued ? Math.min(this.#realRoundTripMs, realMs) : realMs;
-    const allowedMs = this.#allowedMs(tookMs, realMs);
+    const allowedMs = allowedFlightMs(this.#roundTripMs);
     this.#windowBytes = Math.min(this.#ceilingBytes, resizedWindow(this.#windowBytes, flight, this.#nowMs, allowedMs));
   }
 
@@ -115,12 +108,5 @@ export class WindowPacer {
     if (inFlightBytes < 2 * bytesMin) return;
     this.#ceilingBytes = Math.min(this.#ceilingBytes, inFlightBytes / 2);
     this.#windowBytes = Math.min(this.#windowBytes, this.#ceilingBytes);
-  }
-
-  /** The stricter of the two limits, on the clock of flights. */
-  #allowedMs(tookMs: number, realMs: number): number {
-    const allowedRealMs = this.#realRoundTripMs + queuedMsMax;
-    const countedShare = tookMs === 0 ? 1 : tookMs / realMs;
-    return Math.min(allowedFlightMs(this.#roundTripMs), allowedRealMs * countedShare);
   }
 }

@@ -3,7 +3,7 @@ import { WindowPacer } from '../src/window-pacer.js';
 
 const KiB = 1024;
 
-/** Each round sends a whole window as one command, or with a last command of `commandBytes`. */
+/** Each round sends a whole window as one command. */
 function session() {
   const pacer = new WindowPacer(Infinity);
   let clockMs = 0;
@@ -11,10 +11,10 @@ function session() {
     for (let left = ms; left > 0; left -= tickMs) pacer.tick((clockMs += tickMs), bytes);
     return Math.round(pacer.limitBytes / KiB);
   }
-  function round(ms: number, { bytes = pacer.limitBytes, tickMs = 25, commandBytes = Infinity } = {}) {
+  function round(ms: number, { bytes = pacer.limitBytes, tickMs = 25 } = {}) {
     const flight = pacer.issued(bytes, undefined);
     wait(ms, bytes, tickMs);
-    pacer.settled(flight, Math.min(bytes, commandBytes), 0);
+    pacer.settled(flight, bytes, 0);
     return wait(0);
   }
   const rounds = (length: number, ms: number, options = {}) => Array.from({ length }, () => round(ms, options));
@@ -50,17 +50,25 @@ test("other sessions' long queue is not taken for distance", () => {
 });
 
 test('a blocked event loop is not taken for congestion', () => {
-  expect(session().rounds(3, 900, { tickMs: 300 })).toEqual([256, 512, 1024]);
+  expect(session().rounds(3, 3_000, { tickMs: 1_000 })).toEqual([256, 512, 1024]);
 });
 
-test('beside blocks of a second, the window grows more slowly, and narrows once its writes queue', () => {
-  const { rounds } = session();
-  expect(rounds(3, 2_000, { tickMs: 1_000 })).toEqual([244, 367, 550]);
-  expect(rounds(1, 4_000, { tickMs: 1_000, commandBytes: KiB })).toEqual([412]);
+test.each([
+  ['no blocks', 100, 25, [256, 512, 1024, 2048]],
+  ['blocks of 300 ms', 600, 300, [256, 512, 1024, 2048]],
+  ['blocks of a second', 3_000, 1_000, [256, 512, 512, 512]],
+])('with leases and %s, the window grows only while its writes take under 2 s', (_, ms, tickMs, windows) => {
+  const { pacer, rounds } = session();
+  pacer.protectLeases();
+  expect(rounds(4, ms, { tickMs })).toEqual(windows);
 });
 
-test('the long tick after a pause is not taken for a block', () => {
-  expect(session().round(10_000, { tickMs: 10_000 })).toBe(256);
+test('with leases, the long tick after a pause is not taken for a block', () => {
+  const { pacer, round, rounds, wait } = session();
+  pacer.protectLeases();
+  rounds(3, 100);
+  wait(1_000);
+  expect(round(10_000, { tickMs: 10_000 })).toBe(2048);
 });
 
 test('after a loss it is halved, and widens slowly', () => {

@@ -27,7 +27,10 @@ it.each<[string, Partial<Capacities>]>([
   ["a client's import through that leader", { ...blocked, writers: [3] }],
   ["a busy client's import over a thin link", { ...busy, members: [thin], clients: [thin], values: 300 }],
   ["a busy follower's import over thin links", { ...busy, members: [thin, thin, thin], values: 150 }],
-  ["a busy client's import over a fast link", { ...busy, members: [fast], values: 100 }],
+  [
+    "a busy follower's import of small values",
+    { ...busy, members: [thin, thin, thin], valueBytes: 10_000, values: 625 },
+  ],
   [
     'periodic batches between distant members',
     { kind: 'periodic batches', members: [far, far, far], valueBytes: 50_000, values: 20, everyMs: 2_000 },

@@ -100,7 +100,9 @@ function busyImporter(burst: Capacities, random: SeededRandom): Capacities {
   const valueBytes = random.pick([10_000, 50_000, 100_000]);
   const values = Math.ceil((20_000 * machine.linkRate) / Math.max(1, members.length - 1) / valueBytes);
   const blocked = { machine: writer, sliceMs: 400 + 100 * random.nextInt(7) };
-  return { ...plain(burst), members, clients: [machine], writers: [writer], valueBytes, values, blocked };
+  // With a small budget, a blocked member's apply would wait for its checkpoints, whatever its session's window is.
+  const memoryBytes = writer < members.length ? 512 * MiB : burst.memoryBytes;
+  return { ...plain(burst), members, clients: [machine], writers: [writer], valueBytes, values, blocked, memoryBytes };
 }
 
 /** The learners and the voters beyond a quorum are slower, even below the minimum, or have outages. */
