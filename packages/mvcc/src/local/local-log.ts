@@ -2,6 +2,7 @@ import { invariant, type CoterieError } from '@coterie/errors';
 import type { Clock, CommittedEntry, Entry, SubmitResult, TurnScheduler, WallClock } from '@coterie/raft';
 import type { MvccStateMachine } from '../machine.js';
 import { whyBehind } from '../session/write-admission.js';
+import type { Store } from '@coterie/store';
 import type { LogToReplay, Wal } from '@coterie/wal';
 import { decodeLocalEntry, encodeLocalEntry, localTerm } from './local-entry.js';
 
@@ -270,6 +271,7 @@ const replayCheckpointBytes = 2 << 20;
  */
 export async function replayLog(
   log: LogToReplay,
+  store: Pick<Store, 'runningCheckpoint'>,
   { machine, clock, turns }: Pick<LocalLogParts, 'machine' | 'clock' | 'turns'>,
 ): Promise<void> {
   machine.logDurable(log.lastIndex);
@@ -281,6 +283,8 @@ export async function replayLog(
     for (const entry of group.entries) {
       await prepared(machine, entry);
       machine.apply(entry);
+      // Small entries can fill the memtable too, as deletes of large values do.
+      if (store.runningCheckpoint !== undefined) await store.runningCheckpoint;
       if (clock.now() - since < sliceMs) continue;
       await new Promise<void>((resolve) => turns.defer(resolve));
       since = clock.now();

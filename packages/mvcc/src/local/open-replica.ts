@@ -118,7 +118,7 @@ async function replayed(
     },
     logTimeMs: () => logTimeMs(),
   });
-  await replayLog(loaded, { machine, clock, turns });
+  await replayLog(loaded, store, { machine, clock, turns });
   if (fault !== undefined) throw fault;
   const attach = (listener: (error: Error) => void, time: () => number): void => {
     [failed, logTimeMs] = [listener, time];

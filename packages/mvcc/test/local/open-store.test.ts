@@ -90,6 +90,15 @@ it('a replay writes a checkpoint for every 2 MiB of log, however large the memor
   expect((await third.diagnostics()).store.checkpoints, 'a process that does not close replays again').toBe(0);
 });
 
+it('a replay waits for each checkpoint that the store starts by itself', async () => {
+  const dir = fresh();
+  await using store = await openStore({ dir, memoryBytes: 512 << 20 });
+  await Promise.all(Array.from({ length: 120 }, (_, i) => store.put(`k${i}`, 'v'.repeat(60_000))));
+  // Each of the seven full entries reaches this threshold, and none may be applied during a checkpoint.
+  await using again = await openStore({ dir: killedCopy(dir), limits: { checkpointBytes: 1 << 20 } });
+  expect((await again.diagnostics()).store.checkpoints).toBeGreaterThanOrEqual(7);
+});
+
 it('is locked while it is open', async () => {
   const dir = fresh();
   const store = await openStore({ dir });
