@@ -1,9 +1,16 @@
 import type { RawBatch, RawEvent, WatchRequest } from '@coterie/kv';
-import { disjointRanges, type KeyRange } from '@coterie/kv/commands';
+import { disjointRanges, onlyKey, type KeyRange } from '@coterie/kv/commands';
 import type { KeyedRecord, StoreView } from '@coterie/store';
 import { rawEntry } from '../apply/txn/record.js';
 
 const pageBytes = 256 * 1024;
+/** What an event counts besides its key and value. */
+const eventBytes = 64;
+/**
+ * From this many ranges on, small ones share a page, and single keys are looked up. Each would otherwise cost a LevelDB
+ * iterator, and a client a round trip.
+ */
+const manyRanges = 4;
 
 /** Shares one view among the watches that start at the same revision: a store has few views, and many watches. */
 export class SharedViews {
@@ -40,12 +47,14 @@ export class SharedViews {
 export class InitialState {
   readonly #view: StoreView;
   readonly #ranges: KeyRange[];
+  readonly #hasManyRanges: boolean;
   #pages: AsyncIterableIterator<readonly KeyedRecord[]> | undefined;
   #closed = false;
 
   constructor(view: StoreView, ranges: readonly KeyRange[]) {
     this.#view = view;
     this.#ranges = [...disjointRanges(ranges)];
+    this.#hasManyRanges = this.#ranges.length >= manyRanges;
   }
 
   get revision(): number {
@@ -55,12 +64,17 @@ export class InitialState {
   /** The next page as an 'initial' batch, or 'synced' at the end. With `only: 'delete'` there are no pages. */
   async page(request: WatchRequest): Promise<RawBatch> {
     const { revision } = this.#view;
-    while (request.only !== 'delete') {
+    const events: RawEvent[] = [];
+    const enoughBytes = this.#hasManyRanges ? pageBytes : 1;
+    for (let bytes = 0; request.only !== 'delete' && bytes < enoughBytes;) {
       const records = await this.#records();
       if (records === undefined) break;
-      const events = records.map(({ key, record }): RawEvent => ({ type: 'put', entry: rawEntry(key, record) }));
-      if (events.length > 0) return { kind: 'initial', revision, events };
+      for (const { key, record } of records) {
+        events.push({ type: 'put', entry: rawEntry(key, record) });
+        bytes += eventBytes + key.length + record.value.length;
+      }
     }
+    if (events.length > 0) return { kind: 'initial', revision, events };
     this.close();
     return { kind: 'synced', revision, events: [] };
   }
@@ -79,6 +93,11 @@ export class InitialState {
       if (this.#pages === undefined) {
         const range = this.#ranges.shift();
         if (range === undefined || this.#closed) return undefined;
+        const key = this.#hasManyRanges ? onlyKey(range) : undefined;
+        if (key !== undefined) {
+          const record = await this.#view.get(key);
+          return record === undefined ? [] : [{ key, record }];
+        }
         this.#pages = this.#view.scan({ range, reverse: false, pageBytes });
       }
       const page = await this.#pages.next();

@@ -36,7 +36,7 @@ async function keepSession(kv: Kv, key: string, revision: number, session: Sessi
   session.enter(id, { lost: () => undefined });
   const gone = (entries: Entries<string>) => (entries.get(key)?.createRevision === revision ? undefined : true);
   try {
-    await until(kv, { gte: key, lte: key }, gone, new Call({ signal: lease.signal }, clock), clock, { since: 'now' });
+    await until(kv, key, gone, new Call({ signal: lease.signal }, clock), clock, { since: 'now' });
   } catch {
     // The session has ended, or the store is closed.
   }
@@ -69,7 +69,7 @@ export function barrierAt(kv: Kv, key: string, sessions: Sessions): Barrier {
         return revision === undefined || revision !== awaited ? true : undefined;
       };
       const call = new Call(callOptions(opts), sessions.clock);
-      await until(kv, { gte: key, lte: key }, released, call, sessions.clock, { since: 'now' });
+      await until(kv, key, released, call, sessions.clock, { since: 'now' });
     },
   };
 }

@@ -158,7 +158,7 @@ async function untilOpen(
   };
   try {
     // An old state may be that of the round before, whose latch was deleted.
-    await until(kv, { gte: key, lte: key }, isOpen, call, clock, { since: 'now', lost });
+    await until(kv, key, isOpen, call, clock, { since: 'now', lost });
   } finally {
     existed = false;
     stopTimer();

@@ -1,10 +1,12 @@
 import { CoterieError } from '@coterie/errors';
-import type { Kv, Range } from '@coterie/kv';
+import type { Kv } from '@coterie/kv';
 import { loggerOf } from './background.js';
 import type { Call } from './call.js';
 import { isForbidden } from './errors.js';
-import { statesOf, type State } from './states.js';
+import type { State } from './states.js';
 import { forCalls, type RecipeClock } from './system-clock.js';
+import type { Target } from './wait-group.js';
+import { waitWatchesOf } from './wait-watches.js';
 
 export type { Entries } from './states.js';
 
@@ -19,26 +21,30 @@ export interface UntilOptions {
 }
 
 /**
- * Follows one or more ranges until `look` returns a result.
+ * Follows keys or prefixes until `look` returns a result.
  *
  * @param look called with the state of each revision; returns undefined to keep waiting
  * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED, ERR_PERMISSION, and what `look` throws
  */
 export async function until<V, R extends object | boolean>(
   kv: Kv<string, V>,
-  ranges: Range | Range[],
+  targets: Target | [Target, Target],
   look: (entries: State<V>) => R | undefined,
   call: Call,
   clock: RecipeClock,
   { lost, since, minRevision = 0 }: UntilOptions = {},
 ): Promise<R> {
   const over = new AbortController();
-  const loop = { clock: forCalls(clock), signal: over.signal, logger: loggerOf(kv), isFatal: isForbidden };
+  const what = 'a wait for other processes';
+  const loop = { clock: forCalls(clock), logger: loggerOf(kv), isFatal: isForbidden, since, what };
+  let found: R | undefined;
+  const isOver = (state: State<V>): boolean => {
+    if (state.revision >= minRevision) found = look(state);
+    return found !== undefined;
+  };
   const find = async (): Promise<R> => {
-    for await (const state of statesOf(kv, [ranges].flat(), { ...loop, since, what: 'a wait for other processes' })) {
-      const found = state.revision < minRevision ? undefined : look(state);
-      if (found !== undefined) return found;
-    }
+    await waitWatchesOf(kv).follow(kv, { targets: [targets].flat(), isOver }, loop, over.signal);
+    if (found !== undefined) return found;
     throw new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
   };
   try {

@@ -99,7 +99,7 @@ export async function awaitResult(place: QueuePlace, id: string, opts?: CallOpti
     // An add without a retention leaves the record of an older job in place.
     return (entry !== undefined && entry.modRevision > addedAt && decodeOutcome(entry.value)) || false;
   };
-  const outcome = await until(kv, [only(taken), only(stored)], look, call, clock, { since: 'now' });
+  const outcome = await until(kv, [taken, stored], look, call, clock, { since: 'now' });
   if (outcome !== false) {
     if (outcome.failed === undefined) return outcome.result;
     // An earlier record may have outlived its job: release 0.6.0 leaves it in place when it retries or removes one.

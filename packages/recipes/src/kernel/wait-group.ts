@@ -1,0 +1,68 @@
+import type { Kv } from '@coterie/kv';
+import { isLasting } from './errors.js';
+import { follow, type Change, type Following } from './follow.js';
+import { State } from './states.js';
+
+/** One key, or all keys with a prefix. */
+export type Target = string | { readonly prefix: string };
+
+/** A caller that waits for a state of some keys. */
+export interface Wait<V> {
+  readonly targets: readonly Target[];
+  /** Gets the first state of its targets, and each change of them. @returns whether the wait is over */
+  isOver(state: State<V>): boolean;
+}
+
+/** How a wait's keys are followed. */
+export type WaitLoop = Omit<Following, 'signal'>;
+
+const covers = (target: Target, key: string): boolean =>
+  typeof target === 'string' ? key === target : key.startsWith(target.prefix);
+
+/** Waits that begin together, and share one watch until the last of them has left. */
+export class WaitGroup<V> {
+  readonly #members = new Map<Wait<V>, { readonly state: State<V>; readonly end: (isOver: boolean) => void }>();
+  #empty: AbortController | undefined;
+
+  get size(): number {
+    return this.#members.size;
+  }
+
+  /**
+   * Call it only before {@link run}.
+   *
+   * @returns true once the wait is over or has left, and false if it must go on alone
+   */
+  join(wait: Wait<V>): Promise<boolean> {
+    return new Promise((end) => this.#members.set(wait, { state: new State(), end }));
+  }
+
+  leave(wait: Wait<V>): void {
+    this.#members.get(wait)?.end(true);
+    this.#members.delete(wait);
+    if (this.size === 0) this.#empty?.abort();
+  }
+
+  async run(kv: Kv<string, V>, loop: WaitLoop): Promise<void> {
+    if (this.size === 0) return;
+    this.#empty = new AbortController();
+    const targets = (): Target[] => [...this.#members.keys()].flatMap((wait) => wait.targets);
+    const since = loop.since === 'now' ? 'leader' : loop.since;
+    const changes = follow(kv, targets, { ...loop, since, signal: this.#empty.signal, isFatal: isLasting });
+    try {
+      for await (const change of changes) this.#deliver(change);
+    } catch {
+      // The error may concern a single wait, such as a key that it may not read. That one meets it again by itself.
+    }
+    for (const { end } of this.#members.values()) end(false);
+    this.#members.clear();
+  }
+
+  #deliver(change: Change<V>): void {
+    for (const [wait, { state }] of this.#members) {
+      const events = change.events.filter(({ entry }) => wait.targets.some((target) => covers(target, entry.key)));
+      if (!change.isWhole && events.length === 0) continue;
+      if (wait.isOver(state.apply({ ...change, events }))) this.leave(wait);
+    }
+  }
+}

@@ -1,0 +1,135 @@
+import { getEventListeners } from 'node:events';
+import type { CallOptions, Kv } from '@coterie/kv';
+import { describe, expect, it } from 'vitest';
+import { createBarriers, createQueue } from '../../src/index.js';
+import { threeProcesses } from '../world.js';
+
+interface Kind {
+  begin(kv: Kv, name: string): Promise<unknown>;
+  wait(kv: Kv, name: string, opts?: CallOptions): Promise<unknown>;
+  end(kv: Kv, name: string): Promise<unknown>;
+}
+
+const queueIn = (kv: Kv) => createQueue<string>(kv, { name: 'q', resultRetentionMs: 100 });
+const kinds: Record<string, Kind> = {
+  results: {
+    begin: (kv, id) => queueIn(kv).add(id, { id }),
+    wait: (kv, id, opts) =>
+      queueIn(kv)
+        .result(id, opts)
+        .catch((error) => (error.code === 'ERR_RESULT_GONE' ? undefined : Promise.reject(error))),
+    end: (kv, id) => queueIn(kv).cancel(id),
+  },
+  barriers: {
+    begin: (kv, name) => createBarriers(kv).barrier(name).hold(),
+    wait: (kv, name, opts) => createBarriers(kv).barrier(name).wait(opts),
+    end: (kv, name) => createBarriers(kv).barrier(name).release(),
+  },
+  latches: {
+    begin: (kv, name) => createBarriers(kv).latch(name).init(1),
+    wait: (kv, name, opts) => createBarriers(kv).latch(name).wait(opts),
+    end: (kv, name) => createBarriers(kv).latch(name).countDown('only'),
+  },
+};
+/** So many waits have a watch each. */
+const alone = 128;
+const names = Array.from({ length: 70 }, (_, n) => `n${n}`);
+
+/** The process `a` has used up its unshared watches. */
+async function crowded() {
+  const { world, a, b } = threeProcesses();
+  const barrier = createBarriers(a.kv).barrier('crowd');
+  await barrier.hold();
+  for (let n = 0; n < alone; n++) barrier.wait().catch(() => undefined);
+  await expect.poll(() => a.openWatches, { interval: 1, timeout: 30_000 }).toBe(alone);
+  const ended = new Map<string, unknown>();
+  const track = (name: string, wait: Promise<unknown>) =>
+    void wait.then(
+      (result) => ended.set(name, result ?? 'done'),
+      (error) => ended.set(name, error.code),
+    );
+  return { world, a, b, ended, track };
+}
+
+const all = (chosen: string[], outcome: string) => new Map(chosen.map((name) => [name, outcome]));
+
+describe.each(Object.entries(kinds))('many waits for %s', (_, { begin, wait, end }) => {
+  async function waiting(opts: (name: string) => CallOptions = () => ({})) {
+    const scene = await crowded();
+    await Promise.all(names.map((name) => begin(scene.b.kv, name)));
+    for (const name of names) scene.track(name, wait(scene.a.kv, name, opts(name)));
+    return scene;
+  }
+
+  it.each([0, 2])('share watches, and each ends with its own key, after %i broken watches', async (broken) => {
+    const { world, a, b, ended } = await waiting();
+    await world.settle();
+    expect(a.openWatches).toBe(alone + 2);
+    a.watchesBreak = broken;
+    for (const name of ['n1', 'n69']) await end(b.kv, name);
+    await expect.poll(() => ended, { interval: 5, timeout: 30_000 }).toEqual(all(['n1', 'n69'], 'done'));
+    await Promise.all(names.map((name) => end(b.kv, name)));
+    await world.settle();
+    expect(ended).toEqual(all(names, 'done'));
+    expect(a.openWatches).toBe(alone);
+  });
+
+  it.each(['before', 'after'])('can be aborted %s their watch opens, and the last one goes on', async (when) => {
+    const abort = new AbortController();
+    const { world, a, b, ended } = await waiting((name) => (name === 'n69' ? {} : { signal: abort.signal }));
+    if (when === 'after') await world.settle();
+    abort.abort();
+    await world.settle();
+    expect(ended).toEqual(all(names.slice(0, -1), 'ERR_ABORTED'));
+    expect([a.openWatches, getEventListeners(abort.signal, 'abort')]).toEqual([alone + 1, []]);
+    await end(b.kv, 'n69');
+    await world.settle();
+    expect([ended.get('n69'), a.openWatches]).toEqual(['done', alone]);
+  });
+
+  it('reject when the store closes', async () => {
+    const { world, a, ended } = await waiting();
+    await world.settle();
+    await a.close();
+    await world.settle();
+    expect(ended).toEqual(all(names, 'ERR_CLOSED'));
+  });
+
+  it('keep equal names in two namespaces apart', async () => {
+    const { world, a, b, ended, track } = await crowded();
+    for (const space of ['x/', 'y/']) await begin(b.kv.namespace(space), 'n');
+    for (const space of ['x/', 'y/']) track(space, wait(a.kv.namespace(space), 'n'));
+    await world.settle();
+    await end(b.kv.namespace('y/'), 'n');
+    await world.settle();
+    expect(ended).toEqual(all(['y/'], 'done'));
+  });
+});
+
+describe('waits that share a watch', () => {
+  it('get results that expire before the watch delivers them', async () => {
+    const { world, a, b, ended, track } = await crowded();
+    await queueIn(b.kv).addBulk(names.map((id) => ({ id, data: id })));
+    for (const id of names) track(id, queueIn(a.kv).result(id));
+    await world.settle();
+    a.cut = true;
+    queueIn(b.kv).process(({ data }) => data, { concurrency: 70 });
+    await world.pass(500);
+    expect(await queueIn(b.kv).get('n69')).toBeUndefined();
+    a.cut = false;
+    await world.settle();
+    expect(ended).toEqual(new Map(names.map((id) => [id, id])));
+  });
+
+  it("are not held up by another wait's unreadable value", async () => {
+    const { world, a, b, ended, track } = await crowded();
+    const { begin, wait, end } = kinds['latches']!;
+    await b.kv.put('~recipes/latch/bad', 'no JSON');
+    await begin(b.kv, 'good');
+    for (const name of ['bad', 'good']) track(name, wait(a.kv, name));
+    await world.settle();
+    await end(b.kv, 'good');
+    await world.settle();
+    expect(ended).toEqual(all(['good'], 'done'));
+  });
+});
