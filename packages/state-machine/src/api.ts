@@ -9,6 +9,11 @@ export interface StateMachineLimits {
   snapshotBytes: number;
   /** Makes commands wait for the slowest healthy member, which may lag by so many bytes. By default, they do not. */
   lagBytes?: number;
+  /**
+   * The most commands in one log entry, while this member leads. They are applied without yielding to the event loop, so
+   * together they should take well under half of `electionTimeoutMs`. Default 128.
+   */
+  entryCommands?: number;
 }
 
 /** Options of {@link openStateMachine}. The three functions are synchronous. */
@@ -41,7 +46,7 @@ export interface StateMachineOptions<Result> {
   /** How long a call waits. Default 10,000 ms. */
   requestTimeoutMs?: number | undefined;
   limits?: Partial<StateMachineLimits> | undefined;
-  /** Default: a process warning if the member stops itself or `apply` throws. `false` is silent. */
+  /** Default: a process warning if the member stops itself, or `apply` throws or is too slow. `false` is silent. */
   logger?: Logger | false | undefined;
 }
 

@@ -1,11 +1,13 @@
 import { describeThrown, invalid, invalidWrite } from '@coterie/errors';
 import type { DataDirPorts } from '@coterie/mvcc';
-import { MemoryStateMachine, type NodeParts } from '@coterie/raft';
+import { MemoryStateMachine, type CommittedEntry, type NodeParts } from '@coterie/raft';
 import { types } from 'node:util';
 import type { StateMachineOptions } from './api.js';
 import { FileSnapshots } from './file-snapshots.js';
 
-type Functions = Pick<StateMachineOptions<unknown>, 'apply' | 'snapshot' | 'restore' | 'limits'>;
+interface Functions extends Pick<StateMachineOptions<unknown>, 'snapshot' | 'restore' | 'limits'> {
+  apply(command: Buffer, entry: CommittedEntry): unknown;
+}
 
 /** A node's two ports over three functions. They get copies, so they cannot damage the log or a snapshot. */
 export function durableMachine(
@@ -16,7 +18,7 @@ export function durableMachine(
   const snapshots = new FileSnapshots(disk, logStart, own.limits?.snapshotBytes);
   const machine = new MemoryStateMachine<unknown>({
     initial: () => undefined,
-    fold: (_state, command) => own.apply(Buffer.from(command)),
+    fold: (_state, command, entry) => own.apply(Buffer.from(command), entry),
     encode: () =>
       bytesOf(
         'the result of snapshot',

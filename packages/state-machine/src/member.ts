@@ -1,12 +1,13 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import { directoryError, type DataDirPorts } from '@coterie/mvcc';
 import { encodeConfChange, RaftNode, type Entry, type LoadedLog, type NodeParts } from '@coterie/raft';
-import type { SnapshotMeta, SnapshotSink } from '@coterie/raft';
+import type { CommittedEntry, SnapshotMeta, SnapshotSink } from '@coterie/raft';
 import { describeLag, lacksDescriptor } from '@coterie/system';
 import type { Logger } from '@coterie/transport-ws';
 import { storageError, Wal } from '@coterie/wal';
 import { promisify, types } from 'node:util';
 import type { ReplicatedStateMachine, StateMachineOptions, StateMachineStatus } from './api.js';
+import { ApplyTimer } from './apply-timer.js';
 import { Calls, tagBytes } from './calls.js';
 import { bytesOf, durableMachine } from './durable-machine.js';
 import { Roster } from './roster.js';
@@ -104,7 +105,9 @@ export class Member<Result> implements ReplicatedStateMachine<Result> {
     const storage = Wal.open({ ...place, metadata: Buffer.from(String(id)), create: !bootstrapped });
     this.#releases.push(() => storage.close());
     const log = { ...storage.load() };
-    const ports = durableMachine({ ...this.#options, apply: (bytes) => this.#apply(bytes) }, disk, log.start.index);
+    const timer = new ApplyTimer(this.#parts.clock, this.#parts.logger, this.#parts.options.electionTimeoutMs);
+    const apply = (bytes: Buffer, entry: CommittedEntry): void => timer.run(entry, () => this.#apply(bytes));
+    const ports = durableMachine({ ...this.#options, apply }, disk, log.start.index);
     this.#releases.push(() => ports.machine.close());
     const observer: NodeParts['observer'] = (event) => {
       if (event.type === 'failed') this.#fail(event.error);

@@ -20,7 +20,7 @@ export async function openStateMachine<R>(options: StateMachineOptions<R>): Prom
   checkOptions(options);
   const { listen, cluster, dataDir, electionTimeoutMs, apply, snapshot, restore } = options;
   const { tls } = listen;
-  const lagBytes = options.limits?.lagBytes;
+  const { lagBytes, entryCommands } = options.limits ?? {};
   const logger = loggerFor(options.logger);
   const served = typeof tls === 'object' ? { ...tls, requestCert: (tls.ca ?? tls.caFile) !== undefined } : tls;
   const transport = new WsTransport({
@@ -33,7 +33,8 @@ export async function openStateMachine<R>(options: StateMachineOptions<R>): Prom
   });
   for (const address of Object.values(cluster.peers)) transport.checkAddress(address);
   const system = { clock: new SystemClock(), turns: systemTurns, wall: systemWall, random: systemRandom };
-  const parts = { ...system, transport, logger, options: completeNodeOptions({ electionTimeoutMs, lagBytes }) };
+  const nodeOptions = completeNodeOptions({ electionTimeoutMs, lagBytes, entryCommands });
+  const parts = { ...system, transport, logger, options: nodeOptions };
   // The caller may reuse its object for the next member. A spread alone would drop the methods of a class.
   const functions = { apply: apply.bind(options), snapshot: snapshot.bind(options), restore: restore.bind(options) };
   return Member.open({ ...options, ...functions }, diskPorts(dataDir, undefined), parts);
@@ -45,7 +46,7 @@ function checkOptions(options: StateMachineOptions<unknown>): void {
   const { name, dataDir, cluster, listen, limits = {}, requestTimeoutMs, replace = false } = options;
   checkObject('cluster.', cluster, 'id peers secret insecure');
   checkObject('listen.', listen, 'port host server path streams tls');
-  checkObject('limits.', limits, 'snapshotEntries snapshotBytes lagBytes');
+  checkObject('limits.', limits, 'snapshotEntries snapshotBytes lagBytes entryCommands');
   if (listen.tls !== undefined && listen.tls !== 'secret') checkObject('listen.tls.', listen.tls);
   checkName('cluster.id', cluster.id);
   const names = Object.keys(cluster.peers ?? {});

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { openStateMachine, type StateMachineOptions } from '../src/index.js';
 import { securedCluster } from './secured-cluster.js';
 
@@ -39,6 +39,7 @@ test.each([
   ['restore', { restore: undefined }],
   ['replace', { replace: 'false' }],
   ['snapshotEntries', { limits: { snapshotEntries: 0 } }],
+  ['entryCommands', { limits: { entryCommands: 0 } }],
   ['electionTimeoutMs', { electionTimeoutMs: -1 }],
 ])('refuses a bad %s before it writes', async (argument, bad) => {
   const { dataDir } = (await securedCluster(['a']))('a');
@@ -86,4 +87,25 @@ test('takes inherited functions, and is unaffected by later changes to its optio
   const machine = await opening;
   onTestFinished(() => machine.close());
   expect(await machine.propose('')).toBe('first');
+});
+
+test.each([
+  [undefined, 1],
+  [8, 3],
+])('with entryCommands %s, 24 commands that are proposed together take %i entries', async (entryCommands, entries) => {
+  const machine = await open({ ...(await securedCluster(['a']))('a'), limits: { entryCommands } });
+  await machine.read();
+  const before = machine.status().appliedIndex;
+  await Promise.all(Array.from({ length: 24 }, () => machine.propose('x')));
+  expect(machine.status().appliedIndex - before).toBe(entries);
+});
+
+test('warns of an entry whose apply takes half an election timeout, and names the limit', async () => {
+  const warned = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  onTestFinished(() => warned.mockRestore());
+  const apply = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 260);
+  const machine = await open({ ...(await securedCluster(['a']))('a'), apply });
+  await machine.read();
+  await Promise.all([machine.propose('x'), machine.propose('y')]);
+  expect(warned.mock.calls.join()).toMatch(/2 commands.*limits\.entryCommands/);
 });
