@@ -1,7 +1,7 @@
 // Moves BullMQ's jobs and copies connect-redis's sessions to Coterie. Stop the application on Redis first,
 // and start the new one only afterwards.
 // It is safe to interrupt, and to run again: REDIS_URL=redis://127.0.0.1:6379 node migrate.mjs [QUEUE...]
-/** @import { Job, JobType } from 'bullmq' */
+/** @import { Job } from 'bullmq' */
 /** @import { AnyOp, ExtendedQueue } from 'coterie' */
 import { Queue } from 'bullmq';
 import { cmp, createQueue, op, openSharedPeer } from 'coterie';
@@ -20,6 +20,15 @@ const unlessExists = (key, ...success) => ({ compare: [cmp.version(key, '==', 0)
 /** @param {string} name @param {AnyOp} write */
 const once = (name, write) => kv.txn(unlessExists(prefix.markers + name, op.put(prefix.markers + name, ''), write));
 
+/** The id under which your application would add this job again. @param {Job} job @param {Queue} from */
+async function idOf(job, from) {
+  // Several jobs can have one deduplication id, for example after its `ttl`. Only one of them holds it.
+  const deduplicationId = await redis.hget(from.toKey(String(job.id)), 'deid');
+  if (deduplicationId && (await redis.get(from.toKey(`de:${deduplicationId}`))) === job.id) return deduplicationId;
+  // BullMQ numbers its jobs. Without a prefix, job 2 would block a new job whose id is that of user 2.
+  return job.opts.jobId ? String(job.id) : `bullmq-${job.id}`;
+}
+
 /** @param {Job} job @param {Queue} from @param {ExtendedQueue<unknown>} to @returns why the job stays, if it does */
 async function moveJob(job, from, to) {
   if (job.repeatJobKey) return 'it is repeatable';
@@ -28,12 +37,14 @@ async function moveJob(job, from, to) {
   if (type !== 'fixed' && type !== 'exponential') return 'it has a custom backoff';
   const data = { name: job.name, data: job.data };
   if (Buffer.byteLength(JSON.stringify(data)) > 256 * 1024) return 'it is too large';
-  if (Buffer.byteLength(String(job.id)) > 256) return 'its id is too long';
+  const id = await idOf(job, from);
+  if (Buffer.byteLength(id) > 256) return 'its id is too long';
   // Only the score has the due time after a retry or `changeDelay`. Its low 12 bits are a counter.
   const dueAt = Math.floor(Number(await redis.zscore(from.toKey('delayed'), String(job.id))) / 4096);
   const add = to.addOp(data, {
-    id: job.id,
-    priority: job.priority,
+    id,
+    // Older versions of BullMQ have no `job.priority`, and `job.opts` misses a `changePriority`.
+    priority: Number(await redis.hget(from.toKey(String(job.id)), 'priority')),
     delayMs: Math.max(0, dueAt - Date.now()),
     // Coterie counts attempts from 1 again, so the job gets those that remain, and its next backoff.
     attempts: Math.max(1, (job.opts.attempts ?? 1) - job.attemptsMade),
@@ -41,11 +52,17 @@ async function moveJob(job, from, to) {
   });
   const marker = `jobs/${from.name}:${job.id}:${job.timestamp}`;
   // The add would do nothing, and its marker would make a rerun remove the job.
-  const isTaken = ['waiting', 'delayed', 'active'].includes((await to.get(String(job.id)))?.state ?? '');
+  const isTaken = ['waiting', 'delayed', 'active'].includes((await to.get(id))?.state ?? '');
   if (isTaken && !(await kv.get(prefix.markers + marker))) return 'an unfinished job on Coterie has its id';
   await once(marker, add);
   await job.remove();
   return undefined;
+}
+
+/** The next 100 ids, in running order. @param {Queue} from @param {string} state @param {number} skip */
+async function listIds(from, state, skip) {
+  if (state === 'prioritized' || state === 'delayed') return redis.zrange(from.toKey(state), skip, skip + 99);
+  return (await redis.lrange(from.toKey(state), -skip - 100, -skip - 1)).reverse();
 }
 
 /** @param {string} key */
@@ -68,13 +85,14 @@ for (const name of process.argv.slice(2)) {
   const paused = `${prefix.markers}paused/${name}`;
   if ((await from.isPaused()) && !(await kv.get(paused))) await to.pause().then(() => kv.put(paused, ''));
   let moved = 0;
-  for (const state of /** @type {JobType[]} */ (['paused', 'wait', 'prioritized', 'delayed'])) {
+  for (const state of ['paused', 'wait', 'prioritized', 'delayed']) {
     // Moved jobs leave Redis, so each page starts after the jobs that stay.
-    for (let stay = 0, jobs; (jobs = await from.getJobs(state, stay, stay + 99, true)).length > 0;) {
-      for (const job of jobs) {
-        const reason = await moveJob(job, from, to);
+    for (let stay = 0, ids; (ids = await listIds(from, state, stay)).length > 0;) {
+      for (const job of await Promise.all(ids.map((id) => from.getJob(id)))) {
+        // An id has no job if Redis has evicted it, or if it is one of BullMQ 4's markers.
+        const reason = job && (await moveJob(job, from, to));
         if (reason) console.log(`${name}: job ${job.id} stays in Redis: ${reason}`);
-        if (reason) stay++;
+        if (reason || !job) stay++;
         else moved++;
       }
     }

@@ -111,15 +111,40 @@ describe.skipIf(skip)('moving jobs from BullMQ', { timeout: 120_000 }, () => {
     const kv = await scene.openPeer();
     await createQueue<Moved>(kv, { name: 'emails' }).add({ name: 'new', data: 5 }, { id: 'new', priority: 5 });
     expect(await drain(kv, 'emails')).toEqual([
-      { id: '5', name: 'last in', data: 4 },
+      { id: 'bullmq-5', name: 'last in', data: 4 },
       { id: 'welcome-ada', name: 'plain', data: { to: 'ada' } },
-      { id: '2', name: 'reprioritized', data: 1 },
-      { id: '3', name: 'as urgent', data: 2 },
+      { id: 'bullmq-2', name: 'reprioritized', data: 1 },
+      { id: 'bullmq-3', name: 'as urgent', data: 2 },
       { id: 'new', name: 'new', data: 5 },
-      { id: '1', name: 'late', data: 0 },
+      { id: 'bullmq-1', name: 'late', data: 0 },
     ]);
-    expect(await drain(kv, 'reports')).toEqual([{ id: '1', name: 'report', data: null }]);
+    expect(await drain(kv, 'reports')).toEqual([{ id: 'bullmq-1', name: 'report', data: null }]);
     expect(await emails.count()).toBe(0);
+  });
+
+  it('keeps deduplicating by the same ids, and a job number blocks none of them', async () => {
+    const scene = await Scene.start();
+    const emails = scene.bullQueue('emails');
+    await emails.add('plain', 0);
+    await emails.add('digest', 0, { deduplication: { id: '70' } });
+    await emails.add('earlier', 0, { deduplication: { id: 'throttled', ttl: hourMs } });
+    await emails.removeDeduplicationKey('throttled');
+    await emails.add('later', 0, { deduplication: { id: 'throttled', ttl: hourMs } });
+
+    await scene.migrate('emails');
+    const kv = await scene.openPeer();
+    const queue = createQueue<Moved>(kv, { name: 'emails' });
+    for (const id of ['1', '2', '70', 'throttled']) await queue.add({ name: 'new', data: 0 }, { id });
+    const jobs = (await drain(kv, 'emails')).map(({ id, name }) => `${id} ${name}`);
+    expect(jobs).toEqual(['bullmq-1 plain', '70 digest', 'bullmq-3 earlier', 'throttled later', '1 new', '2 new']);
+  });
+
+  it('moves the jobs behind listed ids whose data is gone', async () => {
+    const scene = await Scene.start();
+    await scene.bullQueue('emails').addBulk(numbers(1_202).map((data) => ({ name: 'email', data })));
+    await scene.redis.del(numbers(1_200).map((n) => `bull:emails:${n + 2}`));
+    await scene.migrate('emails');
+    expect(await drain(await scene.openPeer(), 'emails')).toMatchObject([{ data: 0 }, { data: 1_201 }]);
   });
 
   it('keeps the remaining delay, also after it was changed', async () => {
