@@ -22,6 +22,12 @@ jobs:
         with:
           fetch-depth: 0
           persist-credentials: false
+      - uses: actions/checkout@v5
+        with:
+          repository: etcd-io/raft
+          ref: cdfbeed3149e6dd1c7881853d8ed5993ffcd6be2
+          path: build/etcd-raft
+          persist-credentials: false
       - uses: mamba-org/setup-micromamba@v2
       - name: Prepare the container
         run: |
@@ -29,3 +35,5 @@ jobs:
           apt-get update
           apt-get install -y --no-install-recommends iproute2
       - run: .ci/run --all
+        env:
+          COTERIE_ETCD_RAFT: build/etcd-raft

@@ -43,6 +43,15 @@ jobs:
         with:
           node-version: 20
       - run: npm run check
+      - uses: actions/checkout@v5
+        with:
+          repository: etcd-io/raft
+          ref: cdfbeed3149e6dd1c7881853d8ed5993ffcd6be2
+          path: build/etcd-raft
+          persist-credentials: false
+      - run: npm run oracle -- --quiet build/etcd-raft/quorum/testdata
+      - run: npm run oracle -- --quiet build/etcd-raft/confchange/testdata
+      - run: npm run oracle -- --quiet build/etcd-raft/testdata
 
   slow-tests:
     strategy:
