@@ -1,5 +1,6 @@
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { workers } from './scripts/run/workers.mjs';
 
 // Tests run from the sources: the packages of the workspace resolve through this export condition, so no build stands
 // between an edit and its test. Vitest resolves test files through the ssr environment, so the condition has to be
@@ -126,8 +127,8 @@ export default defineConfig({
     experimental: { fsModuleCache: true },
     sequence: { sequencer: SlowestFirst },
     pool: 'forks',
-    // For two cores. The third worker uses the time in which the others wait for timers and disks.
-    maxWorkers: 3,
+    // On two cores, the third worker uses the time in which the others wait for timers and disks.
+    maxWorkers: Math.max(3, workers),
     // Hang margins, not performance claims.
     testTimeout: 60_000,
     hookTimeout: 60_000,

@@ -1,15 +1,16 @@
 // The one entry behind the npm scripts. It works on a fresh clone with nothing but Node and npm: it installs the locked
-// dependencies if they are missing, builds what changed, and then runs the task in its place, with its arguments, its
+// dependencies if they are missing, builds what the task needs, and then runs it in its place, with its arguments, its
 // exit code and its signals.
 import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Interrupted, passSignalsOn, runNode } from './run/child.mjs';
-import { build, isBuilt } from './run/build.mjs';
+import { build, compileDemo, isBuilt } from './run/build.mjs';
 import { check } from './run/check.mjs';
 import { printCoverage } from './run/coverage.mjs';
 import { install, isInstalled } from './run/install.mjs';
 import { withLock } from './run/lock.mjs';
+import { quick, testArguments } from './run/test-filters.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
 
@@ -28,14 +29,12 @@ const program =
   };
 
 const vitest = program('node_modules/vitest/vitest.mjs', 'run');
-const quick = ['--project=shared', '--project=alone'];
 const exhaustive = ['--project=exhaustive', '--project=apply'];
 
 /** @type {Record<string, (args: string[]) => Promise<number>>} */
 const tasks = {
   build: async () => 0,
-  // What takes minutes is left out, unless it is asked for: so all the rest can be run after each change.
-  test: (args) => vitest(args.every((arg) => arg.startsWith('-')) ? [...quick, ...args] : args),
+  test: async (args) => vitest(await testArguments(root, args)),
   'test:long': (args) => vitest(['--project=long', '--project=released', '--project=drill', ...exhaustive, ...args]),
   coverage: async (args) => {
     const code = await vitest([...quick, ...exhaustive, '--coverage', '--testTimeout=300000', ...args]);
@@ -61,11 +60,27 @@ const tasks = {
   faults: program('scripts/long-tests.mjs', 'faults'),
 };
 
-async function prepare() {
-  if (isInstalled(root) && isBuilt(root)) return;
+/**
+ * The console's page exists only in the bundle. The plain demo also runs on the compiled modules.
+ *
+ * @type {(name: string | undefined, args: string[]) => 'nothing' | 'modules' | 'everything'}
+ */
+function buildFor(name, args) {
+  if (name === 'format') return 'nothing';
+  return name === 'demo' && !args.includes('--console') ? 'modules' : 'everything';
+}
+
+/** @param {ReturnType<typeof buildFor>} needed */
+async function prepare(needed) {
+  const isReady = () => needed === 'nothing' || isBuilt(root);
+  if (isInstalled(root) && isReady()) return;
   await withLock(path.join(root, '.nx', 'coterie-prepare.lock'), async () => {
     if (!isInstalled(root)) await install(root);
-    if (!isBuilt(root)) await build(root);
+    if (isReady()) return;
+    if (needed === 'everything') return build(root);
+    await compileDemo(root);
+    // In the environment, so that the demo's members inherit it.
+    process.env['NODE_OPTIONS'] = `${process.env['NODE_OPTIONS'] ?? ''} --conditions=@coterie/modules`;
   });
 }
 
@@ -76,7 +91,7 @@ async function main(name, args) {
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
   if (major < 20 || (major === 20 && minor < 19))
     throw new Error(`Node 20.19 or newer is needed; this is ${process.version}`);
-  await prepare();
+  await prepare(buildFor(name, args));
   return task(args[0] === '--' ? args.slice(1) : args);
 }
 

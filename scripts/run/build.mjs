@@ -1,6 +1,8 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { runNode } from './child.mjs';
+import { withProgress } from './progress.mjs';
+import { workers } from './workers.mjs';
 
 /** What a build reads and writes, in the root or in a project. */
 const inputs = ['package-lock.json', 'tsconfig.base.json', 'nx.json', 'scripts/bundle'];
@@ -51,9 +53,15 @@ export async function build(root) {
   // Taken first, so that an edit during the build causes another one.
   const before = listing(root, projectInputs, inputs);
   const nx = path.join(root, 'node_modules', 'nx', 'dist', 'bin', 'nx.js');
-  const args = ['run-many', '-t', 'build', '--parallel=2', '--output-style=static'];
+  const args = ['run-many', '-t', 'build', `--parallel=${workers}`, '--output-style=static'];
   const env = { NX_DAEMON: 'false', NX_NO_CLOUD: 'true', NX_TUI: 'false', FORCE_COLOR: '0', NO_COLOR: '1' };
-  const { code, signal, output } = await runNode(nx, args, { cwd: root, capture: true, env });
+  let built = 0;
+  const onOutput = (/** @type {string} */ text) => (built += text.split('> nx run ').length - 1);
+  const { code, signal, output } = await withProgress(
+    'building',
+    () => runNode(nx, args, { cwd: root, capture: true, env, onOutput }),
+    () => `, ${built} projects done`,
+  );
   if (code !== 0) {
     process.stderr.write(`${output.split('\n').filter(isTaskOutput).join('\n')}\n`);
     throw new Error(`the build failed${signal === undefined ? '' : ` (${signal})`}; its output is above`);
@@ -61,4 +69,13 @@ export async function build(root) {
   fs.writeFileSync(stampFile(root), before + listing(root, projectOutputs));
   const cached = /Cache:\s*(\d+)\/\d+ hit/.exec(output)?.[1] ?? 0;
   console.error(`built in ${((performance.now() - started) / 1000).toFixed(1)} s (${cached} projects from the cache)`);
+}
+
+/** Compiles the demo and what it imports. It bundles nothing, and so leaves no stamp. @param {string} root */
+export async function compileDemo(root) {
+  const started = performance.now();
+  const tsc = path.join(root, 'node_modules', 'typescript-native', 'bin', 'tsc');
+  const { code } = await withProgress('compiling', () => runNode(tsc, ['-b', 'examples'], { cwd: root }));
+  if (code !== 0) throw new Error('the build failed; its output is above');
+  console.error(`compiled in ${((performance.now() - started) / 1000).toFixed(1)} s`);
 }

@@ -1,5 +1,7 @@
 import path from 'node:path';
 import { runNode } from './child.mjs';
+import { withProgress } from './progress.mjs';
+import { workers } from './workers.mjs';
 
 /** What `npm run check` consists of. `tsc -b` of the sources has run before, as the build. */
 const steps = [
@@ -9,9 +11,6 @@ const steps = [
   { name: 'format', bin: 'prettier/bin/prettier.cjs', args: ['--check', '--log-level=warn', '.'] },
   { name: 'tidy and examples', bin: 'vitest/vitest.mjs', args: ['run', '--project=tidy', '--reporter=dot'] },
 ];
-
-/** The machine this is measured on has two cores; every step is one process that keeps one busy. */
-const parallel = 2;
 
 /**
  * Runs every step, shows the output of those that fail, and ends with one line each.
@@ -37,7 +36,11 @@ export async function check(root) {
       lines.push(`  ${code === 0 ? 'ok  ' : 'FAIL'}  ${step.name} (${seconds} s)`);
     }
   };
-  await Promise.all(Array.from({ length: parallel }, worker));
+  await withProgress(
+    'checking',
+    () => Promise.all(Array.from({ length: workers }, worker)),
+    () => `, ${lines.length - 1} of ${steps.length} steps done`,
+  );
   const seconds = ((performance.now() - started) / 1000).toFixed(1);
   console.log(`${lines.join('\n')}\ncheck: ${lines.length - failed} passed, ${failed} failed in ${seconds} s`);
   return failed === 0 ? 0 : 1;

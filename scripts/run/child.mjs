@@ -55,12 +55,12 @@ export function throwIfInterrupted() {
  *
  * @param {string} command
  * @param {readonly string[]} args
- * @param {{ cwd: string, capture?: boolean, env?: Record<string, string>, shell?: boolean }} options capture: keep the
- *   output instead of showing it
+ * @param {{ cwd: string, capture?: boolean, env?: Record<string, string>, shell?: boolean,
+ *   onOutput?: (text: string) => void }} options capture: keep the output instead of showing it
  * @returns {Promise<{ code: number, signal?: NodeJS.Signals, output: string }>}
  * @throws Interrupted when a signal came while it ran
  */
-export function run(command, args, { cwd, capture = false, env = {}, shell = false }) {
+export function run(command, args, { cwd, capture = false, env = {}, shell = false, onOutput }) {
   throwIfInterrupted();
   return new Promise((resolve, reject) => {
     /** @type {import('node:child_process').StdioOptions} */
@@ -69,7 +69,12 @@ export function run(command, args, { cwd, capture = false, env = {}, shell = fal
     running.add(child);
     /** @type {Buffer[]} */
     const chunks = [];
-    for (const stream of [child.stdout, child.stderr]) stream?.on('data', (chunk) => chunks.push(chunk));
+    for (const stream of [child.stdout, child.stderr]) {
+      stream?.on('data', (chunk) => {
+        chunks.push(chunk);
+        onOutput?.(String(chunk));
+      });
+    }
     child.once('error', (error) => {
       running.delete(child);
       reject(error);

@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { run, runNode } from './child.mjs';
+import { withProgress } from './progress.mjs';
 
 /**
  * Whether node_modules holds what the lock file asks for, whoever put it there: a tree made by the developer's own
@@ -40,14 +41,15 @@ function explain(output) {
  * @param {string} root
  */
 export async function install(root) {
-  console.error('installing the locked dependencies …');
   const started = performance.now();
   const args = ['ci', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
   const npm = process.env['npm_execpath'];
   const options = { cwd: root, capture: true };
-  const result = npm?.endsWith('.js')
-    ? await runNode(npm, args, options)
-    : await run('npm', args, { ...options, shell: process.platform === 'win32' });
+  const result = await withProgress('installing the locked dependencies', () =>
+    npm?.endsWith('.js')
+      ? runNode(npm, args, options)
+      : run('npm', args, { ...options, shell: process.platform === 'win32' }),
+  );
   if (result.code !== 0) {
     process.stderr.write(result.output);
     throw new Error(explain(result.output));

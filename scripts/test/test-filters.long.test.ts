@@ -1,0 +1,14 @@
+import { expect, it } from 'vitest';
+import { quick, testArguments } from '../run/test-filters.mjs';
+import { root } from '../tidy/source-tree.js';
+
+it.each([
+  ['', true],
+  ['packages/raft', true],
+  ['-t election', true],
+  ['generated-apply', false],
+  ['packages/raft --project long', false],
+])('npm test -- %s runs only quick tests: %s', async (line, isQuick) => {
+  const args = line.split(' ').filter(Boolean);
+  expect(await testArguments(root, args)).toEqual(isQuick ? [...quick, ...args] : args);
+});
