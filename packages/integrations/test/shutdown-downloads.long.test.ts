@@ -27,6 +27,8 @@ interface Kind {
   readonly plugin?: boolean;
   /** Whether the clients use the second server, which Fastify opens if `localhost` has two addresses. */
   readonly second?: boolean;
+  /** Whether the list has only a function that calls `app.close()`, and so cannot see the server. */
+  readonly wrapped?: boolean;
   /** Omitted if the application calls `app.close()` itself. */
   readonly drainMs?: number;
   readonly secure: boolean;
@@ -37,7 +39,9 @@ const kinds = [false, true].flatMap((secure): Kind[] => [
     { name: 'a server', secure, drainMs },
     { name: 'Fastify', secure, drainMs, framework: true },
     { name: 'the plugin', secure, drainMs, framework: true, plugin: true },
+    { name: 'the second server', secure, drainMs, framework: true, plugin: true, second: true },
   ]),
+  { name: 'the wrapped plugin', secure, drainMs: 0, framework: true, plugin: true, wrapped: true },
   { name: 'the plugin', secure, framework: true, plugin: true },
   { name: 'the second server', secure, framework: true, plugin: true, second: true },
 ]);
@@ -54,14 +58,16 @@ async function passPolls(): Promise<void> {
   for (let poll = 0; poll < 6; poll++) await sleep(20);
 }
 
-async function listen(kind: Kind, handler: http.RequestListener, drainTimeoutMs: number) {
+async function listen(kind: Kind, handler: http.RequestListener, drainTimeoutMs: number, hooks: string[]) {
   if (!kind.framework) {
     const server = kind.secure ? https.createServer(serverTls, handler) : http.createServer(handler);
     await once(server.listen(0, '127.0.0.1'), 'listening');
     return { thing: server, server };
   }
   const app = (kind.secure ? fastify({ https: serverTls }) : fastify()) as FastifyInstance;
+  app.addHook('onClose', async () => void hooks.push('after the store'));
   if (kind.plugin) await app.register(coterie, { kv, drainTimeoutMs });
+  app.addHook('onClose', async () => void hooks.push('before the store'));
   app.get('/*', (request, reply) => handler(request.raw, reply.hijack().raw));
   await app.listen({ port: 0, host: '127.0.0.1' });
   if (!kind.second) return { thing: app, server: app.server };
@@ -96,20 +102,32 @@ function connect(server: net.Server, secure: boolean) {
 
 async function scene(kind: Kind, drainTimeoutMs = Infinity) {
   const responses: http.ServerResponse[] = [];
-  const { thing, server } = await listen(kind, (_request, response) => responses.push(response), drainTimeoutMs);
-  const store = { close: vi.fn() };
+  const hooks: string[] = [];
+  const { thing, server } = await listen(kind, (_request, response) => responses.push(response), drainTimeoutMs, hooks);
+  const steps: string[] = [];
+  const later = ['worker', 'store'].map((name) => ({
+    async close() {
+      steps.push(`${name} closing`);
+      await sleep(30);
+      steps.push(`${name} closed`);
+    },
+  }));
+  const things = [kind.wrapped ? { close: () => thing.close() } : thing, ...later];
   const list =
-    kind.drainMs === undefined ? undefined : new CloseInOrder([thing, store], loggerFor(false), Infinity, kind.drainMs);
+    kind.drainMs === undefined ? undefined : new CloseInOrder(things, loggerFor(false), Infinity, kind.drainMs);
+  const exit = vi.fn();
   return {
     list,
-    store,
+    hooks,
+    steps,
+    exit,
     async visit(client = connect(server, kind.secure)) {
       client.request();
       return { ...client, response: await vi.waitUntil(() => responses.shift(), patience) };
     },
     /** Resolves when the server has had time to close its idle connections. */
     async stop() {
-      const closed = list?.run(new Map()) ?? Promise.resolve(thing.close()).then(store.close);
+      const closed = Promise.resolve(list?.run(new Map()) ?? thing.close()).then(exit);
       await vi.waitUntil(() => !server.listening, patience);
       await passPolls();
       return { closed };
@@ -123,7 +141,7 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
   );
 
   test.each(cases)('sends all of a response that ends %s the signal, beside %s', async (when, beside) => {
-    const { visit, stop, store } = await scene(kind);
+    const { visit, stop, steps, exit } = await scene(kind);
     const download = await visit();
     const pipelined = beside === 'a pipelined request' ? await visit(download) : undefined;
     const idle = beside === 'an idle connection' ? await visit() : undefined;
@@ -140,35 +158,60 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
       idle.request();
       expect(await idleResponses).toEqual([[200, 2]]);
     }
+    if (pipelined && !kind.second) expect(steps).toEqual([]);
     pipelined?.response.end('ok');
-    const earlyCloses = store.close.mock.calls.length;
+    const earlyExits = exit.mock.calls.length;
     expect(await download.read()).toEqual([[200, body.length], ...(pipelined ? [[200, 2]] : [])]);
-    expect(earlyCloses).toBe(0);
+    expect(earlyExits).toBe(0);
     await closed;
   });
 
   test('stops waiting for a client that leaves', async () => {
-    const { visit, stop, store } = await scene(kind);
+    const { visit, stop, exit } = await scene(kind);
     const download = await visit();
     download.response.end(body);
     const { closed } = await stop();
     download.socket.destroy();
     await closed;
-    expect(store.close).toHaveBeenCalledOnce();
+    expect(exit).toHaveBeenCalledOnce();
   });
 
-  test('closes the store before the timeout if a client does not read', async () => {
-    const { visit, stop, store, list } = await scene(kind, kind.drainMs === undefined ? 200 : Infinity);
+  test.each(['before', 'after'])('a stalled response that ends %s the signal delays only the exit', async (when) => {
+    const { visit, stop, list, hooks, steps, exit } = await scene(kind);
+    const download = await visit();
+    if (when === 'before') download.response.end(body);
+    const { closed } = await stop();
+    if (when === 'after') download.response.end(body);
+    await vi.waitFor(() => {
+      if (list) expect(steps).toEqual(['worker closing', 'worker closed', 'store closing', 'store closed']);
+      // Without a list, only the plugin's own hook can delay the exit.
+      if (kind.framework) expect(hooks).toEqual(['before the store', ...(list ? ['after the store'] : [])]);
+    }, patience);
+    list?.hurry();
+    await passPolls();
+    expect(exit).not.toHaveBeenCalled();
+    expect(await download.read()).toEqual([[200, body.length]]);
+    await closed;
+  });
+
+  if (!kind.plugin) return;
+
+  test('cuts a stalled download at drainTimeoutMs', async () => {
+    const { visit, stop } = await scene(kind, 200);
     const download = await visit();
     download.response.end(body);
     const { closed } = await stop();
-    list?.hurry();
-    await vi.waitUntil(() => store.close.mock.calls.length > 0, patience);
-    // A framework must get to its own hooks. A plain server has none, and can use the rest of the timeout.
-    if (!kind.framework) {
-      await passPolls();
-      expect(await download.read()).toEqual([[200, body.length]]);
-    }
+    await closed;
+    expect(download.response.req.socket.destroyed).toBe(true);
+  });
+
+  test('sends for longer than WebSockets get to close', async () => {
+    const { visit, stop } = await scene(kind);
+    const download = await visit();
+    download.response.end(body);
+    const { closed } = await stop();
+    await sleep(600);
+    expect(await download.read()).toEqual([[200, body.length]]);
     await closed;
   });
 });

@@ -37,11 +37,17 @@ async function plugin(app: FastifyInstance, options: FastifyCoterieOptions): Pro
   if (app.hasDecorator('coterie')) throw invalid('options', 'cannot be used: the plugin is already registered');
   // Fastify's default logger discards everything, and has no level.
   const opening = openKv(options, app.log.level ? app.log.child({ module: 'coterie' }) : undefined, ownOptions);
-  const drained = drainOnClose(app, drainTimeoutMs);
+  const drain = drainOnClose(app, drainTimeoutMs);
   // Fastify runs these hooks in reverse order, so later plugins can still use the store in theirs.
   app.addHook('onClose', async () => {
-    await drained();
-    await (await opening.catch(() => undefined))?.close();
+    await drain.answered();
+    try {
+      await (await opening.catch(() => undefined))?.close();
+    } finally {
+      const sent = drain.sent();
+      // An application that calls `app.close()` itself may exit right after it.
+      if (!SocketTracker.exitAwaitsDownloads) await sent;
+    }
   });
   const opened = await opening;
   app.decorate('coterie', opened.kv);
@@ -54,9 +60,9 @@ async function plugin(app: FastifyInstance, options: FastifyCoterieOptions): Pro
  * Fastify reaches `onClose` only when all connections of its main server have ended, including WebSockets and streams.
  * It does not wait for its second server, which `localhost` gets with IPv4 and IPv6.
  *
- * @returns a function that waits for the remaining requests
+ * @returns functions that wait for the remaining requests, and then for the downloads
  */
-function drainOnClose(app: FastifyInstance, timeoutMs: number): () => Promise<void> {
+function drainOnClose(app: FastifyInstance, timeoutMs: number): { answered(): Promise<void>; sent(): Promise<void> } {
   const tracker = new SocketTracker(app.server);
   const responses = new OpenResponses();
   const otherServers = new Set<Partial<Server>>();
@@ -86,14 +92,21 @@ function drainOnClose(app: FastifyInstance, timeoutMs: number): () => Promise<vo
       if (!tracker.quiet) busyAtMs = nowMs;
       const late = !app.server.listening && nowMs - startedMs >= timeoutMs;
       if (late || nowMs - busyAtMs >= graceMs) tracker.destroySockets();
-      if (late) responses.destroy();
+      if (!late) return;
+      tracker.destroyDownloads();
+      responses.destroy();
     }, pollMs).unref();
   });
-  return async () => {
-    while (timer !== undefined && !responses.isEmpty) await pause(pollMs);
-    clearInterval(timer);
-    endOtherIdle();
-    tracker.stop();
+  return {
+    async answered() {
+      while (timer !== undefined && !responses.areAnswered) await pause(pollMs);
+      endOtherIdle();
+    },
+    async sent() {
+      while (timer !== undefined && (tracker.hasDownloads || !responses.isEmpty)) await pause(pollMs);
+      clearInterval(timer);
+      tracker.stop();
+    },
   };
 }
 

@@ -1,5 +1,6 @@
 import type { Logger } from '@coterie/kv';
 import { closeThing, wholeOf, type Closing } from './close-thing.js';
+import { downloads } from './downloads.js';
 import type { KeepAliveDrain } from './keep-alive-drain.js';
 import { serverOf, SocketTracker } from './socket-tracker.js';
 
@@ -69,8 +70,8 @@ export class CloseInOrder implements Neighbor {
 
   /**
    * Starts closing each resource when the previous one has closed. A server counts as closed once it has answered all
-   * requests, because its remaining sockets may belong to a peer later in the list. Resolves when all are closed.
-   * A resource other than a server also waits for its barrier.
+   * requests, because its remaining sockets may belong to a peer later in the list. Resolves when all are closed,
+   * and all downloads have ended. A resource other than a server also waits for its barrier.
    *
    * @param drains of all lists that close side by side
    */
@@ -78,6 +79,16 @@ export class CloseInOrder implements Neighbor {
     barriers: ReadonlyMap<Closing, Promise<unknown>>,
     drains: readonly KeepAliveDrain[] = CloseInOrder.startDrains([this]),
   ): Promise<void> {
+    downloads.closingLists++;
+    try {
+      await this.#closeAll(barriers, drains);
+      while (downloads.tcpSockets.size > 0) await nextPoll();
+    } finally {
+      downloads.closingLists--;
+    }
+  }
+
+  async #closeAll(barriers: ReadonlyMap<Closing, Promise<unknown>>, drains: readonly KeepAliveDrain[]): Promise<void> {
     const open = new Set<string>();
     const closing: Promise<void>[] = [];
     const alone: Promise<void>[] = [];
@@ -92,21 +103,19 @@ export class CloseInOrder implements Neighbor {
       // Only a plain server can stop listening and still answer. The last requests may need anything else, and a
       // framework that is closing would fail them, as Fastify does with 503.
       if (serverOf(thing) !== thing && !isEarlyWorker) while (isDraining()) await nextPoll();
-      const restore = isDraining() ? tracker?.spareIdle() : undefined;
+      if (tracker !== undefined) tracker.keepsIdle = isDraining();
       this.#reach.get(thing)?.();
       const barrier = tracker === undefined ? barriers.get(thing) : undefined;
       const done = this.#close(thing, name, barrier, () => open.add(name)).then(() => void open.delete(name));
-      restore?.();
+      if (tracker !== undefined) tracker.keepsIdle = false;
       closing.push(done);
       if (tracker === undefined) alone.push(done);
       while (tracker?.drain.isDone === false && isDraining()) await nextPoll();
       await this.#until(done, tracker);
     }
     await this.#until(Promise.all(alone));
-    for (const { thing, tracker } of this.#things) {
+    for (const { tracker } of this.#things) {
       if (tracker !== undefined) await this.#until(Promise.all(closing), tracker);
-      // A framework runs its own hooks after its last connection, and needs the rest of the timeout for them.
-      if (serverOf(thing) !== thing) tracker?.destroySending();
       // The sockets' owners have had time to close them.
       tracker?.endSockets();
     }

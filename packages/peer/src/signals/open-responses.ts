@@ -1,4 +1,4 @@
-import type { Socket } from 'node:net';
+import { detachDownload, isDownload } from './downloads.js';
 
 /** A socket or a response. */
 interface Closable {
@@ -21,8 +21,6 @@ interface IdleCloser {
 export class OpenResponses {
   readonly #bySocket = new Map<Closable, Set<OpenResponse>>();
   readonly #watched = new WeakSet<Closable>();
-  /** The sockets to close after their last response. */
-  readonly #closing = new WeakSet<Closable>();
   readonly #onClosed: ((socket: object) => void) | undefined;
 
   /** @param onClosed receives each socket that closes. It saves a listener, of which Node warns beyond ten. */
@@ -34,31 +32,34 @@ export class OpenResponses {
     return this.#bySocket.size === 0;
   }
 
-  /** The HTTP/1 connections with a response that has ended, but has not been written to the kernel in full. */
-  get sending(): Socket[] {
-    const sockets: Socket[] = [];
-    for (const [socket, responses] of this.#bySocket) {
-      const [first] = responses;
-      // eslint-disable-next-line @typescript-eslint/no-unsafe-class-instance-assignment -- HTTP/1 has real sockets
-      if (first?.writableEnded && first.req?.httpVersionMajor === 1) sockets.push(socket as Socket);
-    }
-    return sockets;
+  /** Whether nothing but downloads remains. */
+  get areAnswered(): boolean {
+    for (const socket of this.#bySocket.keys()) if (!isDownload(socket)) return false;
+    return true;
   }
 
   /**
-   * From now on, the server's `closeIdleConnections`, which its `close` also calls, lets the connections that are
-   * sending finish first. Node counts a connection as idle from `response.end()` on, and destroys it with its unsent
-   * bytes. Node must still choose the others, because only its parser knows whether a request has begun to arrive.
+   * From now on, the server's `closeIdleConnections`, which its `close` also calls, turns the connections that are
+   * sending into downloads. Node counts a connection as idle from `response.end()` on, and destroys it with its unsent
+   * bytes. Node must still choose them, because only its parser knows whether a request has begun to arrive.
+   *
+   * @param keepsIdle while it returns true, the method does nothing
    */
-  spareSending(server: IdleCloser): void {
+  spareSending(server: IdleCloser, keepsIdle?: () => boolean): void {
     const closeIdle = server.closeIdleConnections?.bind(server);
     if (closeIdle === undefined) return;
     server.closeIdleConnections = () => {
-      const restores = this.sending.map((socket) => this.#deferDestroy(socket));
+      if (keepsIdle?.()) return;
+      const originals = new Map<Closable, unknown>();
+      for (const [socket, [first]] of this.#bySocket) {
+        if (!first?.writableEnded || first.req?.httpVersionMajor !== 1) continue;
+        originals.set(socket, Reflect.get(socket, 'destroy'));
+        socket.destroy = () => this.#detachIfAnswered(socket);
+      }
       try {
         closeIdle();
       } finally {
-        for (const restore of restores) restore();
+        for (const [socket, destroy] of originals) Object.assign(socket, { destroy });
       }
     };
   }
@@ -73,9 +74,7 @@ export class OpenResponses {
     const responses = this.#bySocket.get(socket) ?? new Set();
     this.#bySocket.set(socket, responses.add(response));
     response.once('close', () => {
-      if (!responses.delete(response) || responses.size > 0) return;
-      this.#bySocket.delete(socket);
-      if (this.#closing.has(socket)) socket.destroy();
+      if (responses.delete(response) && responses.size === 0) this.#bySocket.delete(socket);
     });
   }
 
@@ -84,11 +83,12 @@ export class OpenResponses {
     this.#bySocket.clear();
   }
 
-  /** Makes `socket.destroy()` take effect after the last response. @returns a function that restores the method */
-  #deferDestroy(socket: Closable): () => void {
-    const destroy: unknown = Reflect.get(socket, 'destroy');
-    socket.destroy = () => this.#closing.add(socket);
-    return () => void Object.assign(socket, { destroy });
+  /** The handler of a pipelined request may still be running. A later poll then comes back to this socket. */
+  #detachIfAnswered(socket: Closable): void {
+    const responses = [...(this.#bySocket.get(socket) ?? [])];
+    if (isDownload(socket) || !responses.every((response) => response.writableEnded)) return;
+    responses.at(-1)?.once('close', () => socket.destroy());
+    detachDownload(socket);
   }
 
   /** A method of its own, so that the listener does not retain the socket's first response. */

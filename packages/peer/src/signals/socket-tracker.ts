@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Server, Socket } from 'node:net';
+import { downloads, isDownload } from './downloads.js';
 import { KeepAliveDrain } from './keep-alive-drain.js';
 import { OpenResponses } from './open-responses.js';
 
@@ -31,6 +32,8 @@ export class SocketTracker {
   readonly drain: KeepAliveDrain = new KeepAliveDrain(
     (socket) => this.#responses.lastOf(socket) as ServerResponse | undefined,
   );
+  /** After `spareSending`, this makes the server's `close` only stop listening. Node has no option for that. */
+  keepsIdle = false;
   readonly #server: AnyServer;
   readonly #sockets = new Set<Socket>();
   readonly #sessions = new Set<{ close(): void }>();
@@ -45,6 +48,11 @@ export class SocketTracker {
     server.on('session', this.#onSession);
   }
 
+  /** Whether `closeOnSignals` is closing, and will wait for all downloads. */
+  static get exitAwaitsDownloads(): boolean {
+    return downloads.closingLists > 0;
+  }
+
   stop(): void {
     this.#server.off('connection', this.#onSocket);
     this.#server.off('request', this.#onRequest);
@@ -53,31 +61,23 @@ export class SocketTracker {
 
   /**
    * Whether the server has stopped listening and answered all requests. Always false for a server that does not use
-   * HTTP.
+   * HTTP. Downloads may remain.
    */
   get quiet(): boolean {
-    return !this.#server.listening && this.#responses.isEmpty && this.#server.closeIdleConnections !== undefined;
+    return !this.#server.listening && this.#responses.areAnswered && this.#server.closeIdleConnections !== undefined;
   }
 
-  /**
-   * Makes `close` only stop listening. Node has no option for that, but `close` calls the server's own method.
-   *
-   * @returns a function that undoes it
-   */
-  spareIdle(): () => void {
-    const closeIdleConnections: unknown = Reflect.get(this.#server, 'closeIdleConnections');
-    this.#server.closeIdleConnections = () => undefined;
-    return () => void Object.assign(this.#server, { closeIdleConnections });
+  get hasDownloads(): boolean {
+    return [...this.#sockets].some(isDownload);
   }
 
   /** From now on, closing the server or its idle connections does not cut a response that has ended. */
   spareSending(): void {
-    this.#responses.spareSending(this.#server);
+    this.#responses.spareSending(this.#server, () => this.keepsIdle);
   }
 
-  /** Cuts the responses that have ended, but are still being sent. */
-  destroySending(): void {
-    for (const socket of this.#responses.sending) socket.destroy();
+  destroyDownloads(): void {
+    for (const socket of this.#sockets) if (isDownload(socket)) socket.destroy();
   }
 
   /** Closes idle connections once the server has stopped listening. */
@@ -89,23 +89,18 @@ export class SocketTracker {
     this.#sessions.clear();
   }
 
-  /** Destroys the remaining sockets after their pending writes. */
+  /** Destroys the remaining sockets after their pending writes. Downloads continue. */
   endSockets(): void {
-    const sockets = new Set(this.#sockets);
-    for (const socket of this.#responses.sending) {
-      // With TLS, the underlying TCP socket does not count the pending writes.
-      sockets.delete(Reflect.get(socket, '_parent') as Socket);
-      sockets.add(socket);
-    }
-    for (const socket of sockets) {
+    for (const socket of this.#sockets) {
+      if (isDownload(socket)) continue;
       if (socket.writableLength === 0) socket.destroy();
       else socket.destroySoon();
     }
   }
 
-  /** Destroys the remaining sockets, even if their clients have stopped reading. */
+  /** Destroys the remaining sockets, even if their clients have stopped reading. Downloads continue. */
   destroySockets(): void {
-    for (const socket of this.#sockets) socket.destroy();
+    for (const socket of this.#sockets) if (!isDownload(socket)) socket.destroy();
   }
 
   readonly #onSocket = (socket: Socket): void => {
