@@ -2,9 +2,12 @@ import { completion } from '../completion.js';
 import type { OrderedCursor, OrderedEntry, OrderedKey, OrderedRange, OrderedStore } from '../ordered/ordered-store.js';
 import { SyncedBatches } from '../ordered/synced-batches.js';
 
-/** The before-image of a key that did not exist. A stored record is never empty. */
-const absent = new Uint8Array(0);
-export const isAbsent = (value: Uint8Array): boolean => value.length === 0;
+/**
+ * The before-image of a key that did not exist. A stored record is always longer. It is not empty, because
+ * classic-level never frees its copy of an empty value (`DisposeSliceBuffer`).
+ */
+const absent = new Uint8Array(1);
+export const isAbsent = (value: Uint8Array): boolean => value.length === absent.length;
 
 /** Keys per read of {@link Spill.add}. */
 const groupKeys = 1_024;

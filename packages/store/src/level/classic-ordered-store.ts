@@ -211,6 +211,7 @@ class ClassicOrderedStore implements OrderedStore {
   readonly #tables: LevelTables;
   readonly #reopening: LevelReopening;
   readonly #spare = new SpareDescriptor();
+  readonly #firstPages = new PageEstimate();
   #retryReads = new DescriptorWait().retry;
   #closing: Promise<void> | undefined;
 
@@ -307,9 +308,11 @@ class ClassicOrderedStore implements OrderedStore {
   }
 
   iterate(range: OrderedRange): OrderedCursor {
-    const estimate = new PageEstimate();
-    const open = (rest: OrderedRange): PageReader =>
-      new ClassicPage(this.#level, this.#fence, rest, snapshotOption(rest.snapshot), estimate);
+    let laterPages: PageEstimate | undefined;
+    const open = (rest: OrderedRange): PageReader => {
+      const estimate = rest === range ? this.#firstPages : (laterPages ??= new PageEstimate(this.#firstPages.records));
+      return new ClassicPage(this.#level, this.#fence, rest, snapshotOption(rest.snapshot), estimate);
+    };
     return new CheckedCursor(range, open, this.#read);
   }
 

@@ -1,0 +1,138 @@
+// What classic-level keeps outside the heap, and the assumptions about it that ADR 0001 lists.
+import { createRequire } from 'node:module';
+import { SeededRandom } from '@coterie/raft/testing';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
+import { ClassicLevel } from 'classic-level';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { completion } from '../src/completion.js';
+import { isAbsent, nextPage, Spill } from '../src/images/spill.js';
+import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
+import type { OrderedEntry, OrderedRange, OrderedStore } from '../src/ordered/ordered-store.js';
+import { SyncedBatches } from '../src/ordered/synced-batches.js';
+
+const fresh = temporaryPaths();
+const binding = createRequire(import.meta.url)('classic-level/binding') as {
+  iterator_nextv: (iterator: object, size: number) => Promise<OrderedEntry[]>;
+  iterator_seek: (iterator: object, key: string) => void;
+};
+const nativeRead = binding.iterator_nextv;
+afterEach(() => void vi.restoreAllMocks());
+
+const keyOf = (at: number): string => `\xe9${10_000 + at}`;
+const close = (store: OrderedStore) => completion<undefined>((done) => store.close(done));
+
+async function open(records: number, valueBytes: number, directory = fresh()): Promise<OrderedStore> {
+  const store = await classicOrderedStores.open(directory);
+  onTestFinished(() => close(store));
+  const batches = new SyncedBatches(store);
+  for (let at = 0; at < records; at++) await batches.put(keyOf(at), new Uint8Array(valueBytes));
+  await batches.flush();
+  return store;
+}
+
+async function pagesOf(store: OrderedStore, range: Partial<OrderedRange> = {}): Promise<string[][]> {
+  const cursor = store.iterate({ start: '', end: '\xff', reverse: false, pageBytes: 65_536, ...range });
+  const pages: string[][] = [];
+  for (let page = await nextPage(cursor); page.length > 0; page = await nextPage(cursor)) {
+    pages.push(page.map(([key]) => key));
+  }
+  return pages;
+}
+
+/** A native iterator keeps the capacity of its largest read, and the records of its last one (`ReadMany`). */
+function trackIterators() {
+  const iterators = new Map<object, { capacity: number; keptBytes: number; lastKey?: string | undefined }>();
+  vi.spyOn(binding, 'iterator_nextv').mockImplementation(async (iterator, size) => {
+    const state = iterators.get(iterator) ?? { capacity: 0, keptBytes: 0 };
+    iterators.set(iterator, state);
+    state.capacity = Math.max(state.capacity, size);
+    state.keptBytes = 0;
+    const entries = await nativeRead(iterator, size);
+    state.keptBytes = entries.reduce((sum, [key, value]) => sum + key.length + value.length, 0);
+    state.lastKey = entries.at(-1)?.[0];
+    return entries;
+  });
+  return iterators;
+}
+
+test.each([10, 400, 3_000])(
+  'ranges of %i-byte values leave no page behind, and seek only its last key',
+  async (size) => {
+    const random = new SeededRandom(size);
+    const store = await open(600, size);
+    const iterators = trackIterators();
+    const seek = vi.spyOn(binding, 'iterator_seek');
+    for (let round = 0; round < 30; round++) {
+      const length = random.pick([0, 1, 8, 9, 100, 600]);
+      const first = random.nextInt(601 - length);
+      const reverse = random.pick([false, true]);
+      const pageRecords = random.pick([undefined, 1, 101]);
+      const pages = await pagesOf(store, { start: keyOf(first), end: keyOf(first + length), reverse, pageRecords });
+      const expected = Array.from({ length }, (_, at) => keyOf(first + at));
+      expect(pages.flat()).toEqual(reverse ? expected.reverse() : expected);
+      // The ranges before it do not change the size of a page.
+      const fitting = Math.ceil(65_536 / (keyOf(0).length + size));
+      expect(pages[0]?.length ?? 0).toBe(Math.min(length, pageRecords ?? Infinity, fitting));
+    }
+    await close(store);
+    expect(Math.max(...[...iterators.values()].map(({ keptBytes }) => keptBytes))).toBeLessThanOrEqual(4_096);
+    for (const [iterator, key] of seek.mock.calls) expect(key).toBe(iterators.get(iterator)!.lastKey);
+  },
+);
+
+test('short ranges reserve little, also after a long one, and need one read and no seek', async () => {
+  const store = await open(1_000, 10);
+  await pagesOf(store);
+  const iterators = trackIterators();
+  const seek = vi.spyOn(binding, 'iterator_seek');
+  for (let at = 0; at < 50; at++) await pagesOf(store, { start: keyOf(at), end: keyOf(at + 5) });
+  expect([...iterators.values()].at(-1)!.capacity).toBeLessThan(16);
+  expect(binding.iterator_nextv).toHaveBeenCalledTimes(50);
+  expect(seek).not.toHaveBeenCalled();
+});
+
+test('records that may be the only block of a store get no seek', async () => {
+  const seek = vi.spyOn(binding, 'iterator_seek');
+  const store = await open(80, 40);
+  // The second range takes all records in one read.
+  expect(await pagesOf(store)).toEqual(await pagesOf(store));
+  expect(seek).not.toHaveBeenCalled();
+});
+
+test('after a seek, an ended iterator runs an aborted read, which closing waits for', async () => {
+  const store = await open(5, 1_000);
+  const read = vi.spyOn(binding, 'iterator_nextv');
+  await pagesOf(store);
+  await close(store);
+  expect(read.mock.settledResults).toMatchObject([{ type: 'fulfilled' }, { value: { code: 'LEVEL_ABORTED' } }]);
+});
+
+test.each([1, 2, 3, 4])('an error in read %i of a page is reported, and no seek follows', async (failing) => {
+  const store = await open(300, 300);
+  const seek = vi.spyOn(binding, 'iterator_seek');
+  const damage = Object.assign(new Error('Corruption: bad block'), { code: 'LEVEL_CORRUPTION' });
+  let reads = 0;
+  vi.spyOn(binding, 'iterator_nextv').mockImplementation((iterator, size) =>
+    ++reads === failing ? Promise.reject(damage) : nativeRead(iterator, size),
+  );
+  await expect(pagesOf(store)).rejects.toMatchObject({ code: 'ERR_CORRUPT' });
+  expect(seek).not.toHaveBeenCalled();
+});
+
+test('a key that is not UTF-8 is never the target of a seek', async () => {
+  const directory = fresh();
+  const level = new ClassicLevel<Buffer>(directory, { keyEncoding: 'buffer' });
+  await level.put(Buffer.of(0x80), 'x'.repeat(5_000));
+  await level.close();
+  const seek = vi.spyOn(binding, 'iterator_seek');
+  expect(await pagesOf(await open(0, 0, directory))).toEqual([['\ufffd']]);
+  expect(seek).not.toHaveBeenCalled();
+});
+
+test('the spill writes no empty value for a key that did not exist', async () => {
+  const spill = new Spill(await open(0, 0));
+  await spill.add(await open(0, 0), ['new'], 1, () => undefined);
+  const before = (await spill.find('new', 1))!;
+  expect(isAbsent(before)).toBe(true);
+  expect(before).not.toHaveLength(0);
+});
