@@ -25,18 +25,24 @@ const isObject = (value: unknown): value is Fields => typeof value === 'object' 
  */
 export function describeThrown(thrown: unknown, depth: number = causesMax): string {
   try {
-    if (!isObject(thrown)) return String(thrown).slice(0, ownLengthMax);
+    if (!isObject(thrown)) return truncate(String(thrown), ownLengthMax);
     const { message, code, cause, errors } = thrown;
-    if (typeof message !== 'string') return describeData(thrown).slice(0, ownLengthMax);
-    const suffix = typeof code === 'string' ? ` (${code.slice(0, detailLengthMax)})` : '';
-    const own = describeError(thrown, message).slice(0, ownLengthMax) + suffix;
+    if (typeof message !== 'string') return truncate(describeData(thrown), ownLengthMax);
+    const suffix = typeof code === 'string' ? ` (${truncate(code, detailLengthMax)})` : '';
+    const own = truncate(describeError(thrown, message), ownLengthMax) + suffix;
     if (depth === 0) return own;
     const causes = [cause, ...(Array.isArray(errors) ? (errors.slice(0, causesMax) as unknown[]) : [])];
     const texts = causes.flatMap((each) => describeCause(each, depth - 1) ?? []);
-    return [own, ...texts].join('; caused by ').slice(0, totalLengthMax);
+    return truncate([own, ...texts].join('; caused by '), totalLengthMax);
   } catch {
     return unreadable;
   }
+}
+
+/** Never splits a surrogate pair, because half of one has no UTF-8 encoding. */
+function truncate(text: string, lengthMax: number): string {
+  const splitsPair = (text.codePointAt(lengthMax - 1) ?? 0) > 0xffff;
+  return text.slice(0, splitsPair ? lengthMax - 1 : lengthMax);
 }
 
 function describeError(error: Fields, message: string): string {
@@ -45,17 +51,18 @@ function describeError(error: Fields, message: string): string {
   const text = ownTextOf(error);
   // The `toString` of Node's errors only adds the code, which follows anyway. Another realm's adds nothing.
   const addsOnlyCode = typeof code === 'string' && text?.replace(` [${code}]`, '') === standard;
-  return text === undefined || text === name || addsOnlyCode ? standard : text;
+  if (text === undefined || text === name || addsOnlyCode) return standard;
+  return text.includes(message) ? text : `${text}: ${message}`;
 }
 
 /** A cause is often the input that failed. So one without a message is never asked for its own text. */
 function describeCause(cause: unknown, depth: number): string | undefined {
   try {
     if (cause === undefined || typeof cause === 'function') return undefined;
-    if (!isObject(cause)) return describeThrown(cause).slice(0, detailLengthMax);
+    if (!isObject(cause)) return truncate(describeThrown(cause), detailLengthMax);
     if (typeof cause['message'] === 'string') return describeThrown(cause, depth);
     const data = plainDataOf(cause);
-    return hasFields(data) ? JSON.stringify(data).slice(0, ownLengthMax) : undefined;
+    return hasFields(data) ? truncate(JSON.stringify(data), ownLengthMax) : undefined;
   } catch {
     return unreadable;
   }
@@ -89,7 +96,7 @@ function plainDataOf(given: unknown, budget = { values: valuesMax }): unknown {
   if (given === undefined || budget.values-- <= 0 || isOpaque(given)) return undefined;
   const hasJson = isObject(given) && typeof given['toJSON'] === 'function';
   const value = hasJson ? (given as { toJSON(): unknown }).toJSON() : given;
-  if (typeof value === 'string' || typeof value === 'bigint') return String(value).slice(0, ownLengthMax);
+  if (typeof value === 'string' || typeof value === 'bigint') return truncate(String(value), ownLengthMax);
   if (typeof value === 'function') return undefined;
   if (!isObject(value)) return value;
   if (Array.isArray(value)) return value.slice(0, budget.values).map((each) => plainDataOf(each, budget));

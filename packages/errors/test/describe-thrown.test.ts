@@ -53,8 +53,12 @@ function errorOfNode(): unknown {
 
 test.each<[string, unknown, string]>([
   ['its own toString', new HttpError('bad'), 'HTTP 502: bad'],
-  ['a toString that redacts', { message: 'secret', toString: () => 'redacted' }, 'redacted'],
-  ['a toString, a code and a cause', errorWith({ toString: () => 'own', code: 'E', cause: 1 }), 'own (E); caused by 1'],
+  ['a toString without the message', errorWith({ toString: () => 'ApiError' }), 'ApiError: bad'],
+  [
+    'a toString, a code and a cause',
+    errorWith({ toString: () => 'own', code: 'E', cause: 1 }),
+    'own: bad (E); caused by 1',
+  ],
   ['a toString that throws', errorWith({ toString: fail }), 'Error: bad'],
   ['a toString without a text', errorWith({ toString: () => 1 }), 'Error: bad'],
   ['an empty toString', errorWith({ toString: () => '' }), 'Error: bad'],
@@ -86,6 +90,8 @@ test('any value in any place has a bounded text without credentials', () => {
     bytes,
     new Uint8Array(bytes),
     long,
+    '😀'.repeat(10_000),
+    `x${'😀'.repeat(10_000)}`,
     Array(1e6),
     endless(),
     revoked.proxy,
@@ -105,5 +111,6 @@ test('any value in any place has a bounded text without credentials', () => {
     const text = describeThrown(thrown);
     expect(text.length).toBeLessThanOrEqual(16_000);
     expect(text).not.toContain('secret');
+    expect(/\p{Surrogate}/u.test(text), 'half of a surrogate pair').toBe(false);
   }
 });
