@@ -40,9 +40,10 @@ export function sameItem(a: Item | undefined, b: Item | undefined): boolean {
   );
 }
 
-/** A hash that depends neither on the order of keys nor on the encryption key. */
-export function hashOf(content: Content): string {
-  return sha256(JSON.stringify([...content.keys()].sort().map((key) => [key, identityOf(content.get(key)!)])));
+/** A hash that depends neither on the encryption key nor, with the default `encode`, on the order of keys. */
+export function hashOf(content: Content, encode?: (value: unknown) => string): string {
+  const keys = [...content.keys()].sort();
+  return sha256(JSON.stringify(keys.map((key) => [key, identityOf(content.get(key)!, encode)])));
 }
 
 /** The changes from one content to another, sorted by key. */

@@ -1,6 +1,13 @@
-import { expect, it } from 'vitest';
+import { setImmediate } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { expect, it, vi } from 'vitest';
+import { LiveState } from '../../src/config/client/live-state.js';
 import { expectChain, type Change } from './change-chain.js';
-import { scene } from './scene.js';
+import { publish, scene } from './scene.js';
+
+setFlagsFromString('--expose-gc');
+const collectGarbage = runInNewContext('gc') as () => void;
 
 const firstSeed = Number(process.env['SIM_SEED'] ?? 1);
 const seeds = Array.from({ length: 8 }, (_, at) => firstSeed + at);
@@ -65,4 +72,24 @@ it.each(seeds)('slow listeners get only changes, and end on the newest value (se
   }
   await client.close();
   await iterating;
+});
+
+it('waiting calls do not retain the stored form of their releases', async () => {
+  const { world, editor, follower } = scene();
+  const client = await follower.client({ report: false });
+  client.on('pool', () => new Promise(() => undefined));
+  const resolve = vi.spyOn(LiveState.prototype, 'resolve');
+  for (let pool = 0; pool < 10; pool++) {
+    await publish(editor, { pool });
+    await world.settle();
+  }
+  const contents = resolve.mock.results.flatMap((result) =>
+    result.type === 'return' && result.value.accepted ? [new WeakRef(result.value.accepted.stored.content)] : [],
+  );
+  resolve.mockRestore();
+  await setImmediate();
+  collectGarbage();
+  expect(contents.length).toBeGreaterThanOrEqual(10);
+  expect(new Set(contents.flatMap((content) => content.deref() ?? [])).size).toBeLessThanOrEqual(2);
+  await client.close();
 });

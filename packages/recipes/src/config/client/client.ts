@@ -10,7 +10,7 @@ import { configLimits } from '../limits.js';
 import type { ConfigItems, Release } from '../release.js';
 import type { Feed } from './feed.js';
 import { InstanceReporter, type ConfigInstance } from './instances.js';
-import { itemChanged } from './item-changes.js';
+import { differs, itemChanged, itemStateOf, type ItemState } from './item-changes.js';
 import type { LastGoodFile } from './last-good-file.js';
 import { Listeners, subscriptionOf, type ConfigSubscription, type Merge } from './listeners.js';
 import type { Accepted } from './live-state.js';
@@ -46,16 +46,15 @@ export interface ClientSettings {
   readonly file: LastGoodFile | undefined;
 }
 
-type KeyChange = [before: Accepted | undefined, after: Accepted | undefined];
+type KeyChange = [before: ItemState, after: ItemState, release: Release | undefined];
 type KeyListeners = Listeners<KeyChange>;
 
 /**
  * `old` stays the value that the listener last received, whose resources it may have to release. If the item is back
  * at that value, there is no call: a listener that opens `value` and closes `old` would close what it needs.
  */
-function mergeChangesOf(key: string): Merge<KeyChange> {
-  return ([before], [, after]) => (itemChanged(key, before, after) ? [[before, after]] : []);
-}
+const mergeChanges: Merge<KeyChange> = ([before], [, after, release]) =>
+  differs(before, after) ? [[before, after, release]] : [];
 
 const noValues: ReadonlyMap<string, unknown> = new Map();
 const problemLengthMax = 1_000;
@@ -126,13 +125,10 @@ export class FeedClient<C> implements ConfigClient<C> {
     checkFunction(fn);
     const { name } = this.#context;
     const listeners: KeyListeners =
-      this.#listeners.get(key) ??
-      new Listeners(this.#context, `a listener for '${key}' in '${name}'`, mergeChangesOf(key));
+      this.#listeners.get(key) ?? new Listeners(this.#context, `a listener for '${key}' in '${name}'`, mergeChanges);
     this.#listeners.set(key, listeners);
     const listener = fn as (...args: unknown[]) => unknown;
-    const remove = listeners.add((before, after) =>
-      listener(after?.values.get(key), before?.values.get(key), after?.release),
-    );
+    const remove = listeners.add((before, after, release) => listener(after.value, before.value, release));
     return subscriptionOf(() => {
       remove();
       if (listeners.size === 0 && this.#listeners.get(key) === listeners) this.#listeners.delete(key);
@@ -203,7 +199,9 @@ export class FeedClient<C> implements ConfigClient<C> {
     // Prepared first: a listener that another one adds has already seen the new release.
     const calls = [...this.#listeners]
       .filter(([key]) => itemChanged(key, previous, accepted))
-      .map(([, listeners]) => listeners.prepare(previous, accepted));
+      .map(([key, listeners]) =>
+        listeners.prepare(itemStateOf(key, previous), itemStateOf(key, accepted), accepted?.release),
+      );
     for (const call of calls) call();
     for (const wake of this.#waiters) wake();
   }

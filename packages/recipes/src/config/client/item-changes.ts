@@ -1,5 +1,5 @@
 import { inspect, isDeepStrictEqual } from 'node:util';
-import { sameItem, type Item } from '../content.js';
+import { hashOf, sameItem, type Item } from '../content.js';
 import { configLimits } from '../limits.js';
 import type { Accepted } from './live-state.js';
 
@@ -14,6 +14,25 @@ const scalars = new Set<unknown>([
   Buffer.prototype,
 ]);
 
+/** What is compared of one key in one release. A waiting call keeps it, so it must not refer to the other items. */
+export interface ItemState {
+  readonly value: unknown;
+  readonly stored?: Item | undefined;
+  /** For an object whose key the schema made up: a hash of all stored items, with the order of their keys. */
+  readonly inputHash?: string | undefined;
+}
+
+const inputHashes = new WeakMap<Accepted, string>();
+
+/** The state of a key in a release, or before the first one. */
+export function itemStateOf(key: string, accepted: Accepted | undefined): ItemState {
+  const value = accepted?.values.get(key);
+  const stored = accepted?.stored.content.get(key);
+  if (accepted === undefined || stored !== undefined || typeof value !== 'object') return { value, stored };
+  if (!inputHashes.has(accepted)) inputHashes.set(accepted, hashOf(accepted.stored.content, JSON.stringify));
+  return { value, inputHash: inputHashes.get(accepted) };
+}
+
 /** The clients of a process make the same step, so each item is compared once. */
 const results = new WeakMap<Accepted, WeakMap<Accepted, Map<string, boolean>>>();
 
@@ -23,12 +42,14 @@ export function itemChanged(key: string, before: Accepted | undefined, after: Ac
   const steps = results.get(before) ?? new WeakMap<Accepted, Map<string, boolean>>();
   const known = steps.get(after) ?? new Map<string, boolean>();
   results.set(before, steps.set(after, known));
-  if (!known.has(key)) known.set(key, differs(key, before, after));
+  if (!known.has(key)) known.set(key, differs(itemStateOf(key, before), itemStateOf(key, after)));
   return known.get(key)!;
 }
 
-function differs(key: string, before: Accepted, after: Accepted): boolean {
-  const [old, now] = [before.values.get(key), after.values.get(key)];
+/** Whether a listener that has received `before` must be called with `after`. */
+export function differs(before: ItemState, after: ItemState): boolean {
+  const old = before.value;
+  const now = after.value;
   try {
     // Functions are compared by identity, because a closure can depend on any item.
     if (!isDeepStrictEqual(old, now)) return true;
@@ -38,11 +59,8 @@ function differs(key: string, before: Accepted, after: Accepted): boolean {
     // A getter or an inspector of the application threw. The stored items still decide.
   }
   // The schema's output may have hidden state, so its input decides: all of it for a key that the schema made up.
-  const [from, to] = [before.stored.content.get(key), after.stored.content.get(key)];
-  if (from !== undefined || to !== undefined) return !sameItem(from, to);
-  if (old === now) return false;
-  const reordered = ([name, item]: [string, Item]): boolean => !sameItem(item, after.stored.content.get(name));
-  return before.release.hash !== after.release.hash || [...before.stored.content].some(reordered);
+  if (before.stored !== undefined || after.stored !== undefined) return !sameItem(before.stored, after.stored);
+  return old !== now && before.inputHash !== after.inputHash;
 }
 
 /** A text that shows the order of keys and entries, which `isDeepStrictEqual` ignores. */
