@@ -97,11 +97,8 @@ export class MessageReader {
     if (revision < this.#reached) this.after = beginning;
     this.#reached = revision;
     if (trimmed !== undefined && this.after !== beginning && trimmed.value > this.after) this.#onGap(trimmed.value);
-    // A trim can miss a late commit, or fail in part. The old messages that it leaves have holes between them.
-    // A position that is not older than its own record was copied from another store, and has no meaning here.
-    const floor = trimmed !== undefined && revisionAt(trimmed.value) < trimmed.modRevision ? trimmed.value : beginning;
     this.#backlog = positions
-      .filter((position) => position > this.after && position > floor)
+      .filter((position) => position > this.after)
       .map((position) => ({ position }))
       .reverse();
     this.#revision = revision;

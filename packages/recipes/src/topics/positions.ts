@@ -48,10 +48,8 @@ export function groupKeys(place: TopicPlace, group: string): GroupKeys {
   return { group, prefix, cursor: `${prefix}cursor`, pending: `${prefix}pending/`, claims: `${prefix}claims/`, ttl };
 }
 
-/** The id of a message: `<publisher>-<sequence>`. */
-export const idAt = (position: Position): string => position.slice(revisionLength + 1);
-
-export const messageKeyAt = (place: TopicPlace, position: Position): string => messagesOf(place) + idAt(position);
+export const messageKeyAt = (place: TopicPlace, position: Position): string =>
+  messagesOf(place) + position.slice(revisionLength + 1);
 
 export const positionOf = (place: TopicPlace, { key, modRevision }: KeyEntry): Position =>
   `${sortable(modRevision)}-${key.slice(messagesOf(place).length)}`;
@@ -60,13 +58,12 @@ export const positionOf = (place: TopicPlace, { key, modRevision }: KeyEntry): P
 export async function listPositions(
   place: TopicPlace,
   opts: CallOptions,
-  bounds: { readonly gt?: string | undefined; readonly lt?: string | undefined } = {},
 ): Promise<{ readonly revision: number; readonly positions: Position[] }> {
   const prefix = messagesOf(place);
   const positions: Position[] = [];
   let revision: number | undefined;
-  for (let gt: string | undefined = bounds.gt ?? prefix; gt !== undefined;) {
-    const range: { prefix: string; gt: string; lt: string | undefined } = { prefix, gt, lt: bounds.lt };
+  for (let gt: string | undefined = prefix; gt !== undefined;) {
+    const range: { prefix: string; gt: string } = { prefix, gt };
     const page = await place.kv.range(range, { revision, keysOnly: true, limit: pageKeys, ...opts });
     revision = page.revision;
     for (const entry of page.entries) positions.push(positionOf(place, entry));

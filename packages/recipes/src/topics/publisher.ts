@@ -8,16 +8,14 @@ import { warn } from '../kernel/report.js';
 import { TaskScope } from '../kernel/task-scope.js';
 import { messagesOf } from './positions.js';
 import type { TopicPlace } from './topic-options.js';
-import { trim, type Retained } from './trim.js';
+import { trim } from './trim.js';
 
 /** A topic that has new messages since it was last trimmed. */
 interface Untrimmed {
-  place: TopicPlace;
+  readonly place: TopicPlace;
   readonly timer: unknown;
   readonly scope: TaskScope;
   messages: number;
-  /** What the previous trim has left. Only a topic with a steady flow of messages keeps that in memory. */
-  retained?: Retained | undefined;
 }
 
 const messageBytesMax = 256 * 1024;
@@ -79,9 +77,7 @@ export class Publisher {
   #count(place: TopicPlace): void {
     // Messages in the caller's own transactions never reach `keepUp`.
     if (this.#isDue(place)) void this.#trim(place.prefix);
-    const topic = this.#scheduleTrim(place);
-    // The previous trim may have scheduled this one, with the retention of another handle.
-    if (topic.messages++ === 0) topic.place = place;
+    this.#scheduleTrim(place).messages++;
   }
 
   #isDue(place: TopicPlace): boolean {
@@ -109,12 +105,7 @@ export class Publisher {
     const { place, timer, scope } = topic;
     this.#untrimmed.delete(prefix);
     place.clock.clearInterval(timer);
-    // A trim for the timer or the store's closing lists everything, and so corrects what updates have missed.
-    const isBusy = topic.messages >= stepOf(place);
-    const trimming = inRootContext(() => trim(place, isBusy ? topic.retained : undefined))
-      .then((retained) => {
-        if (isBusy && retained !== undefined && !scope.closed) this.#scheduleTrim(place).retained = retained;
-      })
+    const trimming = inRootContext(() => trim(place))
       .catch((error: unknown) => {
         if (!storeIsClosed(error)) warn(place.logger, { topic: place.name, error: String(error) }, 'trimming failed');
       })

@@ -5,9 +5,9 @@ import { checkLateCommits } from './late-commits.js';
 
 const seed = Number(process.env['SIM_SEED'] ?? 3);
 
-it(`late commits leave no silent hole (seed ${seed})`, () => checkLateCommits(seed, 9));
+it(`late commits leave no silent hole (seed ${seed})`, () => checkLateCommits(seed, 5, 30));
 
-it.each([undefined, 'mailer'])('a replay begins after the hole that a failed trim left, group: %s', async (group) => {
+it('a trim whose first write is lost leaves no hole', async () => {
   const { world, a } = threeProcesses();
   const topic = createTopics(a.kv, { clock: a.clock, logger: false }).topic('orders', { retention: { count: 10 } });
   const operations = Array.from({ length: 200 }, (_, n) => topic.publishOp(n));
@@ -15,8 +15,8 @@ it.each([undefined, 'mailer'])('a replay begins after the hole that a failed tri
   for (const operation of operations) await a.kv.txn({ success: [operation] });
   a.fates.push('lost');
   await world.pass(5_000, 1_000);
-  expect((await world.keys()).length).toBeGreaterThan(100);
-  expect((await topic.subscribe({ from: 'earliest', group }).next()).value).toMatchObject({ data: 190 });
+  expect(await world.keys()).toHaveLength(200);
+  expect((await topic.subscribe({ from: 'earliest' }).next()).value).toMatchObject({ data: 0 });
 });
 
 it.each([undefined, 'mailer'])('a replay has the rest of a partly trimmed transaction, group: %s', async (group) => {
@@ -28,15 +28,15 @@ it.each([undefined, 'mailer'])('a replay has the rest of a partly trimmed transa
   expect((await topic.subscribe({ from: 'earliest', group }).next()).value).toMatchObject({ data: 5 });
 });
 
-it('replays a trimmed topic whose keys were copied to a store with lower revisions', async () => {
+it.each([12, 17, 40])('replays a trimmed topic that was copied to another store after %i messages', async (total) => {
   const source = threeProcesses();
   const target = threeProcesses();
-  const open = ({ kv, clock } = source.a) => createTopics(kv, { clock }).topic('orders', { retention: { count: 3 } });
+  const open = ({ kv, clock } = source.a) => createTopics(kv, { clock }).topic('orders', { retention: { count: 10 } });
   const topic = open();
-  for (let n = 0; n < 20; n++) await topic.publish(n);
+  for (let n = 0; n < total; n++) await topic.publish(n);
   await source.world.pass(5_000, 1_000);
   for (const { key, value } of (await source.a.kv.range({ prefix: '~recipes/' })).entries)
     await target.a.kv.put(key, value);
   const first = open(target.a).subscribe({ from: 'earliest' }).next();
-  expect(await Promise.race([first, target.world.settle()])).toMatchObject({ value: { data: 17 } });
+  expect(await Promise.race([first, target.world.settle()])).toMatchObject({ value: { data: total - 10 } });
 });

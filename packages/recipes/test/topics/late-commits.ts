@@ -5,8 +5,6 @@ import { createTopics, type SubscribeOptions, type TopicMessage } from '../../sr
 import { World, type Process } from '../world.js';
 
 const messages = { prefix: '~recipes/topic/orders/messages/' };
-/** A publisher lists the whole topic at least once in this many trims. */
-const trimsPerListing = 11;
 /** The most messages in one transaction. */
 const batchMax = 16;
 
@@ -91,14 +89,13 @@ class Subscriber {
 }
 
 /** Publishers of a full topic commit their operations out of order, while subscribers of every kind come and go. */
-export async function checkLateCommits(seed: number, rounds: number): Promise<void> {
+export async function checkLateCommits(seed: number, rounds: number, countPerPublisher: number): Promise<void> {
   let state = seed;
   const below = (n: number): number => (state = (state * 48_271) % 2_147_483_647) % n;
   const randomBytes = (length: number) => Uint8Array.from({ length }, () => below(256));
   const publishers = 2 + below(3);
-  // With under 200 messages per publisher, each trim lists the topic.
-  const count = 250 * publishers;
-  const step = count / 10;
+  const count = countPerPublisher * publishers;
+  const step = Math.max(16, count / 10);
   const heldMax = 3 + below(12);
   const world = new World();
   const kv = createKv(world.engine);
@@ -145,7 +142,7 @@ export async function checkLateCommits(seed: number, rounds: number): Promise<vo
   const subscribers: Subscriber[] = [];
   for (let round = 0; round < rounds; round++) {
     await publish(step + below(2 * step));
-    expect(await size()).toBeLessThanOrEqual(count + heldMax * batchMax + trimsPerListing * publishers * step);
+    expect(await size()).toBeLessThanOrEqual(count + heldMax * batchMax + publishers * step);
     if (below(6) === 0) await kv.compact(revisions.at(-1)!);
     if (subscribers.length === 4) await subscribers.splice(below(4), 1)[0]!.close();
     if (below(3) === 0) await subscribers[below(3)]?.restartGroup();

@@ -1,7 +1,7 @@
 import { createKv, type AnyOp } from '@coterie/kv';
 import { expect, it, vi } from 'vitest';
 import { createTopics } from '../../src/index.js';
-import { threeProcesses, type World } from '../world.js';
+import { threeProcesses } from '../world.js';
 
 const count = 800;
 const step = count / 10;
@@ -101,51 +101,6 @@ it('a publisher trims after another has replaced all messages that it knew', asy
   await publish(1, count + step);
   await publish(0, step);
   expect(await stored()).toHaveLength(count);
-});
-
-/** Returns a function that counts the keys that ranges have visited. */
-function visitedKeys({ engine }: World): () => number {
-  const range = engine.range.bind(engine);
-  let visited = 0;
-  vi.spyOn(engine, 'range').mockImplementation(async (request, control) => {
-    const found = await range(request, control);
-    visited += found.count ?? found.entries.length;
-    return found;
-  });
-  return () => visited;
-}
-
-it.each([false, true])('a busy topic reads few keys per message, with pauses: %s', async (pauses) => {
-  const { world, topics } = publishers();
-  const visited = visitedKeys(world);
-  for (let n = 0; n < 4 * count; n++) {
-    await topics[0]!.publish(n);
-    if (pauses) await world.settle();
-  }
-  // Listing the topic for each trim would visit 22.
-  expect(visited() / (4 * count)).toBeLessThan(6);
-});
-
-it('publishers that take turns read only the messages since their last trim', async () => {
-  const { world, publish } = publishers();
-  const rounds = async (total: number): Promise<void> => {
-    for (let turn = 0; turn < 3 * total; turn++) await publish(turn % 3, step);
-  };
-  await rounds(5);
-  const visited = visitedKeys(world);
-  await rounds(3);
-  // Each of the three reads each message once, and checks a few keys.
-  expect(visited() / (9 * step)).toBeLessThan(4);
-});
-
-it('a topic with many publishers is listed instead of read in gaps', async () => {
-  const { world, open, publish } = publishers();
-  await publish(0, count + 2 * step);
-  await Promise.all(Array.from({ length: 50 }, () => open().publish(0)));
-  await publish(0, step);
-  const range = vi.spyOn(world.engine, 'range');
-  await publish(0, step);
-  expect(range.mock.calls.length).toBeLessThan(10);
 });
 
 it('a raised count applies to the next trim of a busy topic', async () => {
