@@ -51,7 +51,7 @@ async function filled(): Promise<KvStore> {
   return store;
 }
 
-it('holds one revision of a store that is written to meanwhile', async () => {
+it('a backup taken during writes contains the keys of exactly one revision', async () => {
   await using store = await filled();
   const to = new Collected();
   let running = true;
@@ -69,7 +69,7 @@ it('holds one revision of a store that is written to meanwhile', async () => {
   expect(await all(restored)).toEqual(expected);
 });
 
-it('goes on with revisions that nobody has seen, and knows no older ones', async () => {
+it('a restored store continues above all old revisions, and reports those as compacted', async () => {
   await using store = await filled();
   const bytes = await backupOf(store);
   // What the old store still does after the backup.
@@ -90,7 +90,7 @@ it('goes on with revisions that nobody has seen, and knows no older ones', async
   expect(batch.value).toMatchObject({ revision, events: [{ type: 'put' }] });
 });
 
-it('is restored again after a restart, and can be backed up again', async () => {
+it('a restored store survives a restart, and can itself be backed up and restored', async () => {
   await using store = await filled();
   const dir = fresh();
   await restoreStore(pieces(await backupOf(store)), { dir });
@@ -107,7 +107,7 @@ it('is restored again after a restart, and can be backed up again', async () => 
   expect(await all(third)).toEqual(expected);
 });
 
-it('is empty where the store is', async () => {
+it('the backup of an empty store restores to an empty, writable store', async () => {
   await using store = await openStore();
   const dir = fresh();
   await restoreStore(pieces(await backupOf(store)), { dir, bumpRevisions: 0 });
@@ -116,7 +116,7 @@ it('is empty where the store is', async () => {
   expect((await restored.put('a', '1')).ok).toBe(true);
 });
 
-it('keeps leases with the log time that they had left, and the keys under them', async () => {
+it('a restore keeps leases with their remaining time and their keys', async () => {
   await using store = await openStore();
   const lease = await store.lease({ ttlMs: 60_000, keepAlive: false });
   await store.put('leased', '1', { lease });
@@ -148,7 +148,7 @@ async function readable(bytes: Uint8Array, size?: number): Promise<void> {
 
 const refusal = { code: expect.stringMatching(/^ERR_(CORRUPT|STORAGE)$/) as string };
 
-it('is refused when it was cut or prolonged at any boundary, or a block was dropped, doubled or moved', async () => {
+it('a backup is refused if it is truncated or extended, or a block is missing, repeated or moved', async () => {
   await using store = await filled();
   const bytes = await backupOf(store);
   await readable(bytes);
@@ -177,7 +177,7 @@ it('is refused when it was cut or prolonged at any boundary, or a block was drop
   }
 });
 
-it('may be followed by the trailer of an etcd snapshot, and by nothing similar', async () => {
+it('a backup may end with the exact trailer of an etcd snapshot, but with no other bytes', async () => {
   await using store = await openStore();
   const withDigest = (...parts: Buffer[]): Buffer =>
     Buffer.concat([...parts, createHash('sha256').update(Buffer.concat(parts)).digest()]);
@@ -201,7 +201,7 @@ it('may be followed by the trailer of an etcd snapshot, and by nothing similar',
   }
 });
 
-it('is refused when a bit of it was flipped', async () => {
+it('a backup with a flipped bit in any byte is refused', async () => {
   await using store = await openStore();
   for (let i = 0; i < 40; i++) await store.put(`k${i}`, `value ${i}`);
   const bytes = await backupOf(store);
@@ -213,7 +213,7 @@ it('is refused when a bit of it was flipped', async () => {
   }
 });
 
-it('a damaged one leaves no directory that opens as more than an empty one', async () => {
+it('restoring a truncated backup leaves no data, and the directory can be used again', async () => {
   await using store = await filled();
   const bytes = await backupOf(store);
   const ends = boundaries(bytes);
@@ -230,7 +230,7 @@ it('a damaged one leaves no directory that opens as more than an empty one', asy
   expect(await all(restored)).toEqual(await all(store));
 });
 
-it('is not restored over data', async () => {
+it('a restore refuses a directory that is in use or has data', async () => {
   await using store = await filled();
   const bytes = await backupOf(store);
   const dir = fresh();
@@ -249,7 +249,7 @@ it.each([
   ['bumpRevisions', { bumpRevisions: 2 ** 52 }],
   ['timeoutMs', { timeoutMs: -1 }],
   ['dir', { dir: '' }],
-])('refuses a bad %s', async (argument, options) => {
+])('a restore refuses an invalid %s', async (argument, options) => {
   await using store = await openStore();
   const dir = fresh();
   const restoring = restoreStore(pieces(await backupOf(store)), { dir, ...options });
@@ -257,7 +257,7 @@ it.each([
   expect(fs.existsSync(path.join(dir, 'IDENTITY'))).toBe(false);
 });
 
-it('waits for a slow stream and reads nothing ahead of it', async () => {
+it('a backup waits for a slow stream without reading ahead', async () => {
   await using store = await filled();
   const to = new PassThrough({ highWaterMark: 1 });
   const backup = store.backup(to);
@@ -272,7 +272,7 @@ it('waits for a slow stream and reads nothing ahead of it', async () => {
   await readable(Buffer.concat(chunks));
 });
 
-it('ends when its stream breaks, its signal fires or its time is over, and destroys the stream', async () => {
+it('a backup fails and destroys its stream on a stream error, an abort or a timeout', async () => {
   await using store = await filled();
   let writes = 0;
   const broken = new Writable({
@@ -302,7 +302,7 @@ it('ends when its stream breaks, its signal fires or its time is over, and destr
   await readable(await backupOf(store));
 });
 
-it('goes to a web stream and comes from one', async () => {
+it('backup and restore work with web streams', async () => {
   await using store = await filled();
   const { readable: from, writable: to } = new TransformStream<Uint8Array, Uint8Array>();
   const dir = fresh();
@@ -312,7 +312,7 @@ it('goes to a web stream and comes from one', async () => {
   expect(await all(restored)).toEqual(await all(store));
 });
 
-it('ends with ERR_CLOSED when its store closes', async () => {
+it('a backup fails and destroys its stream when the store closes', async () => {
   const store = await filled();
   const to = new PassThrough({ highWaterMark: 1 });
   const backup = store.backup(to);

@@ -34,7 +34,7 @@ it.each([
   ['is the minimum for a backup from the future', -5000, undefined, 1_000_000_000],
   ['is exact if it is given', yearMs, 5, 5],
   ['leaves a usable store after ten years', 10 * yearMs, undefined, 1_000_000_000 + 10_000 * yearMs],
-])('the jump %s', async (_, ageMs, bumpRevisions, jump) => {
+])('the revision jump of a restore %s', async (_, ageMs, bumpRevisions, jump) => {
   const [from, dir] = [await backup(), fresh()];
   setClock(madeAtMs + ageMs);
   expect((await restoreStore(from, { dir, bumpRevisions })).revision).toBe(2 + jump);

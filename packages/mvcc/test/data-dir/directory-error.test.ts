@@ -12,7 +12,7 @@ it.each([
   ['EROFS', /^cannot use the data directory \/d: it is on a file system that is mounted read-only.*mount it writable/],
   ['ENOTDIR', /^cannot use the data directory \/d: it is a file/],
   ['EIO', /^cannot open the data directory \/d: EIO/],
-])('%s is explained, however deep it lies', (code, message) => {
+])('the system error %s is explained, even as a nested cause', (code, message) => {
   const cause = system(code);
   expect(directoryError('/d', cause)).toMatchObject({ code: 'ERR_STORAGE', cause });
   expect(directoryError('/d', cause).message).toMatch(message);
@@ -21,7 +21,7 @@ it.each([
   if (code !== 'EIO') expect(deep.message).toMatch(message);
 });
 
-it('what has a code of its own passes as it is', () => {
+it('an ERR_CORRUPT error is returned unchanged, even if a system error caused it', () => {
   const error = new CoterieError('ERR_CORRUPT', { message: 'x', cause: system('EACCES') });
   expect(directoryError('/d', error)).toBe(error);
 });

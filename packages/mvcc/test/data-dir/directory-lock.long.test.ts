@@ -56,7 +56,7 @@ async function takenAndReleased(dir: string): Promise<void> {
 }
 
 it.skipIf(lacks(posixLocks))(
-  'holds while its process copies the directory, also where nothing is known of that process',
+  'the lock stays held when its process copies the directory, even as seen from another container',
   async () => {
     const dir = fresh();
     const child = await holder(dir);
@@ -72,7 +72,7 @@ it.skipIf(lacks(posixLocks))(
   },
 );
 
-it('is free as soon as its holder was killed', async () => {
+it('the lock is free once its holder is killed', async () => {
   const dir = fresh();
   for (let i = 0; i < 5; i++) {
     const child = await holder(dir);
@@ -92,7 +92,7 @@ it.each([
   ['only a process id', { started: '' }],
   ['only a process id, from an earlier build', { started: '', realm: undefined }],
   ['a process of another container', { realm: 'another' }],
-])('a lock file that names %s does not keep anybody out', async (_, change) => {
+])('a stale holder file that names %s does not prevent locking', async (_, change) => {
   const dir = fresh();
   const child = await holder(dir);
   child.kill('SIGKILL');
@@ -117,7 +117,7 @@ it.skipIf(lacks(posixLocks))('a failed start releases its locks', async () => {
   await takenAndReleased(dir);
 });
 
-it('opening waits for a close of this process, and after that says what is the matter', async () => {
+it('an open waits for a close in the same process, and reports a slow one as retryable', async () => {
   const dir = fresh();
   const lock = await lockDataDir(dir);
   await untilLeft(dir);
@@ -136,7 +136,7 @@ it('opening waits for a close of this process, and after that says what is the m
   await untilLeft(path.join(dir, 'not there'));
 });
 
-it('a file system without locks is no directory in use', () => {
+it('a file system without locks causes ERR_STORAGE, not ERR_DATA_DIR_IN_USE', () => {
   const said = (what: string): Error => {
     const cause = Object.assign(new Error(`IO error: lock /d/kv/LOCK: ${what}`), { code: 'LEVEL_LOCKED' });
     return levelError('cannot open the store', Object.assign(new Error('failed', { cause }), { code: 'X' }), '/d');
@@ -147,7 +147,7 @@ it('a file system without locks is no directory in use', () => {
 });
 
 it.skipIf(lacks('linux'))(
-  'a process that may open no more files fails to start or goes on, ends nothing, and keeps nothing locked',
+  'without free file descriptors, a store fails to open or keeps running, and leaks no lock',
   { timeout: 120_000 },
   async () => {
     const program = path.join(import.meta.dirname, 'few-descriptors-process.mjs');

@@ -31,7 +31,7 @@ test('a crash is recognized once, and a clean close is no crash', async () => {
   expect([await afterCrash(dir), await afterCrash(dir)]).toEqual([true, false]);
 });
 
-test('so is a crash of a release that wrote the file LOCK', async ({ skip }) => {
+test('a crash is also recognized from the LOCK file of an earlier release', async ({ skip }) => {
   const dir = freshPath();
   fs.mkdirSync(path.join(dir, 'lock'), { recursive: true });
   skip(fs.existsSync(path.join(dir, 'LOCK')), 'those releases do not run on a disk that ignores case');

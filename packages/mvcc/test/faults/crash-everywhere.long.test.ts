@@ -143,7 +143,7 @@ async function each(
 const moments: readonly Moment[] = ['before', 'middle', 'after'];
 const losses: readonly Loss[] = ['power', 'process'];
 
-test('the recorded workload has all that a fault is to fall into', () => {
+test('the recorded workload includes snapshots, compaction and over 300 disk calls', () => {
   const { steps, truths } = recording;
   expect(steps.filter(({ kind }) => kind === 'snapshot').length).toBe(2);
   expect([...truths.values()].at(-1)?.compactRevision).toBeGreaterThan(20);
@@ -181,7 +181,7 @@ test(
 );
 
 test(
-  'a crash at any call of a port loses nothing acknowledged and leaves nothing half',
+  'a crash at any disk call loses no acknowledged entry and leaves no partial state',
   { timeout: hangMs },
   async () => {
     const leftovers = all ? [1, 2] : [1];
@@ -199,7 +199,7 @@ test(
   },
 );
 
-test('nor does a second crash at any call of the start that follows', { timeout: hangMs }, async () => {
+test('a second crash during recovery loses no acknowledged entry', { timeout: hangMs }, async () => {
   const random = new SeededRandom(seed + 1);
   await each(all ? calls * 2 : calls, 100, (number) => {
     const [when, then] = [moments[random.nextInt(3)] as Moment, moments[random.nextInt(3)] as Moment];
@@ -212,7 +212,7 @@ test('nor does a second crash at any call of the start that follows', { timeout:
 });
 
 test(
-  'a failed call stops the member with an error that is documented, and the next start has it all',
+  'a member that a failed disk call stops reports a documented error, and loses nothing',
   { timeout: hangMs },
   async () => {
     const outcomes = await each(calls, 100, (call) =>
@@ -228,7 +228,7 @@ test(
 );
 
 test(
-  'a read that shows a wrong bit, or an end that is none, is refused or makes no difference',
+  'a disk read with a flipped bit or too few bytes causes an error or has no effect',
   { timeout: hangMs },
   async () => {
     await each(calls, 60, (call) =>
@@ -241,7 +241,7 @@ test(
 );
 
 test(
-  'a fault at any call of a read of the past is an error, and spoils no later read',
+  'a disk fault while reading an old revision causes an error, and corrupts no later read',
   { timeout: hangMs },
   async () => {
     const hardware = new Hardware(order, seed);
@@ -274,7 +274,7 @@ test(
 );
 
 test(
-  'an operation that takes for ever holds back what waits for it, and nothing is lost',
+  'a disk operation that stalls until all others have finished loses no acknowledged entry',
   { timeout: hangMs },
   async () => {
     await each(completions, 60, (completion) => [

@@ -149,12 +149,12 @@ const somewhere = (path: string, random: Random): void => {
   change(path, (content) => flip(content, random.nextInt(content.length * 8)));
 };
 
-test('a directory that nothing happened to is right', async () => {
+test('an undamaged directory opens and returns correct data', async () => {
   for (const home of Object.values(homes)) expect(await noticed(home, () => undefined)).toBe(false);
   expect(filesOf(homes.logs, /kv.\d+\.log$/).length).toBeGreaterThan(0);
 });
 
-describe('a wrong bit anywhere in', () => {
+describe('a flipped bit anywhere in', () => {
   test('a table is refused before anything is read', { timeout: 600_000 }, async () => {
     expect(await everywhere(homes.tables, /\.ldb$/, somewhere)).toBe(rounds);
   });
@@ -164,12 +164,12 @@ describe('a wrong bit anywhere in', () => {
     ['a MANIFEST', 'logs', /MANIFEST-\d+$/],
     ['CURRENT', 'tables', /CURRENT$/],
     ['a file of history', 'logs', /\.history$/],
-  ] as const)('%s is refused, or what is told is right', { timeout: 600_000 }, async (_, home, pattern) => {
+  ] as const)('%s is detected or changes no result', { timeout: 600_000 }, async (_, home, pattern) => {
     expect(await everywhere(homes[home], pattern, somewhere)).toBeGreaterThan(rounds / 4);
   });
 });
 
-describe('pages that a lying disk has lost from', () => {
+describe('pages that a faulty disk has lost from', () => {
   const zeroed = (path: string, random: Random): void => {
     change(path, (content) => {
       const page = 4_096 * random.nextInt(Math.ceil(content.length / 4_096));
@@ -185,7 +185,7 @@ describe('pages that a lying disk has lost from', () => {
     ['a table', 'logs', /\.ldb$/],
     ['a file of history', 'logs', /\.history$/],
   ] as const)(
-    '%s, in the middle or at the end: refused, or what is told is right',
+    '%s, in the middle or at the end, are detected or change no result',
     { timeout: 600_000 },
     async (_, home, pattern) => {
       const zeros = await everywhere(homes[home], pattern, zeroed);
@@ -195,7 +195,7 @@ describe('pages that a lying disk has lost from', () => {
   );
 });
 
-test('a file that is gone is refused, unless the log of the member has what it held', async () => {
+test('a missing file is detected, unless the write-ahead log still has its changes', async () => {
   for (const home of Object.values(homes)) {
     for (const file of filesOf(home, /(\.ldb|\.log|\.history|CURRENT|MANIFEST-\d+)$/))
       await noticed(home, (directory) => rmSync(join(directory, file)));

@@ -12,13 +12,13 @@ const seed = Number(process.env['COTERIE_FUZZ_SEED'] ?? Date.now() % 1_000_000_0
 const targets = [...codecTargets, ...(await fileTargets())];
 
 test.each(fuzzSuite(targets, inputs, seed))(
-  '$name: whatever the bytes, the right answer or a refusal',
+  '$name: mutated input is decoded correctly or refused',
   { timeout: 3_600_000 },
   async ({ run }) => console.info(await run()),
 );
 
 // Whole revisions cut out of the middle of a history (423613362).
-test.each([['history', 423_613_362]])('%s: seed %i, which failed once', async (name, kept) => {
+test.each([['history', 423_613_362]])('%s: the fuzzer passes with regression seed %i', async (name, kept) => {
   const target = targets.filter((each) => each.name === name);
   await fuzzSuite(target, 1, kept)[0]!.run();
 });

@@ -22,20 +22,20 @@ if (process.env['COTERIE_GOLDEN'] === 'new') {
 describe.each(levels)('level %i', (level) => {
   const golden = JSON.parse(readFileSync(pathOf(level), 'utf8')) as GoldenLog;
 
-  test('the golden log does what it always did, entry by entry', () => {
+  test('replaying the golden log gives the recorded hash after every entry', () => {
     const { chains, end } = replay(golden);
     const first = chains.findIndex((chain, at) => chain !== golden.entries[at]?.chain);
     expect({ differsFirstAt: first, end }).toEqual({ differsFirstAt: -1, end: golden.end });
     expect(end.featureLevel).toBe(level);
   });
 
-  test('a build that did one thing otherwise would be seen', () => {
+  test('dropping the commands of one entry changes the final hash', () => {
     const [entry, ...rest] = golden.entries.slice(5);
     const entries = [...golden.entries.slice(0, 5), { ...entry!, commands: [] }, ...rest];
     expect(replay({ entries }).chains.at(-1)).not.toBe(golden.entries.at(-1)?.chain);
   });
 
-  test('it has work for apply', () => {
+  test('the golden log has over 100 revisions, a compaction and live keys', () => {
     expect(golden.end.revision).toBeGreaterThan(100);
     expect(golden.end.compactRevision).toBeGreaterThan(0);
     expect(golden.end.liveBytes).toBeGreaterThan(0);

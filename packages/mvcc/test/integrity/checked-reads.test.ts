@@ -275,7 +275,7 @@ describe.each([
   ['the model', modelBed],
   ['files of LevelDB', realBed],
 ] as const)('%s', (_where, makeBed) => {
-  test.each(Object.entries(calls))('%s gives no damaged value', async (_name, [call, sound, places]) => {
+  test.each(Object.entries(calls))('%s fails with ERR_CORRUPT on damage', async (_name, [call, sound, places]) => {
     const untouched = await open((await makeBed()).ports);
     expect(await call(untouched)).toEqual(sound);
     await untouched.close();
@@ -298,7 +298,7 @@ describe.each([
     await store.close();
   });
 
-  test.each(Object.entries(works))('%s ends with an error', async (_name, [work, places]) => {
+  test.each(Object.entries(works))('%s fails on damaged data', async (_name, [work, places]) => {
     for (const place of ['nowhere', ...places] as const) {
       const bed = await makeBed();
       if (place !== 'nowhere') await bed.flip(place);

@@ -88,7 +88,7 @@ test('a round reads all keys and all history, in slices', async () => {
   }
 });
 
-test('first come the files of the keys, as the first half of them', async () => {
+test('a round reads the files of the keys first, and counts them as half of the progress', async () => {
   const scrubbed = await filled();
   const sizes = [1000, 0, 3000];
   scrubbed.files = () => {
@@ -118,7 +118,7 @@ test('a file that cannot be read ends the round, unless its state was replaced m
   await expect(step).rejects.toBe(bad);
 });
 
-test('changes before, in and behind the slice that is being read do not disturb the sum', async () => {
+test('writes before, within and after the current slice cause no false report of corruption', async () => {
   for (let seed = 1; seed <= 25; seed++) {
     const random = new SeededRandom(seed);
     const scrubbed = await Scrubbed.make(seed);
@@ -137,7 +137,7 @@ test('changes before, in and behind the slice that is being read do not disturb 
   }
 });
 
-test('a record that is gone from the disk, its checksum with it, shows in the sum', async () => {
+test('a record that is missing from the disk is detected by the content sum', async () => {
   const scrubbed = await filled();
   await scrubbed.restart();
   await scrubbed.round();
@@ -152,7 +152,7 @@ test('a record that is gone from the disk, its checksum with it, shows in the su
   await expect(scrubbed.round()).rejects.toMatchObject(corrupt);
 });
 
-test('an older record in the place of the newest shows in the sum', async () => {
+test('a record that was replaced by an older version is detected by the content sum', async () => {
   const scrubbed = await filled();
   const { world, writer } = scrubbed;
   await scrubbed.restart();

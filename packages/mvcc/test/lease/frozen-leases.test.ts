@@ -59,7 +59,7 @@ const change = fc.record({
   size: fc.nat(90),
 });
 
-test('leases that are frozen are encoded as they were, whatever happens to them meanwhile', () => {
+test('a frozen lease table encodes its state at the freeze, despite later changes', () => {
   fc.assert(
     fc.property(fc.array(change, { maxLength: 60 }), fc.integer({ min: 0, max: 3 }), (changes, steps) => {
       const leased = new Leased(many);
@@ -89,7 +89,7 @@ test('leases that are frozen are encoded as they were, whatever happens to them 
   );
 });
 
-test('one slice of many leases is a small part, however many keys each has; few leases are encoded at once', () => {
+test('a table with many leases or long keys is encoded in slices, and a small one at once', () => {
   const leased = new Leased(many);
   const frozen = leased.table.freeze() as FrozenPart;
   let steps = 1;
@@ -103,7 +103,7 @@ test('one slice of many leases is a small part, however many keys each has; few 
   expect(steps).toBeGreaterThan(10);
 });
 
-test('one that was begun before another is whole all the same', () => {
+test('two overlapping freezes each encode their own state', () => {
   const leased = new Leased(many);
   const expected = leased.table.encode();
   const first = leased.table.freeze() as FrozenPart;
@@ -116,7 +116,7 @@ test('one that was begun before another is whole all the same', () => {
   expect(Buffer.compare(second.finish(), later)).toBe(0);
 });
 
-test('a checkpoint of many leases that change while it is written is what a restart finds, with the log behind it', async () => {
+test('many leases that change during a checkpoint are all recovered after a restart', async () => {
   const limits = { checkpointBytes: 64 * 1024, openOperations: 4_096 };
   const store = await openStore({ dir, limits });
   const patient = async (write: () => Promise<unknown>): Promise<void> => {

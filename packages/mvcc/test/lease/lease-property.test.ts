@@ -50,7 +50,7 @@ function endDue(replica: Replica, writer: LogWriter): void {
 test.each([
   ['keys', aStep, 200],
   ['jobs', aJobStep, 60],
-])('leases, their %s and what their requests answer are those of a plain model', async (_, step, numRuns) => {
+])('leases, their %s and the results of random requests match a naive model', async (_, step, numRuns) => {
   await fc.assert(
     fc.asyncProperty(fc.array(step, { maxLength: 25, size: 'max' }), async (steps) => {
       const writer = new LogWriter();

@@ -15,7 +15,7 @@ const granted = (count: number, ttlMs: (at: number) => number): LeaseTable => {
   return table;
 };
 
-test('a look for leases that are over names some, the earliest first, and each once', () => {
+test('takeDue returns expired leases in bounded batches, earliest first and once each', () => {
   const table = granted(2_000, (at) => 1_000 + ((at * 7) % 2_000));
   const named: number[] = [];
   for (let look = 0; look < 20; look++) {
@@ -29,14 +29,14 @@ test('a look for leases that are over names some, the earliest first, and each o
   expect(table.takeDue(2_999, 10, 10).every(({ id }) => table.find(id)!.deadlineMs > 2_000)).toBe(true);
 });
 
-test('renewed ones are passed over, and come up at their new time', () => {
+test('takeDue skips a renewed lease until its new deadline', () => {
   const table = granted(100, () => 1_000);
   for (const { id } of [...table.all()].slice(0, 90)) table.renew(id, 500);
   expect(table.takeDue(1_499, 1_000, 1_000).length).toBe(10);
   expect(table.takeDue(1_500, 1_000, 1_000).length).toBe(90);
 });
 
-test('an end that was proposed before a renewal, or for an earlier lease of the id, is none', () => {
+test('an expiry is ignored if the lease was renewed, or its id was granted again', () => {
   const writer = new LogWriter();
   const replica = new Replica().apply(...writer.log);
   const grant = (): void => void replica.apply(writer.write({ kind: 'grantLease', id: 7, ttlMs: 100 }));
@@ -58,7 +58,7 @@ test('an end that was proposed before a renewal, or for an earlier lease of the 
   expect(replica.machine.lease(7)).toBeDefined();
 });
 
-test('a lease takes no more keys than one revision deletes; the refusal changes nothing', () => {
+test('a put beyond the key limit of a lease is refused, and a full lease is revoked in one revision', () => {
   const writer = new LogWriter();
   const replica = new Replica().apply(...writer.log);
   replica.apply(writer.write({ kind: 'grantLease', id: 7, ttlMs: 100 }));
@@ -78,7 +78,7 @@ test('a lease takes no more keys than one revision deletes; the refusal changes 
   expect(replica.told.at(-1)?.[3]).toMatchObject({ deleted: replicatedLimits.leaseKeys });
 });
 
-test('the cluster has a number of leases, and refuses more of them, for keys of their own too', () => {
+test('at the limit on leases, grants and puts with a TTL are refused until a lease ends', () => {
   const state = Object.assign(new PlainState(), { leases: granted(replicatedLimits.leases, () => 1_000) });
   const refused = { outcome: { kind: 'refused', code: 'ERR_OVERLOADED' }, change: undefined };
   expect(execute({ kind: 'grantLease', id: 0, ttlMs: 100 }, state)).toEqual(refused);

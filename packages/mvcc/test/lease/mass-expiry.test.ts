@@ -24,7 +24,7 @@ test.each([
   [featureLevels.expiry, { ownCount: replicatedLimits.ttlKeys }, 'refused', 'grantLease'],
   [featureLevels.expiry, { ownCount: 500_000, keyBytes: replicatedLimits.ttlKeyBytes }, 'refused', 'grantLease'],
   [featureLevels.expiry, { ownCount: 0, count: replicatedLimits.leases }, 'put', 'refused'],
-])('limits at level %i with %o', (featureLevel, counts, ofPut, ofGrant) => {
+])('grants and TTL puts obey the lease limits of level %i, given %o', (featureLevel, counts, ofPut, ofGrant) => {
   const state = Object.assign(new PlainState(), { featureLevel });
   for (const [name, value] of Object.entries({ count: counts.ownCount, ...counts })) {
     Object.defineProperty(state.leases, name, { value });

@@ -9,7 +9,7 @@ const all = async (write: (at: number) => Promise<unknown>): Promise<void> => {
   await Promise.all(Array.from({ length: count }, (_, at) => write(at)));
 };
 
-it('many more writes than may be open are all done, in the order of the calls', async () => {
+it('a burst far above the limit on pending writes is applied completely, in call order', async () => {
   await using store = await openStore({ dir: fresh() });
   const { put, delete: remove } = store.op;
   await all((at) => store.put(`k/${at % 1000}`, `${at}`));
@@ -23,7 +23,7 @@ it('many more writes than may be open are all done, in the order of the calls', 
   expect(await store.range({ all: true }, { countOnly: true })).toMatchObject({ count: 0 });
 });
 
-it('what waits for room when the store closes is done or says that it was not', async () => {
+it('writes that are queued when the store closes report outcomes that match the stored data', async () => {
   const dir = fresh();
   const store = await openStore({ dir, closeTimeoutMs: 200 });
   const outcomes = new Map<number, string | undefined>();

@@ -19,7 +19,7 @@ function stored(dir: string, ending: string): Buffer {
 const limits = { checkpointBytes: 1024 * 1024 };
 const value = (at: number): string => `<value ${at}>`.padEnd(200_000, '.');
 
-it('a physical compaction resolves when the files are gone, for good', async () => {
+it('a physical compaction resolves once the history files are deleted, and survives a restart', async () => {
   const dir = fresh();
   const store = await openStore({ dir, limits });
   const revisions: number[] = [];
@@ -62,7 +62,7 @@ async function heldDeletion(): Promise<{ open: OpenStoreEngine; store: LocalStor
   return { open, store, fail: (error) => fail(error) };
 }
 
-it('waits for the files no longer than the call may, and says that the compaction itself is done', async () => {
+it('a physical compaction that times out or is aborted during deletion has the outcome applied', async () => {
   const { open, store } = await heldDeletion();
   const { revision } = await store.put('a', '1');
   const late = store.compact(revision, { physical: true, timeoutMs: 300 });
@@ -79,7 +79,7 @@ it('waits for the files no longer than the call may, and says that the compactio
   await store.close();
 });
 
-it.each(['ERR_STORAGE', 'ERR_CLOSED'] as const)('a deletion that fails with %s says so', async (code) => {
+it.each(['ERR_STORAGE', 'ERR_CLOSED'] as const)('a compaction reports %s from deleting files', async (code) => {
   const { open, store, fail } = await heldDeletion();
   const { revision } = await store.put('a', '1');
   const failing = store.compact(revision, { physical: true });
@@ -93,7 +93,7 @@ async function setQuota({ engine }: OpenStoreEngine, prefix: string, bytes: numb
   await engine.write({ kind: 'setQuota', prefix, bytes, range: prefixRange(prefix) }, {});
 }
 
-it('a quota of a store refuses before the log, leaves deletes alone, heals by them, and outlives a restart', async () => {
+it('a prefix quota refuses puts early, accepts them again after deletes, and survives a restart', async () => {
   const dir = fresh();
   const first = await openStoreEngine({ dir });
   const store = new LocalStore({ ...first, closeTimeoutMs: 2000 });
@@ -133,7 +133,7 @@ it('a quota of a store refuses before the log, leaves deletes alone, heals by th
   await again.close();
 });
 
-it('the quota of the whole store counts what every key costs', async () => {
+it('the quota of the whole store includes the overhead of each key', async () => {
   const open = await openStoreEngine({ dir: fresh() });
   const store = new LocalStore({ ...open, closeTimeoutMs: 2000 });
   await setQuota(open, '', 1000);

@@ -22,7 +22,7 @@ async function opened(featureLevelMax: number | undefined, use: (open: OpenStore
   }
 }
 
-it('a store that is held keeps its level, says so, and rises without the hold, for good', async () => {
+it('featureLevelMax refuses newer commands, but does not lower a level that was reached', async () => {
   const refused = { code: 'ERR_FEATURE_LEVEL', level: 2, supported: 1, outcome: 'not-applied' };
   const held = await opened(firstFeatureLevel, async ({ engine }) => {
     await expect(engine.write(quota, {})).rejects.toMatchObject(refused);

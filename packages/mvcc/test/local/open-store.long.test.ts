@@ -6,7 +6,7 @@ import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 
-it('opens again where closing has taken longer than it may, or was not waited for', async () => {
+it('a store reopens after a close that timed out or was not awaited', async () => {
   const dir = fresh();
   const value = 'x'.repeat(3000);
   for (let round = 0; round < 4; round++) {

@@ -17,7 +17,7 @@ async function contents(dir: string, options: OpenStoreOptions = {}): Promise<un
   return { revision, entries };
 }
 
-it('keeps what was written over a restart, and its revisions go on', async () => {
+it('a store keeps its data and continues its revisions after a restart', async () => {
   const dir = fresh();
   const store = await openStore({ dir });
   const { revision } = await store.put('a', '1');
@@ -34,7 +34,7 @@ it('keeps what was written over a restart, and its revisions go on', async () =>
   expect(await again.closed).toEqual({ reason: 'closed' });
 });
 
-it('a watch from before a restart goes on behind it', async () => {
+it('a watch from an old revision delivers the changes from before and after a restart', async () => {
   const dir = fresh();
   const before = await openStore({ dir });
   const { revision } = await before.put('a', '1');
@@ -99,7 +99,7 @@ it('a replay waits for each checkpoint that the store starts by itself', async (
   expect((await again.diagnostics()).store.checkpoints).toBeGreaterThanOrEqual(7);
 });
 
-it('is locked while it is open', async () => {
+it('the directory of an open store cannot be opened a second time', async () => {
   const dir = fresh();
   const store = await openStore({ dir });
   await expect(openStore({ dir })).rejects.toMatchObject({ code: 'ERR_DATA_DIR_IN_USE' });
@@ -108,7 +108,7 @@ it('is locked while it is open', async () => {
   expect(await contents(dir)).toMatchObject({ entries: [{ key: 'a', value: '1' }] });
 });
 
-it('refuses a log without a name, and one that is gone', async () => {
+it('opening fails if the identity file is missing or damaged, or the log is missing', async () => {
   const dir = fresh();
   await (await openStore({ dir })).close();
   const identity = path.join(dir, 'IDENTITY');
@@ -145,14 +145,14 @@ it.each([
   ['limits.entryBytes', { limits: { entryBytes: 0 } }],
   ['clock.now', { clock: {} }],
   ['logger.debug', { logger: {} }],
-])('refuses a bad %s before anything is made', async (argument, options) => {
+])('refuses an invalid %s before it creates the directory', async (argument, options) => {
   const dir = fresh();
   const given = { dir, ...options } as OpenStoreOptions;
   await expect(openStore(given)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument });
   expect(fs.existsSync(dir)).toBe(false);
 });
 
-it.skipIf(lacks('openFileRemoval'))('stops serving when its disk fails, and the application lives', async () => {
+it.skipIf(lacks('openFileRemoval'))('a disk failure stops the store, but not the application', async () => {
   const dir = fresh();
   const logged: string[] = [];
   const log = (obj: object): void => void logged.push((obj as { code: string }).code);
@@ -179,7 +179,7 @@ it.skipIf(lacks('openFileRemoval'))('stops serving when its disk fails, and the 
   expect(logged).toContain('ERR_STORAGE');
 });
 
-it('callers who try again at once when they are refused do not hold the event loop', async () => {
+it('callers that retry ERR_OVERLOADED immediately do not block the event loop', async () => {
   await using store = await openStore({ dir: fresh(), limits: { openOperations: 4, waitingWrites: 2 } });
   let done = 0;
   let refused = 0;

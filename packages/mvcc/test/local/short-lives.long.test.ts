@@ -20,7 +20,7 @@ async function life<T>(work: (store: KvStore) => Promise<T>): Promise<T> {
   return await work(store);
 }
 
-it('a key ends after its time to live, however short the lives are that only look at it', async () => {
+it('a key with a TTL expires even if the store is only ever opened briefly for reading', async () => {
   await life((store) => store.put('k', 'v', { ttlMs: 500 }));
   let lives = 0;
   const there = async (store: KvStore): Promise<boolean> => {
@@ -33,7 +33,7 @@ it('a key ends after its time to live, however short the lives are that only loo
   expect(lives).toBeLessThanOrEqual(20);
 });
 
-it('nor does it matter that each of them is killed', async () => {
+it('a key with a TTL expires even if each process is killed soon after opening the store', async () => {
   const killed = [await openStore({ dir })];
   await killed[0]!.put('k', 'v', { ttlMs: 1_000 });
   let there = true;
@@ -52,7 +52,7 @@ it('nor does it matter that each of them is killed', async () => {
   await Promise.all(killed.map((store) => store.close()));
 });
 
-it('leaves no session behind', async () => {
+it('repeatedly opening, writing to and closing a store leaves no session behind', async () => {
   for (let run = 0; run < 5; run++) await life((store) => store.add('runs', 1));
   const below = await new DataDir(diskPorts(dir, undefined)).openStore(0);
   const { sessions } = below.recovered();
@@ -60,7 +60,7 @@ it('leaves no session behind', async () => {
   expect(SessionTable.decode(withoutTimes(sessions).sessions).size).toBe(0);
 });
 
-it('a store that is opened for a look writes nothing', async () => {
+it('a store that is opened briefly for a read writes no log entry', async () => {
   await life((store) => store.put('k', 'v'));
   const index = (store: KvStore): Promise<number> => store.diagnostics().then(({ stateHash }) => stateHash.index);
   const before = await life(index);

@@ -53,7 +53,7 @@ const aLog = fc
   .map((entries) => entries.map((entry, at): CommittedEntry => ({ index: at + 1, term: 1, wallMs: 0, ...entry })));
 
 describe('determinism', () => {
-  test('one that never stopped and one that starts again from checkpoints go through the same states', () => {
+  test('a replica that restarts from checkpoints has the same states as one that never stops', () => {
     fc.assert(
       fc.property(aLog, fc.infiniteStream(fc.integer({ min: 0, max: 3 })), aLevel, (log, chance, featureLevel) => {
         const begin = { ...emptyImage, state: { ...emptyImage.state, featureLevel } };
@@ -76,7 +76,7 @@ describe('determinism', () => {
     );
   });
 
-  test('a different effect makes every later hash different', () => {
+  test('putting a different value changes the hashes of later entries too', () => {
     const one = new LogWriter();
     const other = new LogWriter();
     one.write(put('a', '1'));
@@ -88,7 +88,7 @@ describe('determinism', () => {
     expect(Number.isSafeInteger(hashes[0]?.chain)).toBe(true);
   });
 
-  test('so does the delete of another key', () => {
+  test('deleting a different key changes the hash', () => {
     const chains = ['a', 'b'].map((key) => {
       const writer = new LogWriter();
       writer.write(put('a'), put('b'));

@@ -7,7 +7,7 @@ function entry(index: number, term: number): CommittedEntry {
   return { index, term, stampMs: 0, wallMs: 0, commands: [] };
 }
 
-test('entries that another leader has replaced do not take the places of those to come', () => {
+test('entries that a new leader has replaced do not fill the cache of decoded entries', () => {
   const commands = new EntryCommands({ featureLevel: 1, leases: new LeaseTable() });
   let last = 0;
   for (let term = 1; term <= 40; term++) {

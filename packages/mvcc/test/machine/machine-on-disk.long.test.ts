@@ -9,8 +9,8 @@ import { LogWriter } from './log-writer.js';
 /** Less room than one entry of these needs: what one range loads must not drive another of its own entry out. */
 const room = { cacheBytes: 500, prefetchBytes: 1_000 };
 
-describe('on the store of the product', () => {
-  test('crashes and reopening change nothing: the same hash as a member that never stopped, the content of a naive model', async () => {
+describe('the state machine on the real store', () => {
+  test('after crashes, its hash matches a member that never stopped, and its keys match a model', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.array(aRequest, { maxLength: 5 }), { minLength: 5, maxLength: 40, size: 'max' }),
@@ -50,7 +50,7 @@ describe('on the store of the product', () => {
     );
   });
 
-  test('tells whether the disk moves that it waits for, so that a leader on one that stands still can hand over', async () => {
+  test('diskWait stays constant while the disk stalls, and is cleared once it catches up', async () => {
     const { machine, world } = await new DiskMember(1, tinyLimits).open();
     const writer = new LogWriter();
     machine.apply(writer.log[0]!);

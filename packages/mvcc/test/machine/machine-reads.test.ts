@@ -27,7 +27,7 @@ describe('reads', () => {
     expect(await machine.range({ ...all, revision: 4 })).toMatchObject({ revision: 4, entries: [{ modRevision: 4 }] });
   });
 
-  test('ranges keep to limit, order and what is asked for, and are refused beyond their bounds', async () => {
+  test('ranges respect limit, order and options, and are refused above the size limits', async () => {
     const { store } = await filled(20);
     const machine = new MvccStateMachine({
       store: new MemoryStore(store.checkpoint()),
@@ -66,7 +66,7 @@ describe('reads', () => {
     });
   });
 
-  test('a sequential read is pinned to one revision and lets go of its view at its end', async () => {
+  test('an iteration reads one revision, and releases its view when it ends', async () => {
     const replica = await filled(9);
     const stream = replica.machine.iterate({ range: { start: '' }, reverse: false });
     const first = await stream.next();
@@ -103,7 +103,7 @@ describe('reads', () => {
       await expect(stream.next()).rejects.toMatchObject({ code: 'ERR_CLOSED' });
   });
 
-  test('waiting for a revision ends with it, with the deadline, with the signal and with the store', async () => {
+  test('waitForRevision settles when the revision is applied, or on a timeout, abort or close', async () => {
     const replica = await filled(1);
     const { machine, clock } = replica;
     await machine.waitForRevision(2);

@@ -5,7 +5,7 @@ import { LogWriter } from './log-writer.js';
 import { put, Replica } from './replica.js';
 
 describe('sessions', () => {
-  test('one is opened an entry, its id is the index; the nonce of a live one gives it again', () => {
+  test('open one per entry, with its index as the id; a repeated nonce returns the same session', () => {
     const replica = new Replica();
     const writer = { index: 0 };
     const entry = (...commands: Uint8Array[]): CommittedEntry => ({
@@ -64,7 +64,7 @@ describe('sessions', () => {
     expect(sessions.outcome(1, commands.length + 1)).toMatchObject({ kind: 'put' });
   });
 
-  test('keep no entries of outcomes', () => {
+  test('store outcomes without the key-value entries that they returned', () => {
     const writer = new LogWriter();
     writer.write(put('a'), { kind: 'delete', range: { start: 'a' }, prev: true });
     const { machine } = new Replica().apply(...writer.log);

@@ -4,7 +4,7 @@ import { LogWriter } from './log-writer.js';
 import { cluster, deleteAll, put, Replica, value } from './replica.js';
 
 describe('entries', () => {
-  test('bytes that say nothing are passed over; a write that cannot be read takes its sequence', () => {
+  test('unreadable commands are skipped, and an unreadable write uses up its sequence number', () => {
     const writer = new LogWriter();
     const unreadable = new Uint8Array(encodeWrite(1, 1, 1, put('a')));
     unreadable[20] = 200;
@@ -17,7 +17,7 @@ describe('entries', () => {
     expect(machine.revision).toBe(2);
   });
 
-  test('log time never goes back, whatever the stamps', () => {
+  test('log time never decreases, even with earlier or non-finite timestamps', () => {
     const replica = new Replica();
     const stamps = [5, 3, Number.POSITIVE_INFINITY, NaN, 7, 0];
     const seen = stamps.map((stampMs, at) => {
@@ -27,14 +27,14 @@ describe('entries', () => {
     expect(seen).toEqual([5, 5, 5, 5, 7, 7]);
   });
 
-  test('entries apply in order, each once', () => {
+  test('applying an entry out of order throws', () => {
     const writer = new LogWriter();
     const entry = writer.write(put('a'));
     const { machine } = new Replica();
     expect(() => machine.apply(entry)).toThrow(/in order/);
   });
 
-  test('what an entry deletes before a range is read is loaded with it', () => {
+  test('a range read returns a full page after deletes earlier in the same entry', () => {
     const writer = new LogWriter();
     for (let at = 0; at < 40; at++) writer.write(put(`k${String(at).padStart(2, '0')}`));
     const range = { start: 'k' };
@@ -59,7 +59,7 @@ describe('entries', () => {
     expect(keys).toEqual(['k20', 'k21', 'k22', 'k31', 'k32', 'k33']);
   });
 
-  test('an entry that deletes very much has its later reads of ranges sent again, nothing else', () => {
+  test('once an entry exceeds its limit on deletes, commands from the next range on must be resent', () => {
     const writer = new LogWriter();
     const count = replicatedLimits.changesPerRevision;
     for (let at = 0; at < count + 20; at += 100) {
@@ -86,8 +86,8 @@ describe('entries', () => {
   });
 });
 
-describe('the cluster', () => {
-  test('is part of the state, survives a restart and goes with the hash', () => {
+describe('the cluster configuration', () => {
+  test('survives a restart with the same state hash', () => {
     const replica = new Replica();
     expect(replica.machine.cluster()).toBeUndefined();
     replica.machine.applyCluster({ index: 1, term: 3 }, cluster);
@@ -100,7 +100,7 @@ describe('the cluster', () => {
 });
 
 describe('a snapshot', () => {
-  test('rebinds everything: state, sessions, watches, waiting reads', async () => {
+  test('replaces state and sessions, and open watches and waiting reads continue from it', async () => {
     const writer = new LogWriter();
     const behind = new Replica().apply(...writer.log);
     const { machine } = behind;

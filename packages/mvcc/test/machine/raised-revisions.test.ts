@@ -18,7 +18,7 @@ function raisedLog(by: number, level: number = featureLevels.endings, writes = 4
 }
 
 describe('revisions that are raised', () => {
-  test('go on behind the gap, over crashes and checkpoints at any place', async () => {
+  test('continue after the gap, across crashes and checkpoints', async () => {
     const { log, at } = raisedLog(1000);
     for (const checkpointBytes of [200, 600, 1 << 20]) {
       let member = await new DiskMember(checkpointBytes, { ...tinyLimits, checkpointBytes }).open();
@@ -60,7 +60,7 @@ describe('revisions that are raised', () => {
     expect([machine.revision, machine.compactRevision]).toEqual([1007, 1004]);
   });
 
-  test('end a watch that stands before them, as it may have seen others, and not one from there on', async () => {
+  test('fail a watch from before the gap with ERR_COMPACTED, but not one from its end', async () => {
     const { log, at } = raisedLog(1000);
     const { machine, world, ...member } = await new DiskMember(1, tinyLimits).open();
     const apply = async (entry: (typeof log)[number]) => {
@@ -84,8 +84,8 @@ describe('revisions that are raised', () => {
   });
 
   test.each([
-    ['below the level that knows it', 5, featureLevels.endings - 1],
-    ['above what revisions may reach', revisionMax, featureLevels.endings],
+    ['below the required feature level', 5, featureLevels.endings - 1],
+    ['if the jump would exceed the highest revision', revisionMax, featureLevels.endings],
   ])('stay as they are %s', async (_, by, level) => {
     const { log } = raisedLog(by, level);
     const member = await new DiskMember(1, tinyLimits).open();

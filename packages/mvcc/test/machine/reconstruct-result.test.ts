@@ -9,7 +9,7 @@ import { LogWriter } from './log-writer.js';
 import { MemoryStore } from './memory-store.js';
 import { ManualScheduler, VirtualClock } from './virtual-clock.js';
 
-test('what a session does not keep of a result is put back from history, or said to be gone', async () => {
+test('a full result is reconstructed from history, or fails with ERR_RESULT_GONE after compaction', async () => {
   let recalled = 0;
   await fc.assert(
     fc.asyncProperty(
@@ -55,7 +55,7 @@ test('what a session does not keep of a result is put back from history, or said
   expect(recalled).toBeGreaterThan(200);
 });
 
-test('an add with a TTL starts again at the deadline, and its result is put back', async () => {
+test('an add with a TTL restarts its counter at the deadline, and its result can be reconstructed', async () => {
   const writer = new LogWriter();
   writer.write({ kind: 'raiseLevel', level: newestFeatureLevel, members: [] });
   const model = new NaiveModel();

@@ -21,7 +21,7 @@ function live(seconds: number, limits: { readonly revisions: number; readonly ms
 }
 
 test.each([2_000, 60_000, 599_000, 601_000, 3_600_000, 86_400_000])(
-  'what is older than %d ms goes, and nothing younger',
+  'history older than %d ms is compacted, and newer history is kept',
   (ms) => {
     const kept = ms / 1_000;
     const seconds = 2 * kept + 100;
@@ -33,7 +33,7 @@ test.each([2_000, 60_000, 599_000, 601_000, 3_600_000, 86_400_000])(
   },
 );
 
-test('revisions that are to be kept are, however old they are', () => {
+test('the configured number of revisions is kept, however old they are', () => {
   const compactions = live(1_000, { revisions: 2_000, ms: 1_000 });
   expect(compactions.length).toBeGreaterThan(10);
   for (const [second, revision] of compactions) expect(revision).toBeLessThanOrEqual(10 * second - 2_000);

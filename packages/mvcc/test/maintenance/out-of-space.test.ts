@@ -96,7 +96,7 @@ const full = [
 ];
 
 test.each(full)(
-  '$what: the checkpoint is given up whole, and written when there is room again',
+  '$what: the whole checkpoint is abandoned, and is written once the shortage ends',
   async ({ what, fill }) => {
     const member = await new Member().start();
     await member.write(20);
@@ -142,7 +142,7 @@ test.each(full)(
   },
 );
 
-test.each(full)('$what: a crash or a close meanwhile leaves the checkpoint before', async ({ fill }) => {
+test.each(full)('$what: a crash or close keeps the previous checkpoint', async ({ fill }) => {
   for (const end of ['crash', 'close'] as const) {
     const member = await new Member().start();
     await member.write(20);
@@ -158,7 +158,7 @@ test.each(full)('$what: a crash or a close meanwhile leaves the checkpoint befor
   }
 });
 
-test('what is stored counts: compactions write it anew before they give room back', async () => {
+test('a checkpoint also requires free space for LevelDB to rewrite the stored data', async () => {
   const MiB = 1024 * 1024;
   const member = await new Member().start();
   for (let i = 0; i < 12; i++) {
@@ -175,7 +175,7 @@ test('what is stored counts: compactions write it anew before they give room bac
   expect(member.writer.failures).toEqual([]);
 });
 
-test('where the room cannot be told the checkpoint is written', async () => {
+test('a checkpoint is written if the free space cannot be determined', async () => {
   const member = await new Member().start();
   member.free = new Error('EINVAL');
   await member.write(20);
@@ -183,7 +183,7 @@ test('where the room cannot be told the checkpoint is written', async () => {
   expect(member.store.recovered().appliedIndex).toBeGreaterThan(0);
 });
 
-test('any other fault of the history stops the store as before', async () => {
+test('an I/O error while writing history stops the store with ERR_STORAGE', async () => {
   const member = await new Member().start();
   await member.write(20);
   const { background } = member.world.disk;
@@ -196,7 +196,7 @@ test('any other fault of the history stops the store as before', async () => {
   expect(member.writer.failures).toMatchObject([{ code: 'ERR_STORAGE' }]);
 });
 
-test('the maintenance tries again after 1, 2, 4 … and at most 32 looks, and tells twice', () => {
+test('checkpoint retries back off from 1 to 32 ticks, and log only the failure and the recovery', () => {
   const said: string[] = [];
   const logger = {
     debug: () => undefined,

@@ -63,7 +63,7 @@ const aStep: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.record({ do: fc.constant('install' as const), writes: someWrites(2) }) },
 );
 
-test('whatever is written, read, watched, compacted, crashed, reopened and installed, a Kv is its naive model', async () => {
+test('a Kv matches a model under random writes, reads, watches, compactions, crashes and snapshots', async () => {
   const counts = new Counts();
   await fc.assert(
     fc.asyncProperty(

@@ -66,7 +66,7 @@ class Writing {
 }
 
 describe('live bytes', () => {
-  test('are what a recount gives, and so is what each prefix uses, whatever was written and set', async () => {
+  test('equal a recount, in total and per prefix, after random writes and quota changes', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.array(fc.oneof({ weight: 4, arbitrary: aRequest }, { weight: 2, arbitrary: aLeaseRequest }, aSetting), {
@@ -108,7 +108,7 @@ describe('live bytes', () => {
 describe('a quota', () => {
   const size = (key: string, text: string): number => entryBytes(key, { value: value(text) });
 
-  test('of a prefix refuses there and nowhere else; the inner of two counts for both', () => {
+  test('on a prefix limits only its keys, and a key under nested prefixes counts for both', () => {
     const writing = new Writing();
     writing.write(setQuota('a', 2 * size('a/x', '1')));
     writing.write(setQuota('a/', size('a/x', '1')));
@@ -124,7 +124,7 @@ describe('a quota', () => {
     expect(writing.machine.quotas()).toHaveLength(1);
   });
 
-  test('a transaction that goes beyond it applies nothing', async () => {
+  test('refuses the whole of a transaction that exceeds it', async () => {
     const writing = new Writing();
     writing.write(setQuota('a', 100));
     const put2 = ['b', 'a'].map((key) => ({ kind: 'put' as const, key, value: value('1'.repeat(80)), prev: false }));
@@ -133,7 +133,7 @@ describe('a quota', () => {
     expect(writing.machine.liveBytes).toBe(0);
   });
 
-  test('of many keys is counted in slices, refuses nothing until then, and sees what changes on both sides', async () => {
+  test('on many keys is counted in slices, tracks concurrent writes, and refuses nothing until done', async () => {
     const writing = new Writing();
     const slice = replicatedLimits.quotaCountEntries;
     for (let at = 0; at < 2 * slice + 10; at++) writing.write(put(`k${String(at).padStart(5, '0')}`));
@@ -147,7 +147,7 @@ describe('a quota', () => {
     expect(writing.write(put('k1', ''))).toBe('ERR_NO_SPACE');
   });
 
-  test('a count that comes twice, or for a quota that is gone, changes nothing', async () => {
+  test('ignores a count command that is repeated or names an unknown prefix', async () => {
     const writing = new Writing();
     for (let at = 0; at <= replicatedLimits.quotaCountEntries; at++)
       writing.write(put(`k${String(at).padStart(5, '0')}`));
@@ -159,7 +159,7 @@ describe('a quota', () => {
     expect(writing.use('k')?.used).toBe(await writing.recount('k'));
   });
 
-  test('refuses a put with a lease of its own before there is one; the end of leases makes room', () => {
+  test('refuses a put with a TTL without creating its lease, and regains space when a lease ends', () => {
     const writing = new Writing();
     writing.write({ kind: 'grantLease', id: 5, ttlMs: 1_000 });
     writing.write({ kind: 'put', key: 'a', value: value('12345'), prev: false, lease: 5 });
@@ -172,7 +172,7 @@ describe('a quota', () => {
     expect(writing.machine.liveBytes).toBe(0);
   });
 
-  test('there are so many at the most; one that is set can be set again', () => {
+  test('cannot be added beyond the limit on quotas, but an existing one can be changed', () => {
     const writing = new Writing();
     for (let at = 0; at < replicatedLimits.quotas; at++) expect(writing.write(setQuota(`${at}/`, 5))).toBe('ok');
     expect(writing.write(setQuota('more', 5))).toBe('ERR_TOO_MANY_OPS');
@@ -181,7 +181,7 @@ describe('a quota', () => {
   });
 });
 
-describe('before the log', () => {
+describe('with a full quota, the check before a write enters the log', () => {
   const full = () => {
     const writing = new Writing();
     writing.write(put('a', '12345'));
@@ -201,23 +201,23 @@ describe('before the log', () => {
   });
 
   test.each<[string, WriteRequest]>([
-    ['the same size', put('a', '54321')],
+    ['a value of the same size', put('a', '54321')],
     ['a delete', { kind: 'delete', range: { start: '' }, prev: false }],
     ['a compaction', { kind: 'compact', revision: 2 }],
     ['a setting', setQuota('', 5)],
     ['a put under a condition', { ...put('b'), ifRevision: 5 } as WriteRequest],
     ['a transaction one branch of which does not grow', txn([put('b')])],
-    ['one that deletes a range', txn([put('b'), { kind: 'delete', range: { start: 'a' }, prev: false }], [put('c')])],
-    ['one that makes as much room', txn([put('b', '12345'), { kind: 'delete', range: keyAlone('a'), prev: false }])],
+    ['a range delete in a txn', txn([put('b'), { kind: 'delete', range: { start: 'a' }, prev: false }], [put('c')])],
+    ['a txn without net growth', txn([put('b', '12345'), { kind: 'delete', range: keyAlone('a'), prev: false }])],
   ])('%s is left to apply', (_, request) => expect(full().machine.quotaRefusing(request)).toBeUndefined());
 
-  test('a key that only a disk knows is left to apply, and the disk is not read', () => {
+  test('a key that is not in memory is left to apply, without a disk read', () => {
     const quotas = Quotas.decode(full().replica.store.checkpoint().state.quotas);
     expect(refusingQuota(put('b', ''), quotas, { peek: () => undefined })).toMatchObject({ prefix: '' });
     expect(refusingQuota(put('b', ''), quotas, { peek: () => 'on-disk' })).toBeUndefined();
   });
 
-  test('nothing is refused that apply would take', () => {
+  test('no write is refused that apply would accept', () => {
     fc.assert(
       fc.property(fc.array(aRequest, { maxLength: 15 }), fc.integer({ min: 0, max: 1_500 }), (requests, bytes) => {
         const writing = new Writing();
@@ -247,7 +247,7 @@ describe('feature levels', () => {
     return { replica, writer };
   }
 
-  test('rise when all members of the moment are named, learners too, and never fall', () => {
+  test('rise only if the command lists all current voters and learners, and never fall', () => {
     const { replica, writer } = joined();
     for (const named of [[], [1, 2, 3], [2, 3, 4]]) {
       replica.apply(writer.write(raise(named)));
@@ -260,7 +260,7 @@ describe('feature levels', () => {
     expect(new Replica(replica.store.checkpoint()).machine.featureLevel).toBe(2);
   });
 
-  test('below its level a request is bytes that nobody can read, on builds that know it and on those that do not', () => {
+  test('a command above the current level is refused as unreadable by old and new builds alike', () => {
     const requests = [
       put('a'),
       setQuota('', 1),
@@ -286,7 +286,7 @@ describe('feature levels', () => {
     expect(newer.replica.machine.quotas()).toHaveLength(1);
   });
 
-  test('a member that knows less stops at the raise, and does not open on what lies behind it', () => {
+  test('a member that lacks a level fails at the rise to it, and cannot open its checkpoints', () => {
     const { replica, writer } = joined(1);
     const entry = writer.write(raise(all));
     expect(() => replica.apply(entry)).toThrow(expect.objectContaining({ code: 'ERR_FEATURE_LEVEL', level: 2 }));
@@ -295,7 +295,7 @@ describe('feature levels', () => {
     );
   });
 
-  test('a level that no build has is refused as an option', () => {
+  test('an invalid or unknown level is refused as an option', () => {
     for (const bad of [0, newestFeatureLevel + 1, 1.5]) {
       expect(() => new Replica(emptyImage, bad)).toThrow(expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' }));
     }

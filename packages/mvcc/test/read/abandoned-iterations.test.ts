@@ -24,8 +24,8 @@ const rest = async (iteration: ReturnType<KvStore['iterate']>): Promise<string[]
   return seen;
 };
 
-describe('iterations that nobody ends', () => {
-  it('do not keep others from beginning', async () => {
+describe('abandoned iterations', () => {
+  it('do not prevent new iterations from starting', async () => {
     await store.put('queue/1', 'job');
     for (let times = 0; times < 50; times++) {
       const { value } = await store.iterate({ prefix: 'queue/' }).next();
@@ -39,7 +39,7 @@ describe('iterations that nobody ends', () => {
     }
   });
 
-  it.each([false, true])('go on at their revision when they are asked again, reverse: %s', async (reverse) => {
+  it.each([false, true])('resume at their original revision, reverse: %s', async (reverse) => {
     await fill('old');
     const slow = store.iterate({ all: true }, { reverse });
     const seen = [(await slow.next()).value];
@@ -52,7 +52,7 @@ describe('iterations that nobody ends', () => {
     expect(new Set(seen.map((entry) => entry?.value.slice(0, 3)))).toEqual(new Set(['old']));
   });
 
-  it('hear of a compaction only when others have taken their place', async () => {
+  it('fail after a compaction only if newer iterations have evicted their view', async () => {
     await fill('old');
     const [gone, kept] = [store.iterate({ all: true }), store.iterate({ all: true })];
     await gone.next();
@@ -65,7 +65,7 @@ describe('iterations that nobody ends', () => {
     expect(await rest(kept)).toEqual(keys.slice(1));
   });
 
-  it('do not look as if they were at their end when the store closes', async () => {
+  it('fail with ERR_CLOSED instead of ending normally when the store closes', async () => {
     await fill('old');
     const slow = store.iterate({ all: true });
     await slow.next();
@@ -83,13 +83,13 @@ const afterCollection = async (): Promise<void> => {
   }
 };
 
-describe('watches that nobody ends', () => {
+describe('abandoned watches', () => {
   const first = async (): Promise<unknown> => {
     const next = store.watch('k', { initial: true }).next();
     return (await next).value;
   };
 
-  it('end when nobody has them any more', async () => {
+  it('end when they are garbage collected', async () => {
     await store.put('k', 'v');
     for (let times = 0; times < 12; times++) {
       expect(await first()).toMatchObject({ kind: 'initial' });
@@ -97,7 +97,7 @@ describe('watches that nobody ends', () => {
     }
   });
 
-  it('stay while somebody waits for them, with nothing but the promise', async () => {
+  it('survive garbage collection while a caller holds only a pending promise', async () => {
     const next = store.watch('k').next();
     const { ready } = store.watch('k');
     await afterCollection();

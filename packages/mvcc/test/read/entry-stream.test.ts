@@ -8,7 +8,7 @@ const entry = (key: string): KeyedRecord => ({
   record: { value: Uint8Array.of(1), createRevision: 2, modRevision: 2, version: 1, lease: 0, crc32c: 0 },
 });
 
-it('goes on from history when the store has taken its view back', async () => {
+it('a stream resumes at the same revision when the store evicts its view', async () => {
   const opened: (number | undefined)[] = [];
   const open = (revision: number | undefined): Promise<StoreView> => {
     opened.push(revision);

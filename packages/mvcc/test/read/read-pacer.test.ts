@@ -7,7 +7,7 @@ test.each([
   ['a key that is not there', 'b', 1],
   ['a key that is there, from many loops', 'a', 64],
   ['a key at a revision', 'a', 1, 2],
-])('reads of %s leave the event loop its turns', async (_what, key, loops, revision?: number) => {
+])('repeated reads of %s yield to the event loop', async (_what, key, loops, revision?: number) => {
   const store = await openStore();
   try {
     await store.put('a', 'x');

@@ -13,7 +13,7 @@ test('30,000 ranges, and reads of an earlier revision, that are asked for at onc
   expect(new Set(former.map((entry) => entry?.value))).toEqual(new Set(['1']));
 });
 
-test('reads wait in order, are refused beyond the bound, and end with the store', async () => {
+test('reads queue in order, are refused when the queue is full, and fail when it closes', async () => {
   const line = new ViewQueue();
   const begun: number[] = [];
   const ends: (() => void)[] = [];

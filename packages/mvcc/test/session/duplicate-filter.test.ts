@@ -23,7 +23,7 @@ const put = (sequence: number, of = session) =>
 const takenOf = (taken: DuplicateFilter, sequences: readonly number[]) =>
   sequences.filter((sequence) => taken.take(put(sequence)));
 
-describe('the commands that a leader has taken', () => {
+describe("a leader's duplicate filter", () => {
   it('starts an entry with the command that was postponed most often, until it is applied', () => {
     const filter = new DuplicateFilter();
     const starting = () => [7, 8].filter((of) => filter.startsEntry(put(5, of)));
@@ -37,20 +37,20 @@ describe('the commands that a leader has taken', () => {
     expect(starting()).toEqual([7]);
   });
 
-  it('passes over what is sent again, and takes what is new behind it', () => {
+  it('drops resent commands, and accepts the new ones among them', () => {
     const taken = new DuplicateFilter();
     expect(takenOf(taken, [1, 2, 3])).toEqual([1, 2, 3]);
     expect(takenOf(taken, [1, 2, 3, 4, 3, 5])).toEqual([4, 5]);
   });
 
-  it('takes what was lost before a run, and then all of the run again', () => {
+  it('accepts missing earlier commands, and then the resends of those that follow them', () => {
     const taken = new DuplicateFilter();
     expect(takenOf(taken, [5, 6])).toEqual([5, 6]);
     expect(takenOf(taken, [3, 4, 5, 6, 7])).toEqual([3, 4, 5, 6, 7]);
     expect(takenOf(taken, [3, 7])).toEqual([]);
   });
 
-  it('takes what follows upon a gap, and what filled the gap', () => {
+  it('accepts commands after a gap, and again once the gap is filled', () => {
     const taken = new DuplicateFilter();
     expect(takenOf(taken, [1, 2, 4, 5])).toEqual([1, 2, 4, 5]);
     // 4 and 5 are refused without 3, so that all of them must go once more.
@@ -68,7 +68,7 @@ describe('the commands that a leader has taken', () => {
     expect(taken.take(put(2 ** 40 + 1, 7))).toBe(true);
   });
 
-  it('forgets a session that apply has put off or ended, and all of them with the term', () => {
+  it('forgets a session that is postponed, ended or opened, and all sessions in a new term', () => {
     const taken = new DuplicateFilter();
     takenOf(taken, [1, 2]);
     taken.gap(session, 1, 1);
@@ -83,7 +83,7 @@ describe('the commands that a leader has taken', () => {
 
   // A lost frame lets thousands behind it be refused, one entry each. Were each to make the leader forget what was sent
   // again for the first, it would take the whole window with every resend in between.
-  it('keeps what was sent again while apply refuses what came before it', () => {
+  it('keeps dropping resent commands while apply reports gaps for their earlier copies', () => {
     const taken = new DuplicateFilter();
     takenOf(taken, [1, 4, 5]);
     taken.gap(session, 2, 4);
@@ -100,7 +100,7 @@ describe('the commands that a leader has taken', () => {
     expect(takenOf(taken, [3, 4])).toEqual([3, 4]);
   });
 
-  it('takes every command without a place in a session, and bytes that are none', () => {
+  it('always accepts unreadable commands and those without a sequence number', () => {
     const taken = new DuplicateFilter();
     const others = [
       encodeOpenSession('0123456789abcde'),
@@ -114,7 +114,7 @@ describe('the commands that a leader has taken', () => {
     expect([taken.take(unknown), taken.take(unknown)]).toEqual([true, true]);
   });
 
-  it('passes over the opening of a session until apply has answered it', () => {
+  it('drops a repeated command to open a session until apply has answered the first', () => {
     const taken = new DuplicateFilter();
     const [one, other] = ['0123456789abcdef', '0123456789abcdeg'] as const;
     const take = (nonce: string) => taken.take(encodeOpenSession(nonce));
@@ -125,7 +125,7 @@ describe('the commands that a leader has taken', () => {
     expect([take(one), take(other)]).toEqual([true, true]);
   });
 
-  it('remembers no more sessions than may live', () => {
+  it('remembers no more sessions than the session limit', () => {
     const taken = new DuplicateFilter();
     for (let id = 1; id <= replicatedLimits.sessions; id++) taken.take(put(1, id));
     expect(taken.take(put(1, 1))).toBe(false);
@@ -196,14 +196,14 @@ async function putOff(leaderFirst: boolean): Promise<number> {
   return Infinity;
 }
 
-describe('a leader that passes over commands, and a follower whose process sends them', () => {
-  it('takes again what apply has put off', async () => {
+describe('a leader that filters duplicates from a follower', () => {
+  it('promptly accepts the resend of a command that apply has postponed', async () => {
     expect(await putOff(true)).toBe(0);
     // The follower sends before the leader has applied, in vain, and soon once more.
     expect(await putOff(false)).toBeLessThanOrEqual(resendMs / 8 + 25);
   });
 
-  it('is not misled by bytes that apply does not hear of', async () => {
+  it('accepts a write after an unreadable command with the same sequence number', async () => {
     const { cluster, follower, receive, all } = setUp();
     void follower.proposer.write(putOf('first'));
     await all();
@@ -218,7 +218,7 @@ describe('a leader that passes over commands, and a follower whose process sends
     expect(done).toBe(true);
   });
 
-  it('is not misled by commands of a session that is not open yet', async () => {
+  it('accepts a write whose sequence number was used before its session opened', async () => {
     const { cluster, follower, receive, all } = setUp();
     receive([put(1, 2), put(2, 2)]);
     await all();

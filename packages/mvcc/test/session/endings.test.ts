@@ -36,7 +36,7 @@ function logOf(level: number = endings) {
 const nonce = (owner: string, run: number): string => owner.padEnd(8, '.') + String(run).padStart(8, '0');
 
 describe('a session', () => {
-  test('ends behind the last write of its process, and what comes later is told that it is gone', () => {
+  test('closes only after its last write is applied, and refuses later writes', () => {
     const { append, sessions, replica } = logOf();
     const session = append(encodeOpenSession(nonce('a', 1)));
     // A gap: the write before it was lost on the way, and comes again.
@@ -50,7 +50,7 @@ describe('a session', () => {
     expect(replica.told.at(-1)).toEqual(['ended', session]);
   });
 
-  test('that a killed process has left ends when the next one of its directory opens its own', () => {
+  test('of a killed process ends when the next process on its directory opens a session', () => {
     const { append, sessions } = logOf();
     const other = append(encodeOpenSession(nonce('b', 1)));
     let last = 0;
@@ -61,7 +61,7 @@ describe('a session', () => {
     expect(sessions()).toEqual([other, last]);
   });
 
-  test('makes room in a full table once it has been silent for minutes, the longest silent first', () => {
+  test('is evicted from a full table after minutes without contact, the longest idle first', () => {
     const { append, sessions, pass, replica } = logOf();
     const first = append(encodeOpenSession(nonce('first', 0)));
     pass(1000);
@@ -78,7 +78,7 @@ describe('a session', () => {
     expect(replica.told.at(-1)?.[2]).toBe(undefined);
   });
 
-  test('below the level that knows it, nothing of this happens', () => {
+  test('is neither closed nor replaced below the feature level that supports this', () => {
     const { append, sessions, replica } = logOf(endings - 1);
     const one = append(encodeOpenSession(nonce('a', 1)));
     const two = append(encodeOpenSession(nonce('a', 2)));
@@ -118,7 +118,7 @@ describe('a process', () => {
     return { cluster, start, deliver, sessions, leaving };
   };
 
-  test('that closes leaves nothing behind, whatever it had open, and takes nothing more', async () => {
+  test('that closes finishes its pending writes, refuses new ones and ends its session', async () => {
     const { start, deliver, sessions, leaving, cluster } = setUp();
     const process = start('directory', 1);
     const written = [process.proposer.write(put('a')), process.proposer.write(put('b'))];
@@ -156,7 +156,7 @@ describe('a process', () => {
     expect([sessions(), cluster.log.length]).toEqual([1, entries]);
   });
 
-  test('that finds no room is told so, not that the time is over', async () => {
+  test('that finds the session table full gets an error with the limit instead of a timeout', async () => {
     const { cluster, start, deliver } = setUp();
     for (let at = 0; at < replicatedLimits.sessions; at++) cluster.append([encodeOpenSession(nonce(`p${at}`, 0))]);
     const process = start('late', 1);

@@ -10,7 +10,7 @@ const txn = (revision: number): WriteResult => ({
   results: Array.from({ length: 100 }, () => ({ kind: 'put' })),
 });
 
-test('the newest outcomes are found from the end, however many went before them', () => {
+test('outcomes are indexed from the newest, however many older ones were trimmed', () => {
   const kept = new OutcomeCache();
   for (let revision = 1; revision <= 100_000; revision++) {
     kept.push(put(revision));
@@ -22,7 +22,7 @@ test('the newest outcomes are found from the end, however many went before them'
   expect([...kept]).toEqual([99_996, 99_997, 99_998, 99_999, 100_000].map(put));
 });
 
-test('the oldest go when there are too many, or too many bytes', () => {
+test('the oldest outcomes are evicted above the limit on count or bytes', () => {
   const many = new OutcomeCache();
   for (let revision = 1; revision <= replicatedLimits.openOperations + 7; revision++) many.push(put(revision));
   expect(many.count).toBe(replicatedLimits.openOperations);

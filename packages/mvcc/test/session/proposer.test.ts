@@ -85,7 +85,7 @@ describe('a proposer', () => {
     }
   });
 
-  test('the bytes of a value are its own once the call has returned', async () => {
+  test('copies a value, so the caller may change its buffer right after the call', async () => {
     const { own, proposer, deliver } = setUp();
     const value = Uint8Array.of(1);
     const written = proposer.write({ kind: 'put', key: 'a', value, prev: false });
@@ -107,7 +107,7 @@ describe('a proposer', () => {
     expect([await fate(lost), await fate(later)]).toEqual(['revision 3', 'revision 4']);
   });
 
-  test('it resends by itself when nothing is reported', async () => {
+  test('resends a lost command after resendMs without any notification', async () => {
     const { cluster, proposer, deliver, own } = setUp({ resendMs: 100 });
     const written = proposer.write(put('a', '1'));
     cluster.dropAll();
@@ -122,7 +122,7 @@ describe('a proposer', () => {
     expect(own.machine.revision).toBe(2);
   });
 
-  test('does not take over the session of somebody who drew the same nonce', async () => {
+  test('does not take over the session of another process that drew the same nonce', async () => {
     const { cluster, own, proposer, deliver } = setUp();
     const written = proposer.write(put('a', '1'));
     deliver();
@@ -141,7 +141,7 @@ describe('a proposer', () => {
     expect((await own.machine.get('a')).entry).toMatchObject({ version: 2 });
   });
 
-  test('refusals by apply reject, and nothing was applied', async () => {
+  test('rejects a write that apply refuses, but resolves one whose condition fails', async () => {
     const { proposer, deliver } = setUp();
     const refused = proposer.write({ kind: 'compact', revision: 9 });
     const compare = proposer.write({ ...put('a', '1'), ifRevision: 5 } as WriteRequest);
@@ -151,7 +151,7 @@ describe('a proposer', () => {
   });
 });
 
-test('what was refused for want of a leader goes out as soon as there is one', async () => {
+test('sends a write that was refused without a leader as soon as there is one', async () => {
   const { cluster, proposer, deliver } = await opened();
   cluster.faults = { ...cluster.faults, refusePercent: 100 };
   const waiting = proposer.write(put('a', '1'));
@@ -163,7 +163,7 @@ test('what was refused for want of a leader goes out as soon as there is one', a
   expect(await fate(waiting)).toBe('revision 3');
 });
 
-test('a session whose opening nobody took is asked for again soon, and so each time', async () => {
+test('retries a refused command to open its session without waiting for resendMs', async () => {
   const { cluster, proposer, deliver } = setUp({ resendMs: 10_000 });
   cluster.faults = { ...cluster.faults, refusePercent: 100 };
   const waiting = proposer.write(put('a', '1'));
@@ -174,8 +174,8 @@ test('a session whose opening nobody took is asked for again soon, and so each t
   expect(await fate(waiting)).toBe('revision 2');
 });
 
-describe('a call that gives up', () => {
-  test('before it was sent: not applied, and those behind it are not held back', async () => {
+describe('a write that times out or is aborted', () => {
+  test('is reported as not applied if it was never sent, and does not block later writes', async () => {
     const { cluster, own, proposer, deliver } = setUp({ leaderKnown: () => false });
     cluster.faults = { ...cluster.faults, refusePercent: 100 };
     const first = proposer.write(put('a', '1'), { timeoutMs: 50 });
@@ -189,7 +189,7 @@ describe('a call that gives up', () => {
     expect((await own.machine.get('a')).entry).toMatchObject({ version: 1 });
   });
 
-  test('or when nothing was settled for so long, where that is wanted and it has set no time', async () => {
+  test('with the patient option, progress restarts the default timeout but not an explicit one', async () => {
     const { cluster, own, proposer, deliver } = setUp({ patient: true, requestTimeoutMs: 100, resendMs: 1e6 });
     const first = proposer.write(put('a', '0'));
     deliver();
@@ -207,7 +207,7 @@ describe('a call that gives up', () => {
     expect(await fate(third)).toBe('ERR_TIMEOUT unknown');
   });
 
-  test('nothing is sent ahead of what could not be sent', async () => {
+  test('is not overtaken by a later write while it waits to be sent', async () => {
     const { cluster, proposer, deliver } = await opened();
     cluster.faults = { ...cluster.faults, refusePercent: 100 };
     const first = proposer.write(put('a', '1'), { timeoutMs: 20 });
@@ -241,7 +241,7 @@ describe('a call that gives up', () => {
     expect((await own.machine.get('a')).entry).toMatchObject({ version, value: new TextEncoder().encode('2') });
   });
 
-  test('after it was sent: unknown, and a skip takes its place in the order', async () => {
+  test('has an unknown outcome if it was sent, and a skip takes its sequence number', async () => {
     const { cluster, own, proposer, deliver } = await opened();
     const aborting = new AbortController();
     const first = proposer.write(put('a', '1'), { signal: aborting.signal });
@@ -257,13 +257,13 @@ describe('a call that gives up', () => {
     expect((await own.machine.get('a')).entry).toMatchObject({ version: 2 });
   });
 
-  test('with an aborted signal nothing is begun', async () => {
+  test('is never started if its signal is already aborted', async () => {
     const { proposer } = setUp();
     expect(await fate(proposer.write(put('a', '1'), { signal: AbortSignal.abort() }))).toBe('ERR_ABORTED not-applied');
     expect(proposer.open).toBe(0);
   });
 
-  test('commands given up at the end of the line leave no trace', async () => {
+  test('stops counting as pending if it is unsent and at the end of the queue', async () => {
     const { cluster, proposer } = setUp();
     cluster.faults = { ...cluster.faults, refusePercent: 100 };
     const calls = [1, 2, 3].map((at) => proposer.write(put('a', `${at}`), { timeoutMs: 10 }));
@@ -273,7 +273,7 @@ describe('a call that gives up', () => {
   });
 });
 
-describe('bounds', () => {
+describe('the limits of a proposer', () => {
   test('4,096 operations may be open, the next is refused before anything is sent', async () => {
     const { proposer, deliver } = setUp();
     const calls = Array.from({ length: replicatedLimits.openOperations }, (_, at) => proposer.write(put('k', `${at}`)));
@@ -285,15 +285,15 @@ describe('bounds', () => {
     expect(await fate(after)).toBe('revision 4098');
   });
 
-  test('so may so many bytes', async () => {
+  test('a write is refused once pending writes exceed openBytes', async () => {
     const { proposer } = setUp({ limits: { openBytes: 1_000 } });
     void fate(proposer.write(put('k', 'x'.repeat(1_000))));
     expect(await fate(proposer.write(put('k', 'x')))).toBe('ERR_OVERLOADED not-applied');
   });
 });
 
-describe('the end', () => {
-  test('close settles every call with what is known of it, and leaves no timer', async () => {
+describe('a closing or idle proposer', () => {
+  test('close rejects sent writes as unknown and unsent ones as not applied, and stops the timer', async () => {
     const { cluster, proposer, deliver } = await opened();
     const sent = proposer.write(put('a', '1'));
     cluster.faults = { ...cluster.faults, refusePercent: 100 };
@@ -326,7 +326,7 @@ describe('the end', () => {
 });
 
 describe('a session that ended', () => {
-  test('is replaced; what the log shows not to be applied is issued again, in order', async () => {
+  test('is replaced, and its unapplied writes are resent in order', async () => {
     const { cluster, own, proposer, deliver } = await opened();
     const old = proposer.session;
     // The process stands still for longer than a session lives.
@@ -341,7 +341,7 @@ describe('a session that ended', () => {
     expect(own.machine.sessions.has(old)).toBe(false);
   });
 
-  test('behind a snapshot: what was sent is unknown', async () => {
+  test('within a snapshot fails sent writes with an unknown outcome, and retries unsent ones', async () => {
     const { cluster, own, proposer, deliver } = await opened();
     const sent = proposer.write(put('a', '1'), { timeoutMs: 0 });
     cluster.commit();
@@ -358,7 +358,7 @@ describe('a session that ended', () => {
 });
 
 describe('after a snapshot', () => {
-  test('what it holds is settled from the session table, with entries read again from history', async () => {
+  test('writes that it includes get their results from the session table and history', async () => {
     const { cluster, own, proposer, deliver } = await opened('old');
     const calls = [
       proposer.write(put('a', 'new', true)),
@@ -393,7 +393,7 @@ describe('after a snapshot', () => {
     expect(await fate(lost)).toBe('revision 7');
   });
 
-  test('a result whose history is compacted is gone; the write is applied, and says so', async () => {
+  test('a write whose history is compacted fails with ERR_RESULT_GONE and the outcome applied', async () => {
     const { cluster, own, proposer } = await opened('old');
     const call = proposer.write(put('a', 'new', true));
     for (let at = 0; at < 3; at++) void proposer.write(put('b', `${at}`));

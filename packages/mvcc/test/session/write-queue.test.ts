@@ -94,8 +94,8 @@ test('a write of level 7 waits for an upgraded cluster to raise its level', asyn
   expect(names()).toEqual(['add']);
 });
 
-describe('writes for which there is no room', () => {
-  test('wait for it in the order of their calls, and none overtakes', async () => {
+describe('writes that wait for capacity', () => {
+  test('are submitted in call order, and a new write does not overtake them', async () => {
     const { taken, said, way, line, write, pass, names } = setUp();
     for (const key of ['a', 'b', 'c']) write(put(key));
     expect([names(), line.size]).toEqual([['a'], 2]);
@@ -112,7 +112,7 @@ describe('writes for which there is no room', () => {
     expect(line.size).toBe(0);
   });
 
-  test('are handed on also when the room comes from elsewhere', async () => {
+  test('are submitted when capacity becomes free, even if no earlier write completes', async () => {
     const { way, write, pass, names } = setUp();
     way.room = 0;
     write(put('a'));
@@ -157,7 +157,7 @@ describe('writes for which there is no room', () => {
     expect(names()).toEqual(['a', 'b']);
   });
 
-  test('are ERR_OVERLOADED when their own time is over, and what was taken has what is left of it', async () => {
+  test('fail with ERR_OVERLOADED at their timeout, or are submitted with the remaining time', async () => {
     const { taken, said, write, pass } = setUp({ requestTimeoutMs: 100 });
     write(put('a'));
     write(put('short'), { timeoutMs: 50 });
@@ -177,7 +177,7 @@ describe('writes for which there is no room', () => {
     expect(taken[2]).toMatchObject({ name: 'endless', control: { timeoutMs: 0 } });
   });
 
-  test('are ERR_NO_LEADER where it is a leader that is missing', async () => {
+  test('time out with ERR_NO_LEADER if there is no leader', async () => {
     const { said, way, write, pass } = setUp({ requestTimeoutMs: 100, leaderKnown: () => false });
     way.room = 0;
     write(put('a'));
@@ -185,7 +185,7 @@ describe('writes for which there is no room', () => {
     expect(said).toEqual(['a ERR_NO_LEADER not-applied']);
   });
 
-  test('go on waiting while others get room, where that is wanted and they set no time', async () => {
+  test('restart a default timeout whenever the queue advances, with the patient option', async () => {
     const { taken, said, write, pass } = setUp({ requestTimeoutMs: 100, patient: true });
     for (const key of ['a', 'b', 'c', 'd']) write(put(key));
     write(put('told'), { timeoutMs: 100 });
@@ -224,7 +224,7 @@ describe('writes for which there is no room', () => {
     expect(said).toEqual(['a ERR_OVERLOADED not-applied']);
   });
 
-  test('hear at once of what does not pass by itself', async () => {
+  test('fail without waiting for their timeout when the disk is full', async () => {
     const { said, way, write, pass } = setUp();
     way.room = 0;
     write(put('a'));
@@ -235,7 +235,7 @@ describe('writes for which there is no room', () => {
     expect(said).toEqual(['a ERR_NO_SPACE not-applied', 'b ERR_NO_SPACE not-applied']);
   });
 
-  test('are given up with their signal, and when the line is closed', async () => {
+  test('are rejected when their signal aborts or the queue closes', async () => {
     const { clock, said, way, line, write } = setUp();
     way.room = 0;
     const abort = new AbortController();

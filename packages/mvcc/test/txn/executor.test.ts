@@ -91,7 +91,7 @@ describe('limits are decided from state alone', () => {
     return state;
   }
 
-  test('a revision changes at most so many keys', () => {
+  test('a write or range above the limit on keys is refused with ERR_TOO_LARGE', () => {
     const state = filled(replicatedLimits.changesPerRevision);
     const all = del({ start: '' });
     expect(execute(all, state).outcome).toMatchObject({ deleted: replicatedLimits.changesPerRevision });
@@ -118,7 +118,7 @@ describe('limits are decided from state alone', () => {
     expect(execute(txn([], [{ ...read, reverse: true }]), state).outcome).toMatchObject({ code: 'ERR_TOO_LARGE' });
   });
 
-  test('and gives back at most so many bytes', () => {
+  test('a delete whose previous values exceed resultBytes is refused with ERR_TOO_LARGE', () => {
     const state = new PlainState();
     for (let at = 0; at < 17; at++)
       apply(state, { kind: 'put', key: `k${at}`, value: new Uint8Array(1_000_000), prev: false });

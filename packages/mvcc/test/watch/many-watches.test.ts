@@ -15,7 +15,7 @@ describe('many watches', () => {
     return consumers;
   }
 
-  test('of one key are told in slices, each in order, also of what is written meanwhile', async () => {
+  test('of one key are notified in slices, and each receives concurrent writes in order', async () => {
     const world = new WatchWorld({ watchSteps: 64 });
     const consumers = await waiting(world, 1_000, { ranges: [keyAlone('k')] });
     const told = () => consumers.filter(({ changes }) => changes.length > 0).length;
@@ -39,7 +39,7 @@ describe('many watches', () => {
     expect(first!.changes[0], 'made once').toBe(second!.changes[0]);
   });
 
-  test('are told what a snapshot skipped, also when it comes between two slices', async () => {
+  test('receive the changes in a snapshot that is installed between two slices', async () => {
     const world = new WatchWorld({ watchSteps: 8 });
     const consumers = await waiting(world, 50, { ranges: [{ start: 'a', end: 'z' }] });
     world.put('k');
@@ -49,7 +49,7 @@ describe('many watches', () => {
     for (const consumer of consumers) expect(revisions((await consumer.drain()).changes)).toEqual([2, 3]);
   });
 
-  test('that compaction overtakes between two slices are told so, and later ones go on', async () => {
+  test('either fail with ERR_COMPACTED or miss nothing after a compaction between two slices', async () => {
     const world = new WatchWorld({ watchSteps: 8 });
     const consumers = await waiting(world, 50, { ranges: [keyAlone('k')] });
     const later = await world.watch({ ranges: [keyAlone('k')], fromRevision: 5 }).drain();
@@ -70,7 +70,7 @@ describe('many watches', () => {
     }
   });
 
-  test('that are behind at about the same revision read it once, not each for itself', async () => {
+  test('that catch up from about the same revision share their reads of history', async () => {
     const world = new WatchWorld();
     for (let at = 0; at < 40; at++) world.put(`k${at % 4}`);
     world.publish();

@@ -6,7 +6,7 @@ import { WatchWorld } from './watch-world.js';
 const revisions = (batches: readonly { readonly revision: number }[]) => batches.map(({ revision }) => revision);
 
 describe('a watch', () => {
-  test('of a revision that a lagging member has yet to hear of outlives a compaction below it', async () => {
+  test('from a future revision survives a compaction below that revision', async () => {
     const world = new WatchWorld();
     const early = await world.watch({}).drain();
     const later = await world.watch({ fromRevision: 9 }).drain();
@@ -53,7 +53,7 @@ describe('a watch', () => {
     expect(Object.values(watches).map(({ resumeRevision }) => resumeRevision)).toEqual([5, 3, undefined, undefined]);
   });
 
-  test('asks once at a time', async () => {
+  test('rejects a call of next while another is pending', async () => {
     const world = new WatchWorld();
     const stream = world.hub.watch({
       ranges: [{ start: '' }],
@@ -71,8 +71,8 @@ describe('a watch', () => {
   });
 });
 
-describe('from a revision', () => {
-  test('of a store that has none yet: waits, and does not ask again and again', async () => {
+describe('a watch that catches up', () => {
+  test('waits without polling if the store is still empty', async () => {
     const world = new WatchWorld();
     const consumer = await world.watch({ fromRevision: 1 }).drain();
     expect(world.scheduler.idle).toBe(true);
@@ -82,7 +82,7 @@ describe('from a revision', () => {
     expect(revisions(consumer.changes)).toEqual([2]);
   });
 
-  test('a live watch that has heard nothing for long is not taken for one that is behind', async () => {
+  test('after a snapshot is not failed by the compaction of revisions that did not match it', async () => {
     const world = new WatchWorld();
     const consumer = await world.watch({ ranges: [keyAlone('rare')] }).drain();
     for (let at = 0; at < 5; at++) world.put('k');
@@ -95,7 +95,7 @@ describe('from a revision', () => {
     expect(revisions(consumer.changes)).toEqual([7]);
   });
 
-  test('gives the event loop back between chunks without an event for it', async () => {
+  test('yields to the event loop between chunks that have no matching event', async () => {
     const world = new WatchWorld();
     for (let at = 0; at < 12; at++) world.put('k');
     world.put('rare');
@@ -112,7 +112,7 @@ describe('from a revision', () => {
 });
 
 describe('a slow consumer', () => {
-  test('with overflow error: ends, and says up to where it was told everything', async () => {
+  test('with overflow: error gets ERR_WATCH_OVERFLOW with the last delivered revision', async () => {
     const world = new WatchWorld({ watchBytes: 1_000 });
     const consumer = world.watch({ overflow: 'error' });
     for (let at = 0; at < 50; at++) {
@@ -126,7 +126,7 @@ describe('a slow consumer', () => {
     expect(world.hub.size).toBe(0);
   });
 
-  test('a revision that alone is larger than the bound still comes, whole', async () => {
+  test('receives a single revision that is larger than watchBytes', async () => {
     const world = new WatchWorld({ watchBytes: 100 });
     const consumer = await world.watch({ overflow: 'error' }).drain();
     world.put('k', 'x'.repeat(10_000));
@@ -136,8 +136,8 @@ describe('a slow consumer', () => {
   });
 });
 
-describe('initial', () => {
-  test('lets go of its view when it is closed early', async () => {
+describe('a watch with the initial state', () => {
+  test('releases its view when it is closed early', async () => {
     const world = new WatchWorld();
     for (const key of ['a', 'b', 'c', 'd', 'e']) world.put(key);
     world.publish();
@@ -152,7 +152,7 @@ describe('initial', () => {
 });
 
 describe('progress', () => {
-  test('tells a watch that has heard nothing for long where it stands', async () => {
+  test('is reported after progressRevisions without an event, if the watch asked for it', async () => {
     const world = new WatchWorld({ progressRevisions: 10 });
     const consumer = await world.watch({ progress: true, ranges: [keyAlone('rare')] }).drain();
     const silent = await world.watch({ ranges: [keyAlone('rare')] }).drain();
@@ -198,12 +198,12 @@ describe('bad requests', () => {
     [{ fromRevision: 1.5 }, 'ERR_INVALID_ARGUMENT'],
     [{ fromRevision: 1, initial: true }, 'ERR_INVALID_ARGUMENT'],
     [{ ranges: Array.from({ length: 3 }, () => keyAlone('k')) }, 'ERR_TOO_MANY_OPS'],
-  ])('%j', (request, code) => {
+  ])('the watch request %j is refused', (request, code) => {
     const world = new WatchWorld({ watchRanges: 2 });
     expect(() => world.watch(request)).toThrow(expect.objectContaining({ code }));
   });
 
-  test('too many watches', () => {
+  test('a watch beyond the limit on watches is refused with ERR_OVERLOADED', () => {
     const world = new WatchWorld({ watches: 2 });
     world.watch({}).close();
     world.watch({});
@@ -213,7 +213,7 @@ describe('bad requests', () => {
 });
 
 describe('progress of a watch that is behind', () => {
-  test('tells where it stands although nothing is for it', async () => {
+  test('is reported during the catch-up even if no event matches', async () => {
     const world = new WatchWorld({ progressRevisions: 10 });
     for (let at = 0; at < 40; at++) world.put('k');
     world.publish();

@@ -122,7 +122,7 @@ function checkWatched(history: readonly RevisionEvents[], each: Watched, compact
 }
 
 describe('under random writes, slow consumers, late disks, slices, compaction and snapshots', () => {
-  test('every watch is told everything: ordered, unique, whole, nothing left out', async () => {
+  test('every watch receives all its changes in order, once each and as whole revisions', async () => {
     const steps = fc.array(aStep, { maxLength: 80, size: 'max' });
     const run = fc.asyncProperty(steps, fc.nat(), fc.constantFrom(1, 3, 256), async (script, seed, watchSteps) => {
       const world = new WatchWorld({ watchBytes: 600, watchSteps, progressRevisions: 3 });

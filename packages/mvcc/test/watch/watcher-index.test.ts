@@ -13,7 +13,7 @@ function found(index: WatcherIndex<number>, key: string): number[] {
 }
 
 describe('the index of watchers', () => {
-  test('finds for each key exactly those whose ranges hold it, whatever was added and removed', () => {
+  test('finds exactly the watchers whose ranges contain a key, after random additions and removals', () => {
     const aStep = fc.oneof(
       { weight: 3, arbitrary: fc.record({ add: fc.array(aRange, { minLength: 1, maxLength: 3 }) }) },
       { weight: 2, arbitrary: fc.record({ remove: fc.nat() }) },
