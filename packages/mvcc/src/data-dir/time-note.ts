@@ -68,7 +68,8 @@ export function removeTimeNote(files: FileSystem, dir: string, path: string): vo
 }
 
 /**
- * A kill may delay an expiry by this share of the time until it: a minute if it is a day away, but not a second away.
+ * A kill may delay an expiry by this fraction of the remaining time, within the bounds below. A minute is acceptable
+ * for an expiry that is a day away, but not for one that is a second away.
  */
 const lostShare = 1 / 10;
 const lostMsMin = 100;

@@ -38,7 +38,7 @@ export class DuplicateFilter implements CommandFilter, SessionListener {
   /** Nonces of sessions that are being opened. */
   readonly #openings = new Set<string>();
   readonly #postponed = new Map<number, Postponed>();
-  /** The one that was postponed most often. If each of them started an entry, the work would have no bound. */
+  /** The most often postponed command. If every postponed command started an entry, the work would be unbounded. */
   #oldest: Postponed | undefined;
 
   take(command: Uint8Array): boolean {

@@ -33,7 +33,7 @@ async function backupOf(store: KvStore): Promise<Buffer> {
   return to.bytes;
 }
 
-/** In pieces that end anywhere. */
+/** Yields the bytes in chunks that ignore block boundaries. */
 function pieces(bytes: Uint8Array, size = 1000): Readable {
   const parts: Uint8Array[] = [];
   for (let at = 0; at < bytes.length; at += size) parts.push(bytes.subarray(at, at + size));
@@ -72,7 +72,7 @@ it('a backup taken during writes contains the keys of exactly one revision', asy
 it('a restored store continues above all old revisions, and reports those as compacted', async () => {
   await using store = await filled();
   const bytes = await backupOf(store);
-  // What the old store still does after the backup.
+  // A write to the old store that the backup does not contain.
   const { revision: last } = await store.put('after', 'lost');
   const dir = fresh();
   await restoreStore(pieces(bytes), { dir });
@@ -83,7 +83,7 @@ it('a restored store continues above all old revisions, and reports those as com
     await expect(watch.next()).rejects.toMatchObject({ code: 'ERR_COMPACTED' });
   }
   await expect(restored.get('k1', { revision: last })).rejects.toMatchObject({ code: 'ERR_COMPACTED' });
-  // A swap that was begun on the old store does not succeed by chance.
+  // A compare-and-swap with a revision of the old store must not succeed by chance.
   expect(await restored.put('after', 'x', { ifRevision: last })).toMatchObject({ ok: false });
   const { revision } = await restored.put('w', '1');
   const batch = await restored.watch('w', { fromRevision: revision }).next();
@@ -205,7 +205,7 @@ it('a backup with a flipped bit in any byte is refused', async () => {
   await using store = await openStore();
   for (let i = 0; i < 40; i++) await store.put(`k${i}`, `value ${i}`);
   const bytes = await backupOf(store);
-  // Every bit of a small one: more than any number of random ones.
+  // The backup is small, so every byte can be damaged in turn, which covers more than random samples.
   for (let at = 0; at < bytes.length; at++) {
     const changed = Buffer.from(bytes);
     changed[at] = changed[at]! ^ (1 << (at % 8));
@@ -263,7 +263,7 @@ it('a backup waits for a slow stream without reading ahead', async () => {
   const backup = store.backup(to);
   await once(to, 'readable');
   for (let i = 0; i < 50; i++) await store.put(`later${i}`, 'v');
-  // One piece is with the stream, and the next is not read before it was taken.
+  // The stream has one chunk, and the next is not read until that one is consumed.
   expect(to.readableLength + to.writableLength).toBeLessThan(256 * 1024);
   const chunks: Uint8Array[] = [];
   to.on('data', (chunk: Uint8Array) => chunks.push(chunk));
@@ -298,7 +298,7 @@ it('a backup fails and destroys its stream on a stream error, an abort or a time
     code: 'ERR_INVALID_ARGUMENT',
     argument: 'to',
   });
-  // Nothing of them is left: the store closes at once, and another backup works.
+  // The failed backups leak nothing: the store closes at once, and another backup works.
   await readable(await backupOf(store));
 });
 

@@ -24,7 +24,7 @@ function fresh(): string {
   return dir;
 }
 
-/** Another process that says when it has the directory, and copies it when it is told to. */
+/** Starts a process that reports when it has locked the directory, and copies the directory on request. */
 async function holder(dir: string): Promise<ChildProcess> {
   const child = fork(path.join(import.meta.dirname, 'lock-holder-process.mjs'), [dir], { execArgv: [] });
   children.push(child);
@@ -44,7 +44,7 @@ function told(child: ChildProcess): Promise<void> {
   });
 }
 
-/** As an earlier build, or a system without /proc, leaves it. */
+/** Rewrites the holder file, for example as an earlier build or a system without /proc would write it. */
 function rewriteHolder(dir: string, change: object): void {
   const file = path.join(dir, 'HOLDER');
   fs.writeFileSync(file, JSON.stringify({ ...(JSON.parse(fs.readFileSync(file, 'utf8')) as object), ...change }));
@@ -67,7 +67,7 @@ it.skipIf(lacks(posixLocks))(
     rewriteHolder(dir, { realm: 'another' });
     checkUnlocked(dir);
     await expect(lockDataDir(dir)).rejects.toMatchObject(inUse);
-    // The copy is nobody's.
+    // The copy is not locked.
     await takenAndReleased(copy);
   },
 );
@@ -129,7 +129,7 @@ it('an open waits for a close in the same process, and reports a slow one as ret
   await expect(lockDataDir(dir)).rejects.toMatchObject(closing);
   const left = untilLeft(dir);
   await lock.release();
-  // Too late to mean anything: the directory may be somebody else's.
+  // After the release this must have no effect, because the directory may have another holder.
   lock.leaving!();
   await left;
   await takenAndReleased(dir);

@@ -20,18 +20,18 @@ import { Member, Promised } from './member.js';
 import { WrongRead } from './past-reads.js';
 import { record, type Recording } from './recording.js';
 
-/** `COTERIE_FAULTS=all`: every call, each in every way, instead of a share that another seed draws each time. */
+/** `COTERIE_FAULTS=all` tries every fault at every call, instead of a new random sample in each run. */
 const all = process.env['COTERIE_FAULTS'] === 'all';
 const seed = Number(process.env['COTERIE_FAULTS_SEED'] ?? Date.now() % 1_000_000);
 /** In full, the largest test has over 10,000 cases instead of 150. */
 const hangMs = all ? 7_200_000 : 1_800_000;
-/** Shown of one kind. */
+/** The most failures that one test reports. */
 const failuresMax = 5;
 
 const order = 5;
 const length = 72;
 let recording: Recording;
-/** Calls of ports, and completions, of a life that nothing happens to. */
+/** The numbers of disk calls and completions in a run without faults. */
 let calls = 0;
 let completions = 0;
 /** Its checkpoints, each with the number of calls up to its end. */
@@ -50,7 +50,7 @@ beforeAll(async () => {
 
 type Ending = 'end' | 'died' | 'stopped';
 
-/** Lives until the recording is through, the process is struck, or it stops by itself with a documented error. */
+/** Runs a member until the recording ends, it crashes, or it stops with a documented error. */
 async function live(
   hardware: Hardware,
   promised: Promised,
@@ -66,7 +66,7 @@ async function live(
     if (faults() === 0) expect(member.failedReads).toBe(0);
     await member.close();
   } catch (error) {
-    // Whatever a struck process stumbles over, nobody sees.
+    // Errors after the simulated crash are ignored, because a real process would be dead.
     if (life.dead) return 'died';
     if (error instanceof WrongRead) throw error;
     const told = member.failures[0] ?? error;
@@ -76,14 +76,14 @@ async function live(
   return life.dead ? 'died' : 'end';
 }
 
-/** What it did after it came up again is as durable as all before. */
+/** Writes after the restart must be as durable as those before it. */
 async function goesOn(hardware: Hardware, promised: Promised): Promise<void> {
   expect(await live(hardware, promised)).toBe('end');
   hardware.strike('power');
   expect(await live(hardware, promised)).toBe('end');
 }
 
-/** A life that is struck, perhaps a second one that is struck as it opens, and one that goes on to the end. */
+/** Crashes a member, optionally crashes it again during recovery, and then runs it to the end. */
 async function crash(chance: number, first: Crash, second?: Crash): Promise<Ending> {
   const hardware = new Hardware(order, chance);
   const promised = new Promised();
@@ -102,7 +102,7 @@ async function fault(chance: number, call: number, strike: DiskStrike, loss: Los
   const hardware = new Hardware(order, chance);
   const promised = new Promised();
   hardware.strikeAt(call, strike);
-  // What cannot be read is as damaged as what is read wrong.
+  // Unreadable data counts as corrupt, just like data that is read incorrectly.
   const full = strike.kind === 'error' && strike.code === 'ENOSPC';
   const errors = full ? ['ERR_STORAGE', 'ERR_NO_SPACE'] : ['ERR_CORRUPT', 'ERR_STORAGE'];
   const ending = await live(hardware, promised, errors, () => 1);

@@ -7,19 +7,19 @@ import { Schedule, settled } from '../../../store/test/fixture.js';
 export type Loss = 'power' | 'process';
 export type Moment = 'before' | 'middle' | 'after';
 
-/** At which call of a port, counted from the moment it is given, a process ends, and how. */
+/** When and how a process crashes. Disk calls are counted from the moment the crash is scheduled. */
 export interface Crash {
   readonly call: number;
   readonly when: Moment;
   readonly loss: Loss;
 }
 
-/** What a process that has been struck throws into whoever waits for it. */
+/** Thrown to callers that wait for a crashed process. */
 export class Died extends Error {
   override readonly name = 'Died';
 }
 
-/** A disk, a model of LevelDB and what is due on them. It outlives the processes that run on it. */
+/** A disk, a model of LevelDB and their pending operations. It outlives the processes that run on it. */
 export class Hardware {
   readonly schedule: Schedule;
   readonly disk: MemoryDisk;
@@ -30,7 +30,7 @@ export class Hardware {
   #strike: { readonly at: number; readonly what: DiskStrike } | undefined;
   #stallAt = 0;
   #due = 0;
-  /** What stalls: it happens when nothing else is due. */
+  /** Stalled work, which runs only when nothing else is pending. */
   #stalled: (() => void) | undefined;
 
   /** @param order decides what happens first. @param chance decides what a crash leaves */
@@ -55,18 +55,18 @@ export class Hardware {
     this.strikeAt(call, { kind: 'stop', when, struck: () => this.strike(loss) });
   }
 
-  /** Befalls that call from now on, once. */
+  /** Injects one fault into the given call, counted from now. */
   strikeAt(call: number, what: DiskStrike): void {
     this.#strike = { at: this.calls + call, what };
   }
 
-  /** What has not happened yet will not. */
+  /** Cancels the faults that have not occurred yet. */
   spare(): void {
     this.#strike = undefined;
     this.#stallAt = 0;
   }
 
-  /** The disk takes that completion from now on for last, however much else comes due meanwhile. */
+  /** Delays the given completion, counted from now, until all other work is done. */
   stall(completion: number): void {
     this.#stallAt = this.#due + completion;
   }
@@ -76,7 +76,7 @@ export class Hardware {
     else this.schedule.add(fn);
   };
 
-  /** Runs one thing that is due. @returns false when nothing was */
+  /** Runs one pending operation. @returns false if there was none */
   step(): boolean {
     if (this.schedule.step()) return true;
     const stalled = this.#stalled;
@@ -167,7 +167,7 @@ export class Life {
     } while (this.step());
   }
 
-  /** Runs one thing that is due. @throws Died */
+  /** Runs one pending operation. @throws Died */
   step(): boolean {
     try {
       return this.#hardware.step();

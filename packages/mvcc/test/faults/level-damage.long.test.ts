@@ -10,7 +10,7 @@ import { allChanges, bytes, Writer } from '../../../store/test/fixture.js';
 import { NaiveModel, show, showChanges } from '../../../store/test/naive-model.js';
 import { temporaryDirectory } from '@coterie/test-support/temporary-paths';
 
-/** As in the crash tests: a share that another seed draws each time, or more of it. */
+/** As in the crash tests, each run draws a new random sample, which can be enlarged. */
 const rounds = process.env['COTERIE_FAULTS'] === 'all' ? 600 : 60;
 const seed = Number(process.env['COTERIE_FAULTS_SEED'] ?? Date.now() % 1_000_000);
 
@@ -30,7 +30,7 @@ function open(directory: string, minAppliedIndex: number): Promise<Store> {
 const model = new NaiveModel(initialState.revision);
 /** The log of the member reaches back to the checkpoint before the last one. */
 let logBegins = 0;
-/** Directories as a process left them that was killed: with batches in LevelDB's log, and with tables alone. */
+/** Directories of a killed process: one with batches in LevelDB's log, and one with only tables. */
 const homes = { logs: join(root, 'logs'), tables: join(root, 'tables') };
 
 async function checkpoint(writer: Writer): Promise<void> {
@@ -58,7 +58,7 @@ beforeAll(async () => {
   const live = join(root, 'live');
   const writer = new Writer(await open(live, 0));
   for (let more = 0; more < 5; more++) await checkpoint(writer);
-  // Opened again, LevelDB makes a table of what its log has.
+  // On reopening, LevelDB turns its log into a table.
   await writer.store.close();
   writer.adopt(await open(live, 0));
   for (let more = 1; more < 20; more++) await checkpoint(writer);
@@ -75,7 +75,7 @@ beforeAll(async () => {
   logBegins = writer.checkpoints.at(-2)?.appliedIndex ?? 0;
 });
 
-/** All that it says is right, for the state at which it stands. */
+/** Checks that all reads are correct for the state that the store has recovered. */
 async function expectRight(store: Store): Promise<void> {
   const { revision } = store.recovered();
   const truth = model.range(revision, { start: '' });
@@ -90,7 +90,7 @@ async function expectRight(store: Store): Promise<void> {
   expect(showChanges(changes)).toEqual(showChanges(model.log.filter((change) => change.revision <= revision)));
 }
 
-/** @returns whether it was refused; never that something else than the truth was told */
+/** Fails if the store returns wrong data. @returns whether the damage was detected */
 async function noticed(from: string, damage: (directory: string) => void): Promise<boolean> {
   const directory = mkdtempSync(join(root, 'damaged-'));
   cpSync(from, directory, { recursive: true });

@@ -14,12 +14,12 @@ import { cluster, entryData, keptChanges, leasesOf, ports, type Recording, type 
 
 type SnapshotStep = Extract<Step, { kind: 'snapshot' }>;
 
-/** What was promised to others: it outlives the process that promised it. */
+/** What a member has acknowledged, and must therefore still have after a crash. */
 export class Promised {
   /** The log is durable up to here. */
   index = 0;
   term = 0;
-  /** How far a synced checkpoint was told of. */
+  /** The index of the last checkpoint that was reported as durable. */
   checkpoint = 0;
   /** Called after each checkpoint, with the size of its blocks. */
   onCheckpoint: ((index: number, blockBytes: number) => void) | undefined;
@@ -51,7 +51,7 @@ export class Member {
     return this.#machine;
   }
 
-  /** Opens what is there, and checks that it is what it must be. */
+  /** Opens the stored data, and checks the recovered state. */
   async open(): Promise<this> {
     const { files } = this.#life;
     const runner = new InlineWalRunner({ fs: files, schedule: (_, fn) => this.#life.defer(fn) });
@@ -86,7 +86,7 @@ export class Member {
     expect(this.failures).toEqual([]);
   }
 
-  /** The end is what it is on a member that nothing happened to. */
+  /** Checks that the final state equals that of a member without faults. */
   async checkEnd(): Promise<void> {
     await this.#checkState();
     const { machine } = this;
@@ -121,7 +121,7 @@ export class Member {
     this.#durable = last;
   }
 
-  /** What the store has is one applied index, whole, that the own log reaches, and not before the last checkpoint. */
+  /** The store must hold the exact state of one index, between the last checkpoint and the end of the log. */
   async #checkState(): Promise<void> {
     const { index } = this.#machine.applied();
     expect(index).toBeGreaterThanOrEqual(Math.max(this.#loaded.start.index, this.#promised.checkpoint));
@@ -160,7 +160,7 @@ export class Member {
     written.catch((error: unknown) => this.failures.push(error as Error));
     if (index % 2 === 0) {
       await this.#apply(entry);
-      // Not all of it is waited for: the disk is a few entries behind.
+      // Only some writes are awaited, so the disk is a few entries behind.
       if (index % 8 !== 0) {
         await this.#someSteps(index % 5);
         return;
@@ -198,7 +198,7 @@ export class Member {
     this.#machine.logDurable(this.#durable);
   }
 
-  /** As the driver does: the log goes behind the checkpoint before this one. */
+  /** As in the driver, the log is released up to the previous checkpoint. */
   #checkpointed(at: { readonly index: number; readonly term: number }): void {
     this.#promised.checkpoint = at.index;
     this.#checkpoints.push(at);

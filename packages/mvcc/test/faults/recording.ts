@@ -23,7 +23,7 @@ export type Step =
   /** It has missed entries, and its leader sends a snapshot that ends where the next step begins. */
   | { readonly kind: 'snapshot'; readonly meta: SnapshotMeta; readonly content: Uint8Array };
 
-/** What a member must be when it has applied an index. */
+/** The expected state of a member that has applied an index. */
 export interface Truth {
   readonly state: StateHash;
   readonly content: ContentHash;
@@ -32,7 +32,7 @@ export interface Truth {
   readonly leases: string;
 }
 
-/** A workload, and what comes out of it on a member that nothing happens to. */
+/** A workload, and its results on a member without faults. */
 export interface Recording {
   readonly steps: readonly Step[];
   readonly truths: ReadonlyMap<number, Truth>;
@@ -190,7 +190,7 @@ async function snapshotOf(machine: MvccStateMachine, life: Life): Promise<Step> 
   return { kind: 'snapshot', meta, content: Buffer.concat(parts) };
 }
 
-/** What a store of this process stands on. */
+/** The storage ports for a store of this process. */
 export function ports(life: Life): Pick<Life, 'files' | 'background' | 'ordered' | 'defer'> {
   const { files, background, ordered, defer } = life;
   return { files, background, ordered, defer };

@@ -22,13 +22,13 @@ import { aLeaseRequest, aRequest, aSetting } from '../../../kv/test/command/requ
 import { makeRecord } from '../../../store/test/fixture.js';
 import { type FuzzTarget, SeededRandom } from '@coterie/raft/testing';
 
-/** Decoders without a checksum: what they take, they would have written so. */
+/** For decoders without a checksum: accepted input must encode to the same bytes again. */
 function canonical(input: Uint8Array, again: Uint8Array): void {
   if (Buffer.compare(input, again) !== 0)
     expect(Buffer.from(again).toString('hex')).toBe(Buffer.from(input).toString('hex'));
 }
 
-/** Checksummed: the original or nothing; behind a checksum that is right again, canonical. */
+/** With a checksum, only the original is accepted. If the checksum was repaired, the input must be canonical. */
 function sound(input: Uint8Array, sample: Uint8Array, repaired: boolean, again: Uint8Array): void {
   canonical(input, again);
   if (!repaired) canonical(input, sample);

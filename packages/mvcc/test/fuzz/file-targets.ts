@@ -24,7 +24,7 @@ async function historySamples(): Promise<Uint8Array[]> {
   return [new ListedRun(model.log).frames({ at: 0, sub: 0 }, model.log.length, Number.POSITIVE_INFINITY).bytes];
 }
 
-/** Damage is refused; what comes before it, and revisions that are whole, may be taken. */
+/** Damage must be refused, but complete revisions before it may be returned. */
 function checkHistory(input: Uint8Array): void {
   const assembler = new ChangeAssembler(2);
   try {
@@ -48,7 +48,7 @@ export async function snapshotSamples(): Promise<readonly SnapshotSample[]> {
   return steps.flatMap((step) => (step.kind === 'snapshot' ? [step] : []));
 }
 
-/** Makes the checksum of each block right again, as far as their lengths lead. */
+/** Repairs the checksum of each block, as far as the length fields can be followed. */
 function sumBlocksAgain(input: Uint8Array): void {
   const view = viewOf(input);
   for (let at = 0; at + blockHeadBytes <= input.length;) {
@@ -59,7 +59,7 @@ function sumBlocksAgain(input: Uint8Array): void {
   }
 }
 
-/** A snapshot is taken by a member of its own, and then it has exactly what was sent. */
+/** A new member receives each snapshot. If it accepts one, it must have exactly the sender's state. */
 async function checkSnapshot(input: Uint8Array, { meta, content }: SnapshotSample, repaired: boolean): Promise<void> {
   const world = new World(1);
   const store = await world.open();

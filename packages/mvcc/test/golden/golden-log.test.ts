@@ -7,8 +7,8 @@ import { drawGoldenLog, replay, type GoldenLog } from './golden-log.js';
 const levels = Array.from({ length: newestFeatureLevel - firstFeatureLevel + 1 }, (_, at) => firstFeatureLevel + at);
 const pathOf = (level: number): string => fileURLToPath(new URL(`level-${level}.golden.json`, import.meta.url));
 
-// COTERIE_GOLDEN=new writes the log of a level that has none yet. One that is there is never written again: what a log
-// says at a level it says for ever, or members of two builds go apart.
+// COTERIE_GOLDEN=new writes the log of a level that has none yet. An existing log is never rewritten: its meaning at a
+// level must never change, or members on different builds would diverge.
 if (process.env['COTERIE_GOLDEN'] === 'new') {
   for (const level of levels) {
     if (existsSync(pathOf(level))) continue;

@@ -16,8 +16,8 @@ import { aJobRequest, aLeaseRequest, aRequest, aSetting } from '../../../kv/test
 import { cluster, Replica } from '../machine/replica.js';
 
 /**
- * A log as members of some level wrote it, and what it did to them: the hash after every entry, and of all that is kept
- * beside the keys at the end. A line of a golden file is an entry; the first one is the cluster.
+ * A log of one feature level and its results: the hash after every entry, and a final hash of the state other than
+ * keys. Each line of a golden file is an entry, and the first one is the cluster configuration.
  */
 export interface GoldenLog {
   readonly level: number;
@@ -74,13 +74,13 @@ function commandsOf(
   return draws.map(([{ session, again }, request]) => {
     if (again === 0) return encodeTouch(session, sequences.get(session)!);
     if (again === 1) return encodeSkip(session, next(session), Math.max(1, sequences.get(session)! - 5));
-    // Now and then one that was applied before, or one that leaves a gap.
+    // Occasionally sends a duplicate, or a command that leaves a gap.
     const sequence = again === 2 ? Math.max(1, sequences.get(session)! - 2) : again === 3 ? 9_999 : next(session);
     return encodeWrite(session, sequence, Math.max(1, sequence - 5), request);
   });
 }
 
-/** Draws a log in which everything of a level occurs, and what the present build makes of it. */
+/** Generates a log with every command of a level, and records the results of the current build. */
 export function drawGoldenLog(level: number): GoldenLog {
   const sessions = [clusterIndex + 1, clusterIndex + 2];
   const commands = commandsOf(
@@ -100,7 +100,7 @@ export function drawGoldenLog(level: number): GoldenLog {
     entries.push([encodeWrite(clusterIndex + entries.length, 1, 1, raise)]);
   }
   if (level >= featureLevels.endings) {
-    // A process that was killed, the next one of its directory, and its orderly end behind a write.
+    // A killed process, and its successor on the same directory, which writes and then closes cleanly.
     const [killed, next] = [1, 2].map((run) => encodeOpenSession(`directory${run}`.padEnd(16, '.')));
     entries.push([killed!], [next!]);
     const session = clusterIndex + entries.length;
@@ -108,7 +108,7 @@ export function drawGoldenLog(level: number): GoldenLog {
     entries.push([write, encodeCloseSession(session, 3, 1)], [encodeCloseSession(session, 2, 1)]);
   }
   if (level >= featureLevels.reach) {
-    // An end that a key out of reach prevents, and one that it does not.
+    // One revocation that is refused because a key is outside the allowed ranges, and one that succeeds.
     const session = clusterIndex + entries.length + 1;
     const key = { kind: 'put', key: 'tied', value: new Uint8Array(1), prev: false, lease: 77 } as const;
     const end = { kind: 'revokeLease', id: 77, generation: 0 } as const;

@@ -18,8 +18,8 @@ import { ModelOrderedStores } from '@coterie/store/testing';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 /**
- * Every way on which a stored record leaves the disk, each with a bit of it flipped: in a model of LevelDB, and in the
- * files of LevelDB itself, which does not look at the checksums of its blocks when it reads.
+ * Flips a bit for every path on which a stored record is read from disk: in a model of LevelDB, and in the files of
+ * LevelDB itself, which does not verify block checksums when it reads.
  */
 
 const fresh = temporaryPaths();
@@ -28,16 +28,16 @@ const storeLimits = { segmentBytes: 4096, recentBytes: 1, cacheBytes: 1 };
 const rounds = 4;
 const keys = ['key-1', 'key-2', 'key-3', 'key-4', 'key-5'];
 const victim = 'key-3';
-/** The newest record is damaged at rest, or what the history has of an earlier one. */
+/** Where the damage is: in the newest record on disk, or in an earlier version in the history. */
 type Place = 'value' | 'head' | 'key' | 'history';
 
-/** So long, and so much by chance, that LevelDB does not compress its block: what is flipped is what it seems to be. */
+/** Long and random enough that LevelDB does not compress the block, so a flip hits the intended byte. */
 function valueOf(key: string, round: number): string {
   const parts = Array.from({ length: 8 }, (_, at) => createHash('sha512').update(`${key} ${round} ${at}`));
   return parts.map((part) => part.digest('base64')).join('');
 }
 
-/** A directory that holds `keys` in some versions, closed, everything at rest. */
+/** A closed directory with several versions of `keys`, all on disk. */
 interface Bed {
   readonly ports: DataDirPorts;
   flip(place: Place): Promise<void>;
@@ -111,7 +111,7 @@ async function modelBed(): Promise<Bed> {
   return { ports, flip };
 }
 
-/** Flips a bit in the value of the victim's first version, wherever it stands. @returns in how many places */
+/** Flips a bit in every stored copy of the victim's first value. @returns the number of copies */
 function flipIn(
   paths: readonly string[],
   read: (path: string) => Uint8Array,
@@ -151,8 +151,8 @@ async function makeTemplate(): Promise<string> {
 }
 
 /**
- * Gives the block of a table around this byte a checksum that fits again. What the store looks at when it opens then
- * finds nothing, as with damage that comes while it is open, and only the record's own checksum is left to tell.
+ * Repairs the checksum of the table block that contains this byte. The checks at startup then pass, as they would for
+ * damage that occurs later, and only the record's own checksum can detect it.
  */
 function sealBlock(bytes: Buffer, at: number): void {
   const block = tableBlocks(bytes).find(({ offset, size }) => offset <= at && at < offset + size)!;
@@ -213,7 +213,7 @@ async function watched(store: LocalStore): Promise<unknown> {
 const newest = keys.map((key) => valueOf(key, rounds - 1));
 const values = (entries: readonly { readonly value: string }[]): string[] => entries.map(({ value }) => value);
 
-/** What an application does, and what it gets of a sound store. */
+/** Public calls, and their results on an undamaged store. */
 const calls: Readonly<Record<string, readonly [(store: LocalStore) => Promise<unknown>, unknown, readonly Place[]]>> = {
   get: [async (store) => (await store.get(victim))?.value, newest[2], ['value', 'head']],
   'a range': [
@@ -264,7 +264,7 @@ const calls: Readonly<Record<string, readonly [(store: LocalStore) => Promise<un
   ],
 };
 
-/** What the library does with a store that nobody has open as such. */
+/** Internal operations, which use the store without a `Kv`. */
 const works: Readonly<Record<string, readonly [(store: Store) => Promise<unknown>, readonly Place[]]>> = {
   'the export of a snapshot': [(store) => store.openSnapshot(), ['value', 'head', 'key', 'history']],
   scrub: [(store) => verifyStore(store), ['value', 'head', 'key', 'history']],

@@ -12,7 +12,7 @@ class Scrubbed {
   readonly world: World;
   readonly writer: Writer;
   content = new ContentSum();
-  /** Files that the keys stand in; left out, there are none. */
+  /** The files that hold the keys. By default there are none. */
   files: (() => FileWalk) | undefined;
   readonly scrub: Scrub;
 

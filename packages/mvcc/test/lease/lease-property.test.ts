@@ -14,7 +14,7 @@ import { readSetOf } from '../../src/apply/txn/read-set.js';
 import { LogWriter } from '../machine/log-writer.js';
 import { Replica } from '../machine/replica.js';
 
-/** Some time passes, then these are in one entry, and then a leader looks for leases whose time is over. */
+/** One step: time passes, the requests are applied as one entry, and the leader checks for expired leases. */
 interface Step {
   readonly waitMs: number;
   readonly requests: readonly KeyRequest[];

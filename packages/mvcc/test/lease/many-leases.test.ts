@@ -25,7 +25,7 @@ test('takeDue returns expired leases in bounded batches, earliest first and once
   }
   expect(named).toEqual([...named].sort((a, b) => a - b));
   expect(named.length).toBe(1_001);
-  // What did not come about is named again, behind a second.
+  // A lease whose end was not applied is returned again only after a second.
   expect(table.takeDue(2_999, 10, 10).every(({ id }) => table.find(id)!.deadlineMs > 2_000)).toBe(true);
 });
 

@@ -9,7 +9,7 @@ import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 
-/** The bytes in the files of a directory whose names end so. */
+/** The contents of the files in a directory that have this suffix. */
 function stored(dir: string, ending: string): Buffer {
   const names = fs.readdirSync(dir, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith(ending));
   return Buffer.concat(names.map((name) => fs.readFileSync(path.join(dir, name))));
@@ -29,7 +29,7 @@ it('a physical compaction resolves once the history files are deleted, and survi
   }
   await vi.waitFor(() => expect(stored(dir, '.history').includes('<value 30>')).toBe(true), 30_000);
   const watched = store.watch('k', { fromRevision: revisions[48]! });
-  // Logical: at once, and the files are where they were.
+  // A logical compaction takes effect at once, and deletes no file.
   await vi.waitFor(() => store.compact(revisions[5]!), 30_000);
   await expect(store.get('k', { revision: revisions[4]! })).rejects.toMatchObject({ code: 'ERR_COMPACTED' });
   expect(stored(dir, '.history').includes('<value 30>')).toBe(true);
@@ -39,7 +39,7 @@ it('a physical compaction resolves once the history files are deleted, and survi
   const left = stored(dir, '.history');
   expect(left.length).toBeLessThan(before / 2);
   for (let at = 0; at < 20; at++) expect(left.includes(`<value ${at}>`)).toBe(false);
-  // What is not compacted is there: in the files, for reads and for a watch that was open.
+  // Uncompacted history remains in the files, and is available to reads and to an open watch.
   expect((await store.get('k', { revision: revisions[45]! }))?.value).toBe(value(45));
   expect((await watched.next()).value?.revision).toBe(revisions[48]);
   await watched.return?.();
@@ -53,7 +53,7 @@ it('a physical compaction resolves once the history files are deleted, and survi
   expect(stored(dir, '.history').includes('<value 10>')).toBe(false);
 });
 
-/** A store, and the end of its next deletion in the hand of the test. */
+/** A store whose next deletion of files ends only when the test decides. */
 async function heldDeletion(): Promise<{ open: OpenStoreEngine; store: LocalStore; fail: (error: Error) => void }> {
   const open = await openStoreEngine({ dir: fresh() });
   const store = new LocalStore({ ...open, closeTimeoutMs: 2000 });
@@ -72,7 +72,7 @@ it('a physical compaction that times out or is aborted during deletion has the o
   const abort = new AbortController();
   const aborted = store.compact(next.revision, { physical: true, signal: abort.signal });
   await vi.waitFor(() => expect(open.engine.machine.compactRevision).toBe(next.revision), { timeout: 20_000 });
-  // In the turn after the one that applied it, the files are waited for.
+  // The wait for the files begins one event-loop iteration after the compaction is applied.
   await new Promise((resolve) => setTimeout(resolve, 20));
   abort.abort();
   await expect(aborted).rejects.toMatchObject({ code: 'ERR_ABORTED', outcome: 'applied' });
@@ -97,7 +97,7 @@ it('a prefix quota refuses puts early, accepts them again after deletes, and sur
   const dir = fresh();
   const first = await openStoreEngine({ dir });
   const store = new LocalStore({ ...first, closeTimeoutMs: 2000 });
-  // There before the quota: counted in the background, and until then nothing is refused.
+  // Keys that predate the quota are counted in the background. Until then, nothing is refused.
   for (let at = 0; at < 10; at++) await store.put(`p/${at}`, 'x'.repeat(1000));
   await store.put('other', 'x'.repeat(50_000));
   await setQuota(first, 'p/', 12_000);
@@ -110,9 +110,9 @@ it('a prefix quota refuses puts early, accepts them again after deletes, and sur
   const { stateHash } = await store.diagnostics();
   await expect(store.put('p/10', 'x'.repeat(3000))).rejects.toMatchObject(beyond);
   expect((await store.diagnostics()).stateHash).toEqual(stateHash);
-  // Of a key that is not in memory only apply knows what it adds.
+  // For a key that is not in memory, only apply can compute the growth.
   await expect(store.put('p/11', 'x'.repeat(1000))).rejects.toMatchObject(beyond);
-  // A transaction that makes room for what it adds is taken, and so is what lies outside.
+  // A transaction that frees as much as it adds is accepted, and so are writes outside the prefix.
   await store.txn({ success: [store.op.delete('p/0'), store.op.put('p/11', 'x'.repeat(900))] });
   await store.put('other', 'x'.repeat(60_000));
   await store.close();
@@ -120,7 +120,7 @@ it('a prefix quota refuses puts early, accepts them again after deletes, and sur
   const second = await openStoreEngine({ dir });
   const again = new LocalStore({ ...second, closeTimeoutMs: 2000 });
   await expect(again.put('p/12', 'x'.repeat(2000))).rejects.toMatchObject(beyond);
-  // Concurrent writes come to apply together, which refuses those that are too much.
+  // Concurrent writes reach apply together, which refuses those that exceed the quota.
   const all = await Promise.allSettled(Array.from({ length: 8 }, (_, at) => again.put(`p/c${at}`, 'x'.repeat(200))));
   const refused = all.flatMap((one) => (one.status === 'rejected' ? [one.reason as unknown] : []));
   expect(refused.length).toBeGreaterThan(0);

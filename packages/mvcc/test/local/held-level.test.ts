@@ -10,7 +10,7 @@ const dir = fresh();
 const quota = { kind: 'setQuota', prefix: 'a', bytes: 1 << 20, range: prefixRange('a') } as const;
 const put = { kind: 'put', key: 'k', value: new Uint8Array(1), prev: false } as const;
 
-/** Opens it with this hold, does something and closes it again. */
+/** Opens the store with this `featureLevelMax`, runs a function, and closes the store. */
 async function opened(featureLevelMax: number | undefined, use: (open: OpenStoreEngine) => Promise<void>) {
   const open = await openStoreEngine({ dir, featureLevelMax });
   try {
@@ -32,7 +32,7 @@ it('featureLevelMax refuses newer commands, but does not lower a level that was 
     await engine.write(quota, {});
   };
   expect(await opened(undefined, set)).toBe(newestFeatureLevel);
-  // A hold below what is in force refuses nothing.
+  // A cap below the current level refuses nothing.
   expect(await opened(firstFeatureLevel, set)).toBe(newestFeatureLevel);
 });
 

@@ -53,7 +53,7 @@ it.each([
       const { entries } = await store.range({ prefix: 'k' });
       const there = new Set(entries.map(({ value }) => Number(value)));
       expect(acknowledged.filter((at) => !there.has(at))).toEqual([]);
-      // Without a hole, where nothing was refused and tried again: what was not acknowledged stands behind what was.
+      // Unless writes were refused and retried, there is no gap: unacknowledged writes follow the acknowledged ones.
       if (bytes > 4096) expect(Math.max(...there)).toBe(there.size - 1);
       await store.delete({ prefix: 'k' });
     }

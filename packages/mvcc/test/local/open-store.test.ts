@@ -10,7 +10,7 @@ import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 
-/** Everything a store shows of itself. */
+/** The visible contents of a store. */
 async function contents(dir: string, options: OpenStoreOptions = {}): Promise<unknown> {
   await using store = await openStore({ ...options, dir });
   const { revision, entries } = await store.range({ all: true });
@@ -59,7 +59,7 @@ it('has nothing to replay after a clean close', async () => {
   const below = await new DataDir(diskPorts(dir, undefined)).openStore(0);
   const { appliedIndex, revision, contentSum } = below.recovered();
   await below.close();
-  // Behind the last write comes the end of its session.
+  // The entry that closes the session follows the last write.
   expect(stateHash).toMatchObject({ index: appliedIndex - 1, revision, content: contentSum });
 });
 

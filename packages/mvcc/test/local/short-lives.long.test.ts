@@ -64,7 +64,7 @@ it('a store that is opened briefly for a read writes no log entry', async () => 
   await life((store) => store.put('k', 'v'));
   const index = (store: KvStore): Promise<number> => store.diagnostics().then(({ stateHash }) => stateHash.index);
   const before = await life(index);
-  // What lasts longer than a tenth of a second is no look: its time is stamped, on a busy machine.
+  // On a busy machine the store may stay open for over 100 ms, and then it writes an entry to record the time.
   let long = 0;
   for (let look = 0; look < 4; look++) {
     const since = performance.now();

@@ -1,7 +1,7 @@
 import type { CommittedEntry } from '@coterie/raft';
 import type { MvccStateMachine } from '../../src/machine.js';
 
-/** Applies as a driver does: asked again whenever something has been loaded. @param until lets happen what loads it */
+/** Applies an entry as a driver does, repeating `prepare` after each load. @param until runs the pending loads */
 export async function applyEntry(
   machine: MvccStateMachine,
   entry: CommittedEntry,

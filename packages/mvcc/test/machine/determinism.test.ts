@@ -15,7 +15,7 @@ import { emptyImage } from './memory-store.js';
 import { put, Replica } from './replica.js';
 
 /**
- * Any entry that may be in a log: writes of sessions that are open or not, in order or not, and bytes that say nothing.
+ * Random entries: writes of open and unknown sessions, in or out of order, and unreadable bytes.
  */
 const anEntryOfCommands = fc.array(
   fc.oneof(

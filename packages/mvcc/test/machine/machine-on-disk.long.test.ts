@@ -6,7 +6,7 @@ import { NaiveModel } from '@coterie/kv/testing';
 import { DiskMember } from './disk-member.js';
 import { LogWriter } from './log-writer.js';
 
-/** Less room than one entry of these needs: what one range loads must not drive another of its own entry out. */
+/** Less memory than one entry needs, to check that loading a range does not evict another range of the same entry. */
 const room = { cacheBytes: 500, prefetchBytes: 1_000 };
 
 describe('the state machine on the real store', () => {
@@ -26,7 +26,7 @@ describe('the state machine on the real store', () => {
           let shaky = await new DiskMember(seed + 1, { ...tinyLimits, checkpointBytes: 600, ...room }).open();
           for (const [at, entry] of writer.log.entries()) {
             await steady.apply(entry);
-            // Hints change nothing: neither when they come true nor when the entry is replaced and never comes.
+            // Prefetch hints must change no result, whether their entry is applied or replaced.
             const coming = writer.log.slice(at, at + shaky.world.random.nextInt(4));
             for (const soon of coming) shaky.machine.foresee(shaky.world.random.nextInt(8) === 0 ? { ...soon } : soon);
             await shaky.apply(entry);
@@ -55,7 +55,7 @@ describe('the state machine on the real store', () => {
     const writer = new LogWriter();
     machine.apply(writer.log[0]!);
     expect(machine.diskWait()).toBeUndefined();
-    // Nothing is due in this world until it is stepped on: the disk stands still.
+    // The simulated disk stalls until the test advances its schedule.
     for (let at = 0; !machine.overloaded; at++) {
       expect(at).toBeLessThan(1_000);
       machine.apply(writer.write({ kind: 'put', key: `key-${at}`, value: new Uint8Array(200), prev: false }));

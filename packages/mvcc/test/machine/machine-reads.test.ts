@@ -58,7 +58,7 @@ describe('reads', () => {
     });
     await expect(small.range({ ...all, keysOnly: true })).rejects.toMatchObject({ code: 'ERR_TOO_LARGE' });
     await expect(small.range(all)).rejects.toMatchObject({ code: 'ERR_TOO_LARGE', limit: 200 });
-    // In pages it is as many as fit, and one at the least.
+    // With a limit, a page has as many entries as fit, and at least one.
     const page = await small.range({ ...all, limit: 5 });
     expect([page.more, page.entries.length > 0, page.entries.length < 5]).toEqual([true, true, true]);
     expect(await small.range({ ...all, range: { start: 'k1', end: 'k10' } })).toMatchObject({

@@ -59,7 +59,7 @@ describe('sessions', () => {
     replica.apply(writer.append([encodeTouch(1, 100)]));
     expect(sessions.outcome(1, 99)).toBe('gone');
     expect(sessions.outcome(1, 100)).toMatchObject({ revision: 101 });
-    // An acknowledgement of what has not been applied is no reason to forget what comes.
+    // Acknowledging sequences that are not applied yet must not discard their future outcomes.
     replica.apply(writer.append([encodeTouch(1, 1_000_000), encodeWrite(1, commands.length + 1, 1, put('a'))]));
     expect(sessions.outcome(1, commands.length + 1)).toMatchObject({ kind: 'put' });
   });

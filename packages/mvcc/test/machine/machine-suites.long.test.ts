@@ -19,10 +19,10 @@ import { VirtualClock } from './virtual-clock.js';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
-/** The session of all writes is opened by the first entry that has commands, behind the one that names the members. */
+/** All writes use one session. The first entry with commands opens it, after the entry that lists the members. */
 const session = 2;
 
-/** What it opened its session with is the first command; then each entry writes a new key and an old one. */
+/** The first command opens the session. Each later entry writes a new key and an existing one. */
 function commands(nth: number): readonly Uint8Array[] {
   if (nth === 0) return [encodeOpenSession('0123456789abcdef')];
   const [fresh, again] = [2 * nth - 1, 2 * nth];
@@ -62,7 +62,7 @@ const onSimulatedDisk: MachineMaker<MvccStateMachine> = {
   async place(): Promise<MachinePlace<MvccStateMachine>> {
     const random = new SeededRandom(++places);
     let life = 0;
-    /** What a life has due ends with it. */
+    /** A crash cancels the pending callbacks of the process. */
     const later = (fn: () => void): void => {
       const mine = life;
       setImmediate(() => mine === life && fn());

@@ -69,7 +69,7 @@ describe('revisions that are raised', () => {
       machine.apply(entry);
     };
     for (const entry of log.slice(0, at)) await apply(entry);
-    // What comes behind the item that says where the watch begins.
+    // Opens a watch, and skips its `opened` item.
     const opened = async (fromRevision: number) => {
       const request = { ranges: [{ start: '' }], fromRevision, prev: false, initial: false, progress: false } as const;
       const stream = machine.watch({ ...request, overflow: 'resume' });

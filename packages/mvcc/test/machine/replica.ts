@@ -18,7 +18,7 @@ export const cluster: ClusterState = {
   members: [{ id: 1, data: Uint8Array.of(1, 2) }],
 };
 
-/** A machine that writes down what it tells about sessions. */
+/** A state machine that records its session events. */
 export class Replica {
   readonly store: MemoryStore;
   readonly machine: MvccStateMachine;

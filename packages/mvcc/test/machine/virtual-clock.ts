@@ -1,6 +1,6 @@
 import type { Clock, TurnScheduler } from '@coterie/raft';
 
-/** Time that passes when a test says so. */
+/** A clock that only the test advances. */
 export class VirtualClock implements Clock {
   #now = 0;
   readonly #timers = new Map<object, { readonly fn: () => void; readonly ms: number; next: number }>();
@@ -53,7 +53,7 @@ export class ManualScheduler implements TurnScheduler {
   }
 }
 
-/** Lets everything run that promises have made ready. */
+/** Lets all pending promise callbacks run. */
 export async function settle(): Promise<void> {
   for (let at = 0; at < 30; at++) await Promise.resolve();
 }

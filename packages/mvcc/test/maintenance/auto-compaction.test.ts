@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { RevisionTimes } from '../../src/apply/state/revision-times.js';
 import { compactionDue } from '../../src/maintenance/auto-compaction.js';
 
-/** Ten revisions a second, looked at once a second. @returns the compactions: at which second, to which revision */
+/** Simulates ten revisions and one check per second. @returns the second and the revision of each compaction */
 function live(seconds: number, limits: { readonly revisions: number; readonly ms: number }): [number, number][] {
   const times = new RevisionTimes();
   const compactions: [number, number][] = [];
@@ -27,7 +27,7 @@ test.each([2_000, 60_000, 599_000, 601_000, 3_600_000, 86_400_000])(
     const seconds = 2 * kept + 100;
     const compactions = live(seconds, { revisions: 10, ms });
     for (const [second, revision] of compactions) expect(revision).toBeLessThanOrEqual(10 * (second - kept));
-    // Not at once: marks and compactions have their distances.
+    // Compaction lags a little, because time marks and compactions both come at intervals.
     const last = compactions.at(-1)?.[1] ?? 0;
     expect(10 * (seconds - kept) - last).toBeLessThanOrEqual(20 + kept / 2);
   },

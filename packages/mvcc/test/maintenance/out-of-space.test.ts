@@ -3,7 +3,7 @@ import { openLevelStore, type Store } from '@coterie/store';
 import { CheckpointRetry } from '../../src/maintenance/checkpoint-retry.js';
 import { allChanges, bytes, text, tinyLimits, World, Writer } from '../../../store/test/fixture.js';
 
-/** A store whose disk says how much is free. */
+/** A store whose free disk space the test controls. */
 class Member {
   readonly world = new World(3);
   free: number | Error = 1e12;
@@ -40,7 +40,7 @@ class Member {
     return this.writer.store;
   }
 
-  /** There is enough of everything again. */
+  /** Ends all shortages. */
   relieve(): void {
     this.world.disk.capacityBytes = Infinity;
     this.world.disk.saboteur = undefined;
@@ -113,13 +113,13 @@ test.each(full)(
     expect(store.recovered()).toBe(before);
     expect(writer.failures).toEqual([]);
     expect(store.overloaded).toBe(true);
-    // A full disk is none that stands still: were all of them full, nobody could lead, read or add a member.
+    // A full disk must not count as stalled: if all disks were full, no member could lead, read or add a member.
     expect(store.diskWait).toBeUndefined();
     // The failed attempt has freed its disk space, and the earlier data is intact.
     expect(member.histories).toEqual(named);
     const seen = await member.seen();
 
-    // Not by itself, and in vain while nothing has changed.
+    // The store does not retry by itself, and a retry fails while the shortage lasts.
     store.retryCheckpoint();
     await member.settle();
     expect(store.noSpace).toBeDefined();

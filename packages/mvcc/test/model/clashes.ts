@@ -1,6 +1,6 @@
 import type { Operation, TxnOperation } from '@coterie/kv/commands';
 
-/** A put, an addition or a delete somewhere in a txn, and through which branches of which txns one gets to it. */
+/** A put, add or delete in a txn, with the path of nested branches that leads to it. */
 interface Leaf {
   readonly operation: Operation;
   readonly path: ReadonlyMap<TxnOperation, 'success' | 'failure'>;

@@ -2,7 +2,7 @@ import type { CommandOutcome, OperationResult, RawEntry, TxnOperation, WriteRequ
 import type { NaiveModel } from '@coterie/kv/testing';
 import type { Counts } from './counts.js';
 
-/** Takes down what a write was an instance of. `model` has executed it. */
+/** Counts the cases that a write has covered. `model` has executed it. */
 export function countOutcome(counts: Counts, request: WriteRequest, outcome: CommandOutcome, model: NaiveModel): void {
   switch (outcome.kind) {
     case 'compact':
@@ -41,7 +41,7 @@ export function countOutcome(counts: Counts, request: WriteRequest, outcome: Com
 
 type TxnOutcome = Extract<OperationResult, { kind: 'txn' }>;
 
-/** Takes down what happened in a txn and those inside it. */
+/** Counts the cases that a txn and its nested ones have covered. */
 export function countTxn(counts: Counts, txn: TxnOperation, outcome: TxnOutcome, before: readonly RawEntry[]): void {
   counts.add('a txn took its failure branch', !outcome.succeeded);
   const last = Math.max(0, ...before.map(({ modRevision }) => modRevision));

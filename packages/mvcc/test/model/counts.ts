@@ -1,4 +1,4 @@
-/** How often what a property is about happened at all: a run in which it never did has tested nothing. */
+/** The cases that a run must cover. A property whose case never occurred was not tested. */
 export const happenings = [
   'a txn took its failure branch',
   'a nested txn took its success branch',
@@ -42,7 +42,7 @@ export const happenings = [
   'a close and opening again',
   'a snapshot was installed',
 ] as const;
-/** One of the happenings. */
+/** One of these cases. */
 export type Happening = (typeof happenings)[number];
 
 /** Counts them over all runs. */

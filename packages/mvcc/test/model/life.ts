@@ -12,11 +12,11 @@ import type { Conditional, KeyRequest, Span } from './requests.js';
 import { Watched, type WatchWanted } from './watched.js';
 
 /**
- * Which revision a read asks for: none, so many back (less than none: ahead), or the compact revision and around it.
+ * The revision of a read: none, a distance back (negative for the future), or one near the compact revision.
  */
 export type When = 'now' | { readonly back: number } | { readonly compacted: number };
 
-/** One thing that happens. */
+/** One step of a run. */
 export type Step =
   | { readonly do: 'write'; readonly writes: readonly Conditional[] }
   | { readonly do: 'get'; readonly key: string; readonly when: When; readonly late: boolean }
@@ -36,11 +36,11 @@ export type Step =
 
 interface UnderWay {
   readonly since: number;
-  /** Looks at what came of it. */
+  /** Checks the result. */
   readonly done: Promise<void>;
 }
 
-/** One life of a replica under a `Kv`, step by step beside the model. */
+/** One run of a replica behind a `Kv`, compared with the model at each step. */
 export class Life {
   readonly #model = new NaiveModel();
   readonly #log = new LogWriter();
@@ -99,7 +99,7 @@ export class Life {
       const request = this.#request(each);
       const answer = call(member.kv, request).catch((error: unknown) => error);
       const before = this.#model.live;
-      // The model goes first: what is under way may hear of a compaction before its caller does.
+      // The model is updated first, because a pending read may see a compaction before the compact call resolves.
       const outcome = this.#outcome(request);
       countOutcome(this.#counts, request, outcome, this.#model);
       if (request.kind === 'txn' && outcome.kind === 'txn') countTxn(this.#counts, request, outcome, before);
@@ -118,7 +118,7 @@ export class Life {
     return this.#model.execute(request);
   }
 
-  /** What a caller makes of what it knows at this moment. */
+  /** Builds the request from the state that a caller would see now. */
   #request({ wanted, condition }: Conditional): KeyRequest {
     if (wanted.kind === 'compact')
       return { kind: 'compact', revision: Math.max(1, this.#model.revision - wanted.back) };
@@ -138,7 +138,7 @@ export class Life {
     const refusal = revision === undefined ? undefined : this.#model.unreadable(revision);
     const { kv } = this.#member;
     let answer: Promise<unknown>;
-    /** What it may be: one state, or for a get of the present any between the call and the answer. */
+    /** The allowed results: one state, or for a get of the latest revision, any between the call and the answer. */
     let expected: () => readonly unknown[];
     if (step.do === 'get') {
       answer = kv.get(target(step.key) as Uint8Array, at);
@@ -174,7 +174,7 @@ export class Life {
           expect(outcome).toEqual(fields);
           return;
         }
-        // A compaction that came while it was under way may have taken its revision.
+        // A compaction during the read may have removed its revision.
         if (isCompacted(got) && revision !== undefined && revision < this.#model.compactRevision) return;
         const possible = expected().map(plain);
         if (possible.length === 1) expect(outcome).toEqual(possible[0]);
@@ -182,7 +182,7 @@ export class Life {
       });
     if (step.late) this.#underWay.push({ since, done });
     else await this.#member.run(done);
-    // One that waits for others is not unheard of if it fails meanwhile.
+    // Prevents an unhandled rejection if this read fails while others are awaited.
     done.catch(() => undefined);
   }
 
@@ -240,7 +240,7 @@ export class Life {
   }
 
   async #drainWatches(): Promise<void> {
-    // One that finds nothing may have to wait for its next chunk, so two rounds without anything end it.
+    // A watch without events may be waiting for its next chunk, so stop only after two empty rounds.
     for (let quiet = 0, before = -1; quiet < 2;) {
       for (const watched of this.#watched) watched.pull();
       await this.#member.drain();
@@ -255,7 +255,7 @@ export class Life {
 
   async #restart(killed: boolean): Promise<void> {
     if (killed) {
-      // What was under way died with its caller.
+      // Pending calls ended with the crashed process.
       this.#underWay = [];
       this.#iterated.splice(0);
       await this.#member.crash();
@@ -270,7 +270,7 @@ export class Life {
     for (const watched of this.#watched) watched.resume(this.#member.kv);
   }
 
-  /** The replica hears of these writes by a snapshot of another one, which has applied them. */
+  /** The replica receives these writes in a snapshot from another replica, which has applied them. */
   async #install(writes: readonly Conditional[]): Promise<void> {
     await this.#finishReads();
     const donor = new Member(this.#seed + this.#members++, this.#log, { checkpointOperations: 1 });
@@ -301,7 +301,7 @@ function isCompacted(error: unknown): boolean {
   return error instanceof CoterieError && error.code === 'ERR_COMPACTED';
 }
 
-/** An error by what the contract says of it; anything else that is thrown is itself. */
+/** Reduces an error to its documented fields. Any other thrown value is returned unchanged. */
 function asData(answer: unknown): unknown {
   if (!(answer instanceof Error)) return answer;
   if (!(answer instanceof CoterieError)) throw answer;

@@ -21,12 +21,12 @@ import { VirtualClock } from '../machine/virtual-clock.js';
 import { World } from '../../../store/test/fixture.js';
 
 const conf = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
-/** More turns of the microtask queue than any call needs that nothing holds up. */
+/** More microtasks than any call needs unless it is blocked. */
 const turnsMax = 150;
-/** More than there is ever due for one call: what takes longer goes round in circles. */
+/** More steps than any call needs. A call that exceeds them is in an endless loop. */
 const stepsMax = 2_000;
 
-/** So little room that everything spills over: watches fall behind, caches forget, each history file is short. */
+/** Limits so small that watches fall behind, caches evict, and history files are short. */
 const limits: Partial<StoreLimits> = {
   checkpointBytes: 900,
   sliceRecords: 3,
@@ -45,8 +45,8 @@ interface Open {
 }
 
 /**
- * One replica as an application has it: a `Kv` over the state machine, over the real store, on a simulated disk. Its
- * log is durable at once and shared with others; whoever drives it says when what was issued becomes an entry.
+ * One replica as an application uses it: a `Kv` over the state machine and the real store, on a simulated disk. Its log
+ * is durable at once and shared with other replicas. The test decides when pending writes become an entry.
  */
 export class Member implements KvEngine {
   readonly #world: World;
@@ -57,7 +57,7 @@ export class Member implements KvEngine {
   #issued: Open[] = [];
   #open = new Map<number, Open>();
   readonly #failures: Error[] = [];
-  /** A new one for each life of the process. */
+  /** Replaced at each restart. */
   kv!: CoterieKv<Uint8Array, Uint8Array>;
 
   constructor(seed: number, log: LogWriter, more: Partial<StoreLimits> = {}) {
@@ -66,7 +66,7 @@ export class Member implements KvEngine {
     this.#limits = { ...limits, ...more };
   }
 
-  /** Opens what is on the disk and applies the log behind it. @returns how many entries those were */
+  /** Opens the store and replays the log after its checkpoint. @returns the number of replayed entries */
   async start(): Promise<number> {
     const { schedule } = this.#world;
     this.#store = await this.#world.open(this.#limits);
@@ -92,7 +92,7 @@ export class Member implements KvEngine {
     return missed.length;
   }
 
-  /** The process dies, with what was on its way to the disk half there. */
+  /** Crashes the process. Unsynced writes may survive in part. */
   async crash(): Promise<void> {
     await this.#world.crash();
   }
@@ -106,7 +106,7 @@ export class Member implements KvEngine {
     return this.#failures;
   }
 
-  /** Whatever is due happens, until this is settled. */
+  /** Runs pending operations until the promise settles. */
   async run<T>(promise: Promise<T>): Promise<T> {
     let done = false;
     const settle = (): void => void (done = true);
@@ -119,14 +119,14 @@ export class Member implements KvEngine {
     }
   }
 
-  /** Some of what is due happens. */
+  /** Runs some of the pending operations. */
   async step(count: number): Promise<void> {
     for (let left = count; left > 0 && this.#world.schedule.step(); left--) {
       for (let turns = 0; turns < 10; turns++) await Promise.resolve();
     }
   }
 
-  /** All that is due happens, and what follows from it. */
+  /** Runs all pending operations, including those that they start. */
   async drain(): Promise<void> {
     for (let steps = 0; ; steps++) {
       if (steps > stepsMax) throw new Error(`something is due after ${stepsMax} steps`);

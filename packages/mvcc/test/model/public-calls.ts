@@ -25,7 +25,7 @@ export function target(asked: Asked): Uint8Array | Range<Uint8Array> {
   return typeof asked === 'string' ? bytes(asked) : rangeTarget(asked);
 }
 
-/** A range of one key has to be asked for by its bounds where only ranges are taken. */
+/** Calls that accept only ranges need explicit bounds for a single key. */
 export function rangeTarget(asked: Asked): Range<Uint8Array> {
   if (typeof asked === 'string') return { gte: bytes(asked), lte: bytes(asked) };
   const bounds = Object.entries(asked).map(([name, bound]) => [name, bound === true ? true : bytes(bound)]);
@@ -133,7 +133,7 @@ function shownTxn(
   return { succeeded, revision, results: results.map((each, at) => shownResult(each, branch[at]!)) };
 }
 
-/** What the call must give, in the words of the public surface. */
+/** The expected result of the call, in the form of the public API. */
 export function shownOutcome(outcome: CommandOutcome, request: KeyRequest): unknown {
   switch (outcome.kind) {
     case 'refused': {

@@ -26,17 +26,17 @@ export interface Span extends KeyRange {
   readonly asked: Asked;
 }
 
-/** Few keys that meet: prefixes of one another, bytes that are no text, neighbours at both ends. */
+/** A few keys that often collide: prefixes of one another, bytes that are not text, and neighbors at both ends. */
 const keys = ['a', 'a\0', 'a/1', 'a/2', 'a\xff', 'b', 'n', 'm', '\x80', '\xff', '\xff\xff'];
 const aKey = fc.constantFrom(...keys);
 const aBound = fc.constantFrom(...keys, 'a/', 'a0', 'zz');
 
 const bytes = (text: string): Uint8Array => Uint8Array.from(text, (each) => each.charCodeAt(0));
-/** Numbers, what only looks like one, and sizes that fill a checkpoint or the bytes of a watch. */
+/** Numbers, malformed numbers, and values large enough to fill a checkpoint or a watch's buffer. */
 const values = ['', '0', '7', '-3', '9007199254740991', '007', 'x', 'y', '\0\xff', 'long'.repeat(40)].map(bytes);
 const aValue = fc.constantFrom(...values);
 
-/** The first key behind all that begin like this: the last byte that is not 0xff, one higher. */
+/** The first key after all keys with this prefix: the last byte that is not 0xff is incremented. */
 function behind(prefix: string): { end?: string } {
   const kept = /^[^]*[^\xff]/.exec(prefix)?.[0];
   if (kept === undefined) return {};
@@ -86,7 +86,7 @@ const aComparison: fc.Arbitrary<Comparison> = fc.oneof(
 
 const smallInteger = fc.integer({ min: -4, max: 8 });
 const aPut = fc.record({ kind: fc.constant('put' as const), key: aKey, value: aValue, prev: fc.boolean() });
-/** Of single keys mostly: a store that is emptied all the time shows little. */
+/** Mostly single keys, because a store that is emptied all the time tests little. */
 const aDelete = fc.record({
   kind: fc.constant('delete' as const),
   range: fc.oneof({ weight: 2, arbitrary: aKey.map(alone) }, { weight: 1, arbitrary: aSpan }),
@@ -128,7 +128,7 @@ const { txn } = fc.letrec<{ txn: TxnOperation; operation: Operation }>((tie) => 
   }),
 }));
 
-/** A page behind what the same txn has deleted: two shapes that meet too seldom by themselves. */
+/** A paged read after a delete in the same txn. Random operations rarely produce this combination. */
 const aPageBehindDelete: fc.Arbitrary<TxnOperation> = fc
   .record({ key: aKey, limit: fc.integer({ min: 1, max: 3 }), range: aSpan })
   .map(({ key, limit, range }) => ({
@@ -157,7 +157,7 @@ export interface Conditional {
   readonly condition: 'none' | 'absent' | 'current' | 'stale';
 }
 
-/** What a life begins with, so that ranges have keys in them from the start. */
+/** The first writes of a run, so that ranges have keys from the start. */
 export const aFilling: fc.Arbitrary<readonly Conditional[]> = fc
   .array(aPut, { minLength: 3, maxLength: 7 })
   .map((puts) => puts.map((wanted) => ({ wanted, condition: 'none' as const })));

@@ -17,8 +17,8 @@ export interface WatchWanted {
 }
 
 /**
- * A watch and all that it was told, also by the watches that took its place after the process had died: each goes on
- * behind what the last one said that it had handed out.
+ * A watch and everything that it has received. After a crash, a new watch replaces it and continues after the last
+ * revision that it reported as delivered.
  */
 export class Watched {
   readonly #model: NaiveModel;
@@ -63,7 +63,7 @@ export class Watched {
     this.#pulling = true;
     const watch = this.#watch;
     const pulled = (then: () => void) => {
-      // What a process that has died would have got, nobody got.
+      // Results for a crashed process are discarded.
       if (watch !== this.#watch) return;
       this.#pulling = false;
       then();
@@ -82,13 +82,13 @@ export class Watched {
     return this.#got.length;
   }
 
-  /** The process is there again. */
+  /** Resumes the watch after a restart. */
   resume(kv: BytesKv): void {
     if (this.#error !== undefined) return;
     this.#ended = false;
     const { revision } = this.#watch;
     if (revision === 0 && this.#initial) {
-      // The initial state did not arrive as a whole: from the beginning, with the state of now.
+      // The initial state was incomplete, so the watch starts again from the current state.
       this.#got = [];
       this.#begin(kv, this.#request);
       this.#from = this.#model.revision + 1;
@@ -99,7 +99,7 @@ export class Watched {
     this.#begin(kv, { ...request, initial: false, fromRevision: revision + 1 });
   }
 
-  /** What was told so far has to be the beginning of what there is to tell; in the end it is all of it. */
+  /** The received events must be a prefix of the expected ones, and at the end all of them. */
   check(complete: boolean): void {
     const changes = this.#got.filter(({ kind }) => kind === 'change');
     const due = this.#model.changes(this.#request, this.#from);
@@ -125,7 +125,7 @@ export class Watched {
     this.#counts.add('a watch was given an initial state', told.length > 0);
   }
 
-  /** The one way in which a watch may break here: what it would have to be told next is compacted. */
+  /** A watch may fail here only because its next revision is compacted. */
   #checkError(last: number | undefined): void {
     const { compactRevision } = this.#model;
     expect(this.#error).toBeInstanceOf(CoterieError);
@@ -157,7 +157,7 @@ export class Watched {
     );
   }
 
-  /** Where the store stood when the watch was opened, and when a snapshot was installed under it. */
+  /** The store's revisions when the watch was opened, and when a snapshot was installed. */
   #openedAt = 0;
   #compactAt = 0;
   #installedAt: number | undefined;

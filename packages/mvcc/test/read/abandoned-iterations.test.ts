@@ -75,7 +75,7 @@ describe('abandoned iterations', () => {
   });
 });
 
-/** Turns for the collector to tell what it has found. */
+/** Collects garbage, and waits for the finalizers to run. */
 const afterCollection = async (): Promise<void> => {
   for (let times = 0; times < 5; times++) {
     collect();

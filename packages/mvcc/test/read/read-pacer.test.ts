@@ -14,7 +14,7 @@ test.each([
     let turns = 0;
     const timer = setInterval(() => turns++, 1);
     let reads = 0;
-    // Without a turn the reads would end first, whatever they take.
+    // If the reads never yielded, they would all finish before the timer fires, however long they take.
     const readOn = async (): Promise<void> => {
       while (turns < 3 && reads < 3_000_000) {
         await store.get(key, { revision });

@@ -19,7 +19,7 @@ const resendMs = 1_000;
 const put = (sequence: number, of = session) =>
   encodeWrite(of, sequence, 1, { kind: 'put', key: 'k', value: Buffer.from('v'), prev: false });
 
-/** Which of these sequences are taken. */
+/** The sequences among these that the filter accepts. */
 const takenOf = (taken: DuplicateFilter, sequences: readonly number[]) =>
   sequences.filter((sequence) => taken.take(put(sequence)));
 
@@ -81,8 +81,8 @@ describe("a leader's duplicate filter", () => {
     expect(takenOf(taken, [2])).toEqual([2]);
   });
 
-  // A lost frame lets thousands behind it be refused, one entry each. Were each to make the leader forget what was sent
-  // again for the first, it would take the whole window with every resend in between.
+  // After a lost frame, thousands of later commands are refused, one entry each. If each refusal made the leader forget
+  // the resent commands, it would accept the whole window again at every resend.
   it('keeps dropping resent commands while apply reports gaps for their earlier copies', () => {
     const taken = new DuplicateFilter();
     takenOf(taken, [1, 4, 5]);
@@ -90,10 +90,10 @@ describe("a leader's duplicate filter", () => {
     expect(takenOf(taken, [2, 3, 4, 5])).toEqual([2, 3, 4, 5]);
     taken.gap(session, 2, 5);
     expect(takenOf(taken, [2, 3, 4, 5, 6])).toEqual([6]);
-    // Put off in its turn, by whichever copy came to it.
+    // Apply postpones the expected command, whichever copy of it has arrived.
     taken.gap(session, 3, 3);
     expect(takenOf(taken, [3, 4])).toEqual([3, 4]);
-    // What is missing is not in the run, or all of that was applied.
+    // The missing command is not in the run, or the whole run was applied.
     taken.gap(session, 2, 3);
     expect(takenOf(taken, [3, 4])).toEqual([3, 4]);
     taken.gap(session, 5, 6);
@@ -169,7 +169,7 @@ function setUp() {
 const putOf = (key: string): Operation & WriteRequest => ({ kind: 'put', key, value: new Uint8Array(), prev: false });
 
 /**
- * How long after the leader applied the entry that put it off until the command is in the leader's queue again, in ms.
+ * The time in ms from the leader's postponing a command until that command is in its queue again.
  */
 async function putOff(leaderFirst: boolean): Promise<number> {
   const { cluster, leader, follower, queue, commit, all } = setUp();
@@ -199,7 +199,7 @@ async function putOff(leaderFirst: boolean): Promise<number> {
 describe('a leader that filters duplicates from a follower', () => {
   it('promptly accepts the resend of a command that apply has postponed', async () => {
     expect(await putOff(true)).toBe(0);
-    // The follower sends before the leader has applied, in vain, and soon once more.
+    // The first resend arrives before the leader has applied and is dropped. A second one follows soon.
     expect(await putOff(false)).toBeLessThanOrEqual(resendMs / 8 + 25);
   });
 
@@ -208,7 +208,7 @@ describe('a leader that filters duplicates from a follower', () => {
     void follower.proposer.write(putOf('first'));
     await all();
     await all();
-    // In the place of the next command, and longer than a skip is.
+    // An unreadable skip with a trailing byte, and with the sequence number of the next command.
     receive([Uint8Array.from([...encodeSkip(follower.proposer.session, 2, 1), 0])]);
     await all();
     let done = false;

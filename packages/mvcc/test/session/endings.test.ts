@@ -56,7 +56,7 @@ describe('a session', () => {
     let last = 0;
     for (let run = 0; run < 3; run++) last = append(encodeOpenSession(nonce('a', run)));
     expect(sessions()).toEqual([other, last]);
-    // The same opening once more, which only seemed lost, ends nothing.
+    // A duplicate of the open command ends no session.
     append(encodeOpenSession(nonce('a', 2)));
     expect(sessions()).toEqual([other, last]);
   });
@@ -73,7 +73,7 @@ describe('a session', () => {
     expect(replica.told.at(-1)).toEqual(['opened', nonce('more', 0), more]);
     expect(sessions()).toHaveLength(replicatedLimits.sessions);
     expect(sessions()).not.toContain(first);
-    // The others were heard of a second later.
+    // The other sessions had their last contact a second later.
     append(encodeOpenSession(nonce('again', 0)));
     expect(replica.told.at(-1)?.[2]).toBe(undefined);
   });
@@ -84,7 +84,7 @@ describe('a session', () => {
     const two = append(encodeOpenSession(nonce('a', 2)));
     append(encodeCloseSession(two, 1, 1));
     expect(sessions()).toEqual([one, two]);
-    // What earlier builds make of bytes that they cannot read.
+    // The result must equal that of earlier builds, for which the command is unreadable.
     const unreadable = logOf(endings - 1);
     unreadable.append(encodeOpenSession(nonce('a', 1)));
     unreadable.append(encodeOpenSession(nonce('a', 2)));
@@ -169,7 +169,7 @@ describe('a process', () => {
     const error = (await fate) as CoterieError;
     expect(error).toMatchObject({ code: 'ERR_OVERLOADED', outcome: 'not-applied' });
     expect(error.message).toContain(String(replicatedLimits.sessions));
-    // In time there is room, without anybody's help.
+    // Idle sessions are eventually evicted, without an operator's action.
     cluster.clock.advance(6 * minute);
     const written = process.proposer.write(put('a'), { timeoutMs: minute });
     for (let at = 0; at < 200; at++) {

@@ -91,7 +91,7 @@ class Chaos {
     own.id = this.#ids++;
   }
 
-  /** All stand still for longer than a session lives. */
+  /** All processes stall for longer than the session TTL. */
   #longPause(): void {
     this.cluster.clock.advance(replicatedLimits.sessionTtlMs);
     this.cluster.endExpired();

@@ -329,7 +329,7 @@ describe('a session that ended', () => {
   test('is replaced, and its unapplied writes are resent in order', async () => {
     const { cluster, own, proposer, deliver } = await opened();
     const old = proposer.session;
-    // The process stands still for longer than a session lives.
+    // The process stalls for longer than the session TTL.
     const late = [1, 2].map((at) => proposer.write(put('a', `${at}`), { timeoutMs: 0 }));
     cluster.dropAll();
     cluster.clock.advance(replicatedLimits.sessionTtlMs + 1);

@@ -5,7 +5,7 @@ import { Proposer, type ProposerOptions } from '@coterie/session';
 import { type Image, MemoryStore } from '../machine/memory-store.js';
 import { ManualScheduler, VirtualClock } from '../machine/virtual-clock.js';
 
-/** How badly commands travel, in percent. */
+/** The rates of network faults, in percent. */
 export interface Faults {
   readonly refusePercent: number;
   readonly losePercent: number;
@@ -94,12 +94,12 @@ export class WriteCluster {
     return { ok: true };
   }
 
-  /** The leader changed: what was on its way is gone. */
+  /** Drops all commands in flight, as a leader change does. */
   dropAll(): void {
     this.#network = [];
   }
 
-  /** Some of what is on its way is committed, as one entry. */
+  /** Commits some of the commands in flight as one entry. */
   commit(): void {
     const commands: Uint8Array[] = [];
     do {

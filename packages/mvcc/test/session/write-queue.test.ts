@@ -14,7 +14,7 @@ const put = (key: string, bytes = 1): WriteRequest => ({
 const renewal: WriteRequest = { kind: 'renewLeases', leases: [{ id: 1, generation: 1 }] };
 const nameOf = (request: WriteRequest): string => (request.kind === 'put' ? request.key : request.kind);
 
-/** A line before something that has room for so many writes, and answers them when it is told to. */
+/** A queue in front of a fake proposer with limited capacity, whose writes the test completes. */
 function setUp(options: Partial<WriteQueueOptions> = {}) {
   const clock = new VirtualClock();
   const taken: { name: string; control: CallControl; answer: () => void }[] = [];
@@ -100,7 +100,7 @@ describe('writes that wait for capacity', () => {
     for (const key of ['a', 'b', 'c']) write(put(key));
     expect([names(), line.size]).toEqual([['a'], 2]);
     way.room = 1;
-    // There would be room for it, but others wait.
+    // There is capacity for this write, but earlier ones are waiting.
     write(put('d'));
     expect(names()).toEqual(['a']);
     for (const at of [0, 1, 2, 3]) {
@@ -128,7 +128,7 @@ describe('writes that wait for capacity', () => {
     taken[0]!.answer();
     await pass(10);
     expect(names()).toEqual(['a', 'renewLeases']);
-    // What was handed on makes room with its end, without waiting for a timer.
+    // When a submitted write completes, the next one starts without waiting for a timer.
     taken[1]!.answer();
     await settle();
     expect(names()).toEqual(['a', 'renewLeases', 'b']);

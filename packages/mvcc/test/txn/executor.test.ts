@@ -100,7 +100,7 @@ describe('limits are decided from state alone', () => {
       outcome: { kind: 'refused', code: 'ERR_TOO_LARGE', limit: replicatedLimits.changesPerRevision },
       change: undefined,
     });
-    // "There is no key" needs to see one only, however many there are.
+    // A compare for an empty range reads only one key, however many there are.
     const none: Comparison = { target: 'version', range: { start: '' }, sign: '==', operand: 0 };
     expect(execute(txn([none], []), state).outcome).toMatchObject({ succeeded: false });
     const every: Comparison = { target: 'version', range: { start: '' }, sign: '>=', operand: 1 };

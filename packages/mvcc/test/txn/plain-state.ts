@@ -3,7 +3,7 @@ import type { KeyedRecord, KeyRecord, RevisionEvents, Wanted } from '@coterie/st
 import { LeaseTable } from '../../src/apply/lease/lease-table.js';
 import type { TxnState } from '../../src/apply/txn/execution.js';
 
-/** Keys in a map, and a watch over what is read of them: only what was asked for before. */
+/** Keys in a map. It checks that only the declared read set is read. */
 export class PlainState implements TxnState {
   revision = 1;
   compactRevision = 0;

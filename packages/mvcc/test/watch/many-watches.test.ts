@@ -93,8 +93,8 @@ describe('many watches', () => {
       );
       expect(revisions(consumer.changes)).toEqual(due);
     }
-    // Chunks of four revisions: one reader alone needs ten. Those who are told something ask a turn later than those
-    // who are not, so they come in two waves.
+    // Chunks have four revisions, so a single reader needs ten. Watches that receive events request the next chunk one
+    // iteration later than the others, so the requests come in two waves.
     expect(reads).toBeLessThanOrEqual(22);
   });
 

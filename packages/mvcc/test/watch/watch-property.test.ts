@@ -56,7 +56,7 @@ function open(
   return { request, base, consumer: world.watch(request) };
 }
 
-/** What a watch must have been told of a history. */
+/** The changes of a history that a watch must have received. */
 function expected(history: readonly RevisionEvents[], { request, base }: Watched) {
   return history
     .filter(({ revision }) => revision > base)
@@ -86,7 +86,7 @@ function stateAt(history: readonly RevisionEvents[], { request, base }: Watched)
   return request.only === 'delete' ? [] : watched.map(([key, revision]) => `${key}@${revision}`).sort();
 }
 
-/** What came is the beginning of what is due; how much of it depends on how the watch has ended. */
+/** The received changes are a prefix of the expected ones. Its length depends on how the watch has ended. */
 function checkWatched(history: readonly RevisionEvents[], each: Watched, compactRevision: number): void {
   const { request, base, consumer } = each;
   const { batches, changes, error, closed } = consumer;

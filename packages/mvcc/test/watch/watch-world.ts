@@ -44,14 +44,14 @@ export class WatchWorld {
     this.write({ kind: 'delete', range: { start, end }, prev: false });
   }
 
-  /** The entry is applied: watchers hear of what was written since. */
+  /** Notifies the watches of the unpublished writes, as applying an entry does. */
   publish(): void {
     const changes = this.#unpublished;
     this.#unpublished = [];
     this.hub.publish(changes);
   }
 
-  /** What was written since came as a snapshot. */
+  /** Delivers the unpublished writes as a snapshot. */
   install(): void {
     this.#unpublished = [];
     this.hub.rebind(this.revision, this.state.compactRevision);
@@ -134,7 +134,7 @@ export class Consumer {
   }
 }
 
-/** Answers of the store to `changes` that come later, in an order that chance decides. */
+/** Delays the store's answers to `changes`, and delivers them in random order. */
 export class LateAnswers {
   readonly #random: Random;
   #waiting: (() => void)[] = [];
@@ -157,7 +157,7 @@ export class LateAnswers {
     while (this.#waiting.length > 0) this.answerOne();
   }
 
-  /** The store was replaced: what it owed never comes. */
+  /** Drops the pending answers, as replacing the store does. */
   forget(): void {
     this.#waiting = [];
   }

@@ -8,7 +8,7 @@ const stepBytes = 128 * 1024;
 /** All leases at one moment. Their pages are encoded in slices while the table keeps changing. */
 export class FrozenLeases implements FrozenPart {
   readonly #pages: Page[];
-  /** The next one is last. */
+  /** In reverse order: the next page to encode is the last element. */
   readonly #waiting: (PagePart | (() => readonly PagePart[]))[];
 
   constructor(head: Uint8Array, pages: readonly (() => readonly PagePart[])[]) {

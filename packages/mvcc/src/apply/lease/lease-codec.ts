@@ -30,7 +30,7 @@ export function encodeLease(lease: LeaseRecord, recordsJobs: boolean): Uint8Arra
 /** The part of {@link encodeLease} before the keys. */
 export const encodeFields = (lease: LeaseRecord): Uint8Array => writeFields(lease).finish();
 
-/** The rest of it. */
+/** The keys' part of {@link encodeLease}. */
 export const encodeKeys = (lease: LeaseRecord, recordsJobs: boolean): Uint8Array =>
   writeKeys(new ByteWriter(4096), lease, recordsJobs).finish();
 
@@ -63,8 +63,8 @@ export function readLeasesHead(from: ByteReader): LeasesHead & { readonly count:
 }
 
 /**
- * It enforces no limit on counts or sizes. `LeaseUse` decides those, and a second opinion could only keep a member from
- * starting.
+ * It enforces no limit on counts or sizes. `LeaseUse` enforces those, and a second check that disagreed would only keep
+ * a member from starting.
  *
  * @throws CoterieError ERR_CORRUPT
  */

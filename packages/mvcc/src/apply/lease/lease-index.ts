@@ -16,7 +16,7 @@ const recentAt = (id: number): number => id & (recentCount - 1);
  */
 export class LeaseIndex {
   readonly marks: JobMarks = { recorded: false, byName: true };
-  /** None is empty. */
+  /** No page is empty. */
   readonly #pages: LeasePage[] = [];
   readonly #byDeadline = new DeadlineHeap<LeasePage>();
   readonly #distances: { readonly fromId: number; readonly distance: number }[] = [];
@@ -106,7 +106,7 @@ export class LeaseIndex {
     }
   }
 
-  /** No present key is a job, whatever its name. */
+  /** Records that no existing key is a job, whatever its name. */
   forgetJobs(): void {
     this.marks.byName = false;
     this.#recent.fill(undefined);

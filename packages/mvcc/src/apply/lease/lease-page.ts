@@ -20,7 +20,7 @@ const [ended, unpacked] = [0, Infinity];
 export interface JobMarks {
   /** True from feature level 8. */
   recorded: boolean;
-  /** Whether a key with a job's name is one, in a page of the earlier format. */
+  /** Whether a key with a job's name counts as a job in a page of the earlier format. */
   byName: boolean;
 }
 
@@ -34,7 +34,7 @@ export interface JobMarks {
  * `#liveBytes` adds up the packed ones. The checks of this pass no context, which would be allocated at every call.
  */
 export class LeasePage implements HeapItem {
-  /** No lease of the page has a lower one. */
+  /** No lease of the page has a lower generation. */
   readonly generation: number;
   heapMs = Infinity;
   heapAt = -1;

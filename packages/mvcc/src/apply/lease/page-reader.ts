@@ -26,7 +26,7 @@ export class PageReader {
     return this.#pieces.length === 0;
   }
 
-  /** An item has no length, so one that fails is tried again with twice as many pieces. @throws ERR_CORRUPT */
+  /** Items store no length, so a failed decode is retried with twice as many pieces. @throws ERR_CORRUPT */
   read<T>(decode: (from: ByteReader) => T): T {
     if (this.done) throw corrupt('it ends too early');
     const { bytes: first, base } = this.#pieces[0]!;

@@ -244,8 +244,8 @@ export function readsRanges(request: WriteRequest): boolean {
 }
 
 /**
- * The most bytes of values that a transaction may look up by key. Apply reads what prefetch has no room for
- * synchronously, so a transaction that any read-only account can send gets less.
+ * The most bytes of values that a transaction may look up by key. Values that exceed the prefetch's capacity are read
+ * synchronously in apply, so a transaction that any read-only account can send gets a lower limit.
  */
 export function lookupBytesMax(txn: TxnOperation): number {
   return onlyReads(txn) ? replicatedLimits.revisionBytes / 2 : replicatedLimits.revisionBytes;
