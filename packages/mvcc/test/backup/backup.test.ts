@@ -193,8 +193,11 @@ it('a backup may end with the exact trailer of an etcd snapshot, but with no oth
     const snapshot = withDigest(bytes, Buffer.alloc(zeros));
     for (const size of [1, 100, 4096]) await readable(snapshot, size);
     const wrong = [
-      ...[snapshot.subarray(0, -1), Buffer.concat([snapshot, Buffer.of(0)]), withDigest(snapshot)],
-      ...[withDigest(bytes, Buffer.alloc(zeros + 512)), withDigest(bytes, Buffer.alloc(zeros || 1, 1))],
+      snapshot.subarray(0, -1),
+      Buffer.concat([snapshot, Buffer.of(0)]),
+      withDigest(snapshot),
+      withDigest(bytes, Buffer.alloc(zeros + 512)),
+      withDigest(bytes, Buffer.alloc(zeros || 1, 1)),
       Buffer.concat([bytes, Buffer.alloc(zeros + 32)]),
     ];
     for (const each of wrong) await expect(readable(each, 100)).rejects.toThrow('extra bytes');
