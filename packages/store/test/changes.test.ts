@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { initialState } from '../src/checkpoint/checkpoint-record.js';
 import { tinyLimits, World } from './fixture.js';
 
-test('a reader that begins at the revision of a new store, which nobody made, is told to go on behind it', async () => {
+test('reading changes from the initial revision of a new store returns none, and the next revision', async () => {
   const store = await new World(1).open(tinyLimits, 0);
   const next = await new Promise<number>((resolve, reject) => {
     store.changes(initialState.revision, 700, (error, changes, from) => {

@@ -57,7 +57,7 @@ async function reopen({ world, writer, model }: Prepared): Promise<number> {
   return state.appliedIndex;
 }
 
-test('a crash at any step of a checkpoint leaves the last one or the new one, whole, and with the log nothing is lost', async () => {
+test('a crash at any step of a checkpoint leaves the old or the new one, and replay restores the rest', async () => {
   const outcomes = new Map<number, number>();
   let steps = 0;
   for (let more = true; more; steps++) {
@@ -81,7 +81,7 @@ test('a crash at any step of a checkpoint leaves the last one or the new one, wh
   expect(steps).toBeGreaterThan(10);
 });
 
-test('a checkpoint waits until the own log is durable up to it', async () => {
+test('a checkpoint waits until the local log is durable up to its index', async () => {
   const world = new World(3);
   const writer = new Writer(await world.open());
   for (let at = 0; at < 15; at++) writer.apply(entry(at));
@@ -112,7 +112,7 @@ test('the store is overloaded while a checkpoint is stuck and memory is full, an
   expect(writer.checkpoints.length).toBe(1);
 });
 
-test('entries without a change make a checkpoint due as well, so that the log can go', async () => {
+test('entries that change no key still trigger a checkpoint, so that the log can be truncated', async () => {
   const world = new World(5);
   const writer = new Writer(await world.open({ checkpointOperations: 50 }));
   for (let at = 0; at < 60; at++) writer.entryApplied();
@@ -121,7 +121,7 @@ test('entries without a change make a checkpoint due as well, so that the log ca
   expect(writer.checkpoints.map(({ appliedIndex }) => appliedIndex)).toEqual([50]);
 });
 
-test('so do bytes of entries without a change, and many of them behind a stuck checkpoint are too many', async () => {
+test('the bytes of entries without changes trigger a checkpoint, and overload the store if it stalls', async () => {
   const world = new World(6);
   const writer = new Writer(await world.open({ checkpointBytes: 8_192 }));
   for (let at = 0; at < 9; at++) writer.entryApplied(1_000);
@@ -136,7 +136,7 @@ test('so do bytes of entries without a change, and many of them behind a stuck c
 });
 
 test.each(['write', 'datasync', 'open', 'syncDirectory'] as const)(
-  'a fault of the disk in %s is told once, and the last checkpoint stands',
+  'a disk fault in %s is reported once, and the last checkpoint stays valid',
   async (operation) => {
     const { world, writer, model } = await prepare(6);
     const [last] = writer.checkpoints;

@@ -71,7 +71,7 @@ class Compacted {
 }
 
 describe('physical deletion', () => {
-  test('takes a checkpoint of its own, and leaves the files that hold something newer', async () => {
+  test('writes a checkpoint, and keeps the history files that have uncompacted revisions', async () => {
     const prepared = await Compacted.prepare(1);
     const { world, writer } = prepared;
     const before = prepared.files();
@@ -89,7 +89,7 @@ describe('physical deletion', () => {
     expect(writer.checkpoints.length).toBe(checkpoints + 1);
   });
 
-  test('waits for the own log, as every checkpoint does', async () => {
+  test('waits until the local log is durable, as every checkpoint does', async () => {
     const prepared = await Compacted.prepare(2);
     const { world, writer } = prepared;
     const before = prepared.files();
@@ -124,7 +124,7 @@ describe('physical deletion', () => {
     expect(prepared.files().length).toBeLessThan(before.length);
   });
 
-  test('a snapshot that is being exported keeps what it names', async () => {
+  test('waits for a snapshot export that still needs the files', async () => {
     const prepared = await Compacted.prepare(4);
     const { world, writer } = prepared;
     const opening = writer.store.openSnapshot();
@@ -164,7 +164,7 @@ describe('physical deletion', () => {
     );
   });
 
-  test("a compaction during a checkpoint is the next one's", async () => {
+  test('of a revision that is compacted during a checkpoint uses the next checkpoint', async () => {
     const prepared = await Compacted.prepare(5);
     const { world, writer } = prepared;
     prepared.compact(10);
@@ -177,7 +177,7 @@ describe('physical deletion', () => {
     await prepared.check(writer.store, 30);
   });
 
-  test('a crash at any step loses nothing that is kept, and goes on where it was', async () => {
+  test('loses no uncompacted history in a crash at any step, and can finish after the restart', async () => {
     const left = new Set<number>();
     let steps = 0;
     for (let more = true; more; steps++) {
@@ -208,7 +208,7 @@ describe('physical deletion', () => {
     expect(steps).toBeGreaterThan(10);
   });
 
-  test('who waits for it hears of the end of the store', async () => {
+  test('rejects with ERR_CLOSED when the store closes', async () => {
     const prepared = await Compacted.prepare(7);
     const { world, writer } = prepared;
     writer.compact(30);
@@ -220,7 +220,7 @@ describe('physical deletion', () => {
   });
 });
 
-test('files that nobody needs make a checkpoint due where little is written', async () => {
+test('starts by itself once enough history is compacted, even without further writes', async () => {
   const world = new World(8);
   const writer = new Writer(await world.open({ ...tinyLimits, checkpointBytes: 4_000 }));
   for (let at = 0; at < 60; at++) {
@@ -235,7 +235,7 @@ test('files that nobody needs make a checkpoint due where little is written', as
   expect(writer.checkpoints.slice(checkpoints)).toMatchObject([{ compactRevision: writer.revision }]);
 });
 
-test('the compact revision itself stays: its tombstone is told of, and it can be read at', async () => {
+test('keeps the compact revision readable, including its delete event', async () => {
   const world = new World(9);
   const writer = new Writer(await world.open({ ...tinyLimits, checkpointBytes: 300, segmentBytes: 1 }));
   writer.apply([['a', bytes('1')]]);
@@ -257,7 +257,7 @@ test('the compact revision itself stays: its tombstone is told of, and it can be
   await expect(world.schedule.until(writer.store.viewAt(deleted - 1))).rejects.toMatchObject({ code: 'ERR_COMPACTED' });
 });
 
-test('how far to compact so that files take so many bytes', async () => {
+test('historyFrom returns the compact revision that fits the history files into a given size', async () => {
   const prepared = await Compacted.prepare(10);
   const { store } = prepared.writer;
   expect(store.historyFrom(1e9)).toBe(0);

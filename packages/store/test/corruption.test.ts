@@ -38,7 +38,7 @@ test('a damaged bit anywhere in a stored record is found by every way of reading
   }
 });
 
-test('a damaged record of the checkpoint is refused at the start', async () => {
+test('a store with a damaged checkpoint record fails to open', async () => {
   const { world } = await prepare();
   for (let bit = 0; bit < 8 * 150; bit += 13) {
     world.ordered.flipBit('/data/store-1/kv', 'mcheckpoint', bit);
@@ -52,7 +52,7 @@ function historyFiles(world: World): string[] {
   return world.disk.files.readdir('/data/store-1').filter((name) => name.endsWith('.history'));
 }
 
-test('a damaged bit anywhere in the history is found by who reads over it', async () => {
+test('a flipped bit anywhere in a history file fails the read with ERR_CORRUPT', async () => {
   const { world, writer } = await prepare();
   const [first] = historyFiles(world);
   const path = `/data/store-1/${first ?? ''}`;
@@ -67,7 +67,7 @@ test('a damaged bit anywhere in the history is found by who reads over it', asyn
   }
 });
 
-test('history that ends before what the checkpoint names is refused; torn remains behind it are not', async () => {
+test('a store fails to open with a truncated or missing history file, but tolerates trailing bytes', async () => {
   const { world } = await prepare();
   const names = historyFiles(world);
   expect(names.length).toBeGreaterThan(1);
@@ -84,7 +84,7 @@ test('history that ends before what the checkpoint names is refused; torn remain
   await expect(world.open()).rejects.toMatchObject(corrupt);
 });
 
-test('history that no checkpoint names goes at the start', async () => {
+test('a history file that no checkpoint references is deleted at startup', async () => {
   const { world } = await prepare();
   const { files } = world.disk;
   const stray = '/data/store-1/0000000000009999.history';
@@ -93,7 +93,7 @@ test('history that no checkpoint names goes at the start', async () => {
   expect(files.exists(stray)).toBe(false);
 });
 
-test('a CURRENT that is damaged or gone is refused, nothing is guessed', async () => {
+test('a store fails to open if its CURRENT file is damaged or missing', async () => {
   const { world } = await prepare();
   const { files } = world.disk;
   const file = files.open('/data/CURRENT', 'write');
@@ -104,7 +104,7 @@ test('a CURRENT that is damaged or gone is refused, nothing is guessed', async (
   await expect(world.open(tinyLimits, 1_000)).rejects.toMatchObject(corrupt);
 });
 
-test('a store behind the start of the log is refused', async () => {
+test('a store fails to open if its checkpoint is older than the start of the log', async () => {
   const { world, writer } = await prepare();
   const index = writer.checkpoints.at(-1)?.appliedIndex ?? 0;
   await expect(world.open(tinyLimits, index + 1)).rejects.toMatchObject(corrupt);
@@ -112,7 +112,7 @@ test('a store behind the start of the log is refused', async () => {
   expect(store.recovered().appliedIndex).toBe(index);
 });
 
-test('whoever comes upon damage in a record or in the history stops the member, and gets the error too', async () => {
+test('a read that finds a damaged record or history file rejects, and also fails the store', async () => {
   const { world, writer } = await prepare();
   const flipRecord = (): unknown => world.ordered.flipBit('/data/store-1/kv', 'kkey-3', 100);
   const [first] = historyFiles(world);

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { settled, World, Writer, bytes } from './fixture.js';
 
-test('a store that loads tells by a number that its disk moves, page by page', async () => {
+test('diskWait changes as a prefetch reads pages, and is cleared when it finishes', async () => {
   const world = new World(1);
   const writer = new Writer(await world.open());
   for (let at = 0; at < 40; at++) writer.apply([[`key-${String(at).padStart(3, '0')}`, bytes('x'.repeat(100))]]);
@@ -28,7 +28,7 @@ test('a store that loads tells by a number that its disk moves, page by page', a
   expect(store.diskWait).toBeUndefined();
 });
 
-test('a store that is full tells that it waits for its checkpoint, and whether that gets on', async () => {
+test('an overloaded store pauses apply, and reports the progress of its checkpoint in diskWait', async () => {
   const world = new World(2);
   const store = await world.open();
   const writer = new Writer(store);

@@ -21,7 +21,7 @@ async function begin(
   return { world, writer, look };
 }
 
-test('few keys that change many times are written early, many keys that change once are not', async () => {
+test('many changes to few keys trigger an early checkpoint, but single changes to many keys do not', async () => {
   const { writer, look } = await begin(1);
   for (let at = 0; at < 49; at++) writer.apply([[`key-${at % 6}`, bytes('value')]]);
   expect(await look()).toBe(0);
@@ -37,7 +37,7 @@ test('few keys that change many times are written early, many keys that change o
   expect(writer.failures).toEqual([]);
 });
 
-test('a quiet store writes what is worth it, once; one in which little happens all the time does not', async () => {
+test('a store checkpoints once when it becomes idle, unless its backlog is tiny', async () => {
   const { writer, look } = await begin(2);
   for (let at = 0; at < 8; at++) writer.apply([[`key-${at}`, bytes('value')]]);
   expect(await look(3)).toBe(0);
@@ -51,7 +51,7 @@ test('a quiet store writes what is worth it, once; one in which little happens a
   expect(await look(10)).toBe(1);
 });
 
-test('a large state besides the keys is not written again and again for a few of them', async () => {
+test('a large lease table raises the threshold for early checkpoints', async () => {
   const { writer, look } = await begin(3);
   const state = writer.state.bind(writer);
   writer.state = () => ({ ...state(), leases: new Uint8Array(50_000) });
@@ -63,7 +63,7 @@ test('a large state besides the keys is not written again and again for a few of
   expect(await look()).toBe(2);
 });
 
-test('a quiet store keeps fewer of the changes in memory that files have, and all are there', async () => {
+test('an idle store drops checkpointed changes from memory, and still reads them from files', async () => {
   const { world, writer, look } = await begin(4);
   for (let at = 0; at < 300; at++) writer.apply([['key', bytes('x'.repeat(100))]]);
   expect(await look()).toBe(1);
@@ -87,7 +87,7 @@ test('a quiet store keeps fewer of the changes in memory that files have, and al
   expect(found.at(-1)).toBe(writer.revision);
 });
 
-test('a small store at slow work is written once its changes outnumber its keys; a larger one is not', async () => {
+test('under light load, a store checkpoints early only if its changes outnumber its keys', async () => {
   const { writer, look } = await begin(5);
   const slowly = async (looks: number): Promise<number> => {
     for (let at = 0; at < looks; at++) {
@@ -103,7 +103,7 @@ test('a small store at slow work is written once its changes outnumber its keys;
   expect(await slowly(20)).toBe(2);
 });
 
-test('a burst is written when only a trickle follows it, as of leases that are renewed', async () => {
+test('a burst is checkpointed even if a trickle of entries keeps the store from becoming idle', async () => {
   const { writer, look } = await begin(6);
   for (let at = 0; at < 600; at++) writer.apply([[`key-${at}`, bytes('value')]]);
   const seen: number[] = [];

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { DeletedRuns } from '../src/images/deleted-runs.js';
 import { LiveView, type ViewSource } from '../src/read/live-view.js';
 
-it('tells why a view has ended to whoever reads it, not what its disk says then', async () => {
+it('a pending read of an ended view reports why it ended, not the resulting disk error', async () => {
   let answer: (error: Error) => void = () => undefined;
   const nothing = (): void => undefined;
   const memory = { openView: nothing, closeView: nothing };

@@ -97,7 +97,7 @@ function revisionOf(event: Uint8Array): number {
   return frame.revision;
 }
 
-test('a member whose disk has lost a record sends no snapshot: it finds that out and stops', async () => {
+test('exporting a snapshot detects a record that the disk has lost, and fails the store', async () => {
   const from = await sender();
   const lost = 'key-1';
   expect((await from.run(from.store.get(lost)))?.value).toBeDefined();

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { FrameSpaces, type FrameSpace } from '../src/history/frame-space.js';
 
-test('of the spaces that a burst has left, only as many stay as are used', () => {
+test('after a burst, the pool of frame buffers shrinks to the number still in use', () => {
   const spaces = new FrameSpaces(1_000, 100_000);
   const use = (count: number): FrameSpace[] => {
     const taken = Array.from({ length: count }, () => spaces.take(10));

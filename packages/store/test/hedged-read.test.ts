@@ -36,8 +36,8 @@ async function long(): Promise<void> {
   }
 }
 
-describe('a read that the pool does not answer', () => {
-  test('is done by this thread where the pool is occupied', async () => {
+describe('a read that is late in the thread pool', () => {
+  test('runs on the main thread if the pool is busy', async () => {
     const read = begin(new ThreadPoolMonitor(() => undefined));
     await long();
     expect(read.answers).toEqual([[ofThread]]);
@@ -45,7 +45,7 @@ describe('a read that the pool does not answer', () => {
     expect(read).toMatchObject({ read: 1, answers: [[ofThread]] });
   });
 
-  test('is not where the pool has begun it: the disk stands still, and would hold this thread too', async () => {
+  test('stays off the main thread if the pool has started it, which indicates a stalled disk', async () => {
     const read = begin(new ThreadPoolMonitor((done) => queueMicrotask(done)));
     await long();
     expect(read).toMatchObject({ read: 0, answers: [] });
@@ -55,7 +55,7 @@ describe('a read that the pool does not answer', () => {
     expect(read.read).toBe(0);
   });
 
-  test('is not while another one stands, though reads of a disk that stands have occupied the whole pool', async () => {
+  test('stays off the main thread while another read is stalled, even if the pool is full', async () => {
     const threads = { left: 1 };
     const monitor = new ThreadPoolMonitor((done) => {
       if (threads.left-- > 0) queueMicrotask(done);

@@ -44,7 +44,7 @@ async function beginRead(): Promise<{ readonly late: readonly (() => void)[]; re
   return { late, read };
 }
 
-test('a record that was deleted meanwhile, and its deletion taken to disk, does not come back through the cache', async () => {
+test('a slow disk read does not bring back a key that was deleted and checkpointed meanwhile', async () => {
   const { late, read } = await beginRead();
   writer.apply([['a', undefined]]);
   await checkpoint();
@@ -53,7 +53,7 @@ test('a record that was deleted meanwhile, and its deletion taken to disk, does 
   expect(writer.store.lookup('a')).toBeUndefined();
 });
 
-test('a record that was deleted meanwhile does not come back when its deletion goes to disk', async () => {
+test('a key that is deleted during a slow disk read stays deleted after the next checkpoint', async () => {
   const { late, read } = await beginRead();
   writer.apply([['a', undefined]]);
   late.forEach(world.schedule.add);
@@ -63,7 +63,7 @@ test('a record that was deleted meanwhile does not come back when its deletion g
   expect(writer.store.lookup('a')).toBeUndefined();
 });
 
-test('a record that is deleted and made again is the new one, before and behind the checkpoint', async () => {
+test('a key that is deleted and recreated during a slow disk read keeps its new value', async () => {
   const { late, read } = await beginRead();
   writer.apply([['a', undefined]]);
   writer.apply([['a', bytes('new a')]]);
@@ -93,7 +93,7 @@ function scan(limit: number): string[] | undefined {
   return writer.store.scan(range, limit)?.map(({ key }) => key);
 }
 
-test('a scan is refused where memory knows a record behind what was loaded, and found when it is loaded again', async () => {
+test('a scan past the prefetched part of a range needs a new prefetch, even with later keys in memory', async () => {
   await load(2);
   expect(scan(2)).toEqual(['a', 'b']);
   writer.apply([
@@ -110,7 +110,7 @@ test('a scan is refused where memory knows a record behind what was loaded, and 
   expect(rest?.at(-1)).toBe('fa');
 });
 
-test('a range that was loaded before a checkpoint is refused behind it', async () => {
+test('a checkpoint invalidates a prefetched range', async () => {
   await load(6);
   writer.apply([['a', undefined]]);
   await checkpoint();
@@ -187,7 +187,7 @@ test.each(Object.entries(rangeReaders))(
   },
 );
 
-test('the head of a queue is found without walking over what was taken from it', async () => {
+test('reading the head of a queue does not rescan the keys that were already popped', async () => {
   const keys = Array.from({ length: 400 }, (_, at) => `q${String(at).padStart(4, '0')}`);
   const patient = { checkpointBytes: 10_000_000, sliceBytes: 400, prefetchBytes: 1 };
   for (const key of keys) writer.apply([[key, bytes('item')]]);
@@ -214,7 +214,7 @@ test('the head of a queue is found without walking over what was taken from it',
   expect(reads).toBeLessThan(150);
 });
 
-test('keys that are asked for beside a read share the next one, and one that changes meanwhile stays changed', async () => {
+test('concurrent prefetches share a disk read, which does not undo a write made meanwhile', async () => {
   const ready: string[] = [];
   for (const key of ['a', 'b', 'c', 'd']) writer.store.prefetch({ keys: [key], ranges: [] }, () => ready.push(key));
   await Promise.resolve();

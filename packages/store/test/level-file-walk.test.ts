@@ -45,7 +45,7 @@ test('reads every table once, while the store is open', async () => {
   expect(bytes).toBeGreaterThan(1_400_000);
 });
 
-test('finds what has been damaged since the store was opened, and passes over tables that are gone', async () => {
+test('detects a table that was damaged after opening, and skips deleted tables', async () => {
   for (let at = 0; at < 2; at++) await addTable(at);
   const walk = store.files!();
   await walk.next();

@@ -29,7 +29,7 @@ function read(content: Uint8Array, pieceBytes: number): LevelLog {
 }
 
 describe('a log of LevelDB', () => {
-  it('reads the same in pieces as at once, sound or not', () => {
+  it('gives the same result when read in pieces or at once, whether intact or damaged', () => {
     expect(read(bytes, levelPieceBytes)).toEqual({ count: 3, defectAt: undefined, validAfterDefect: false });
     const inLast = levelPieceBytes * 2;
     for (const at of [
@@ -51,7 +51,7 @@ describe('a log of LevelDB', () => {
     }
   });
 
-  it('is refused where a batch is damaged in front of a whole one, however far in', async () => {
+  it('is refused if a damaged batch precedes a valid one, but not if only its end is torn', async () => {
     await expect(checkLevelFiles(dir, 0)).resolves.toMatchObject({ tables: expect.any(Map) });
     fs.writeFileSync(
       log,

@@ -111,7 +111,7 @@ describe.skipIf(process.platform === 'win32').each(faults)('after an opening tha
   });
 });
 
-test.skipIf(process.platform === 'win32')('a log is durable before it is kept', async () => {
+test.skipIf(process.platform === 'win32')('a log is synced before a hard link preserves it', async () => {
   const { directory, file } = await written();
   const log = await openFile(file(/\.log$/));
   const [{ ino }, synced] = [await log.stat(), [] as object[]];

@@ -2,7 +2,7 @@ import type { KeyRange } from '@coterie/kv/commands';
 import { expect, test } from 'vitest';
 import { World, Writer, bytes, text, tinyLimits } from './fixture.js';
 
-test('what was committed is there before and behind a checkpoint, and after a restart', async () => {
+test('committed keys are readable before and after a checkpoint, and after a restart', async () => {
   const world = new World(1);
   const store = await world.open();
   const writer = new Writer(store);
@@ -31,7 +31,7 @@ test('what was committed is there before and behind a checkpoint, and after a re
   expect(keys).toEqual([...keys].sort());
 });
 
-test('a store all of whose keys are in memory knows what is absent; one that let go of some asks the disk', async () => {
+test('a lookup of a missing key needs no disk read only while all keys are cached', async () => {
   const world = new World(11);
   const writer = new Writer(await world.open({ ...tinyLimits, cacheBytes: 100_000 }));
   const known = (key: string): boolean => writer.store.peek(key) !== 'on-disk';

@@ -6,7 +6,7 @@ import { conf, Member } from './snapshot-member.js';
 
 const MiB = 2 ** 20;
 
-test('the default is an eighth of the limit, from 64 to 512 MiB', () => {
+test('the default budget is an eighth of the memory limit, from 64 to 512 MiB', () => {
   const defaults = [128, 512, 1_024, 4_096, Infinity].map((limit) => resolveMemoryBytes(undefined, limit * MiB) / MiB);
   expect(defaults).toEqual([64, 64, 128, 512, 512]);
 });
@@ -33,7 +33,7 @@ test.each([64, 100, 511, 512, 1_200, 4_096])('the parts of a serving member fit 
   expect(limits).toMatchObject({ viewBytes: 256 * MiB, pendingReads: 100_000, checkpointBytesMax: 64 * MiB });
 });
 
-test('an explicit threshold wins', () => {
+test('an explicit checkpoint threshold overrides the one from the budget', () => {
   const limits = resolveStoreLimits({ memoryBytes: 64 * MiB, checkpointBytes: MiB });
   expect(limits).toMatchObject({ checkpointBytes: MiB, checkpointBytesMax: MiB, cacheBytes: 8 * MiB });
   expect(memoryShares(64 * MiB, MiB).unappliedBytes).toBe(3 * MiB);

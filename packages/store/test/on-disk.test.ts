@@ -45,7 +45,7 @@ async function checkpointed(writer: Writer, revision: number): Promise<void> {
   expect(writer.checkpoints.at(-1)?.revision).toBeGreaterThanOrEqual(revision);
 }
 
-test('a disk that fails while LevelDB is opened is a fault of the disk', async () => {
+test('an I/O error while opening LevelDB is reported as ERR_STORAGE', async () => {
   await (await open('faulty')).close();
   const lock = join(root, 'faulty', 'store-1', 'kv', 'LOCK');
   rmSync(lock);
@@ -53,7 +53,7 @@ test('a disk that fails while LevelDB is opened is a fault of the disk', async (
   await expect(open('faulty')).rejects.toMatchObject({ code: 'ERR_STORAGE' });
 });
 
-test('on real disks: written, reopened, sent to another member, installed and reopened there', async () => {
+test('on a real disk, the contents survive a restart, a snapshot transfer and a restart of the receiver', async () => {
   const writer = new Writer(await open('one'));
   // Before any compaction, which could replace the files that the second open checks.
   await expect(open('one')).rejects.toMatchObject({ code: 'ERR_DATA_DIR_IN_USE' });

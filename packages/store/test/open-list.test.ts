@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { OpenList } from '../src/open-list.js';
 
-it('keeps the order whichever items are removed, also twice', () => {
+it('items keep their order when others are removed, and removing one twice is harmless', () => {
   const list = new OpenList<string[]>();
   const removers = ['a', 'b', 'c', 'd', 'e'].map((name) => list.add([name]));
   for (const at of [2, 0, 4, 2, 4]) removers[at]!();

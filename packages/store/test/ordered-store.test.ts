@@ -53,7 +53,7 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
     expect(text(store.getSync('a', undefined))).toBe('2');
   });
 
-  test('a batch can be filled over many turns', async () => {
+  test('a batch can be filled over many event-loop iterations', async () => {
     const batch = store.batch();
     for (let at = 0; at < 50; at++) {
       batch.put(`k${at}`, bytes(String(at)));
@@ -73,7 +73,7 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
     expect(back.map(([key]) => key)).toEqual(keys.slice(0x7f, 0xf0).reverse());
   });
 
-  test('finds keys of any length and any bytes, in both ways of reading', async () => {
+  test('getSync and getMany find keys of any length and any bytes', async () => {
     const random = new SeededRandom(5);
     const keys = Array.from({ length: 300 }, (_unused, at) =>
       String.fromCharCode(...Array.from({ length: at + 1 }, () => random.nextInt(256))),
@@ -83,7 +83,7 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
     expect(await many(store, keys)).toEqual(keys.map((_unused, at) => String(at)));
   });
 
-  test('a range takes its start and not its end, and none at all when it is empty', async () => {
+  test('a range includes its start and excludes its end, and an empty or inverted one has no keys', async () => {
     await put(store, { a: '1', b: '2', c: '3' });
     const keys = async (start: string, end: string, reverse: boolean): Promise<string[]> =>
       (await all(store.iterate({ start, end, reverse, pageBytes: 1 }))).map(([key]) => key);
@@ -105,7 +105,7 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
   });
 
   test.each([false, true])(
-    'a page is whole or an error, also in front of the end of its range (reverse: %s)',
+    'a scan fails at a damaged block instead of skipping its keys (reverse: %s)',
     async (reverse) => {
       const keys = Array.from({ length: 400 }, (_unused, at) => `k${String(at).padStart(3, '0')}`);
       await put(store, Object.fromEntries(keys.map((key) => [key, key.padEnd(100, '.')])));
@@ -147,7 +147,7 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
     expect(text(store.getSync('a', undefined))).toBe('9');
   });
 
-  test('a cursor holds nothing between two pages', async () => {
+  test('a cursor holds no snapshot between pages, so it sees later writes', async () => {
     await put(store, { a: '1', b: '2' });
     const cursor = store.iterate({ start: '', end: 'z', reverse: false, pageBytes: 1 });
     const first = await page(cursor);
@@ -164,7 +164,7 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
     expect(await many(store, ['a', 'b', 'c'])).toEqual(['1', '1', '1']);
   });
 
-  test('is there again after a restart, and is open only once at a time', async () => {
+  test('keeps its data until it is destroyed, and cannot be opened twice at once', async () => {
     await put(store, { a: '1' });
     await expect(stores.open(directory)).rejects.toMatchObject({ code: 'ERR_DATA_DIR_IN_USE' });
     await closed(store);
@@ -176,7 +176,7 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
     expect(store.getSync('a', undefined)).toBeUndefined();
   });
 
-  test('behind close every call says ERR_CLOSED in its own way', async () => {
+  test('after close, every call throws or reports ERR_CLOSED', async () => {
     await put(store, { a: '1' });
     const batch = store.batch();
     await closed(store);
@@ -190,7 +190,7 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
     await expect(completion((done) => batch.write({ sync: true }, done))).rejects.toMatchObject(gone);
   });
 
-  test('completions never come from inside the call', async () => {
+  test('callbacks are never called synchronously', async () => {
     let inside = true;
     const calls = [
       completion((done) => {
@@ -217,7 +217,7 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
   });
 });
 
-test('the model loses any unsynced batch in a crash, also one before another that stays, and no synced one', async () => {
+test('a crash of the LevelDB model can lose any subset of unsynced batches, but no synced one', async () => {
   const outcomes = new Set<string>();
   for (let pattern = 0; pattern < 8; pattern++) {
     const stores = new ModelOrderedStores((fn) => setImmediate(fn));
@@ -282,7 +282,7 @@ function closed(store: OrderedStore): Promise<void> {
   return completion((done) => store.close(done));
 }
 
-test('LevelDB: a read does not wait for a shared pool that is occupied, and is as good', async () => {
+test('LevelDB: a read returns correct values without waiting for a busy thread pool', async () => {
   const store = await classicOrderedStores.open(fresh());
   await put(store, { a: '1', b: '2' });
   const finished: string[] = [];
@@ -304,7 +304,7 @@ test('LevelDB: a read does not wait for a shared pool that is occupied, and is a
   await closed(store);
 });
 
-test('LevelDB: the memory of a small store that is written again and again becomes a table early', async () => {
+test('LevelDB: a small store that is overwritten repeatedly flushes its memtable early', async () => {
   const directory = fresh();
   const store = await classicOrderedStores.open(directory);
   const tables = (): number => readdirSync(directory).filter((name) => name.endsWith('.ldb')).length;

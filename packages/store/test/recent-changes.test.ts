@@ -60,7 +60,7 @@ function written(recent: RecentChanges, after: number, through: number, maxBytes
   return assembler.changes;
 }
 
-test('what lies between two revisions, and what follows one, is as if the changes stood in one list', () => {
+test('between and take return the same changes as a plain list', () => {
   const { recent, all } = filled();
   const random = new SeededRandom(1);
   for (let round = 0; round < 40; round++) {
@@ -76,7 +76,7 @@ test('what lies between two revisions, and what follows one, is as if the change
   expect(recent.take(first + many, 1)).toEqual([]);
 });
 
-test('frames are cut where there are enough bytes, with one change at least', () => {
+test('frames stops once it reaches the byte limit, and returns at least one change', () => {
   const { recent } = filled();
   for (const { run, from, to } of recent.between(0, first + many)) {
     const { length } = run.frames({ at: from, sub: 0 }, to, 1).bytes;
@@ -85,7 +85,7 @@ test('frames are cut where there are enough bytes, with one change at least', ()
   }
 });
 
-test('it gives up the oldest while enough bytes are left, and nothing behind a revision', () => {
+test('trim drops the oldest changes, but keeps the given bytes and all after the given revision', () => {
   const random = new SeededRandom(2);
   for (let round = 0; round < 4; round++) {
     const { recent, all } = filled();
@@ -108,7 +108,7 @@ test('it gives up the oldest while enough bytes are left, and nothing behind a r
   }
 });
 
-test('memory that is written again holds nothing that is still there', () => {
+test('reusing the buffers of trimmed changes does not corrupt the remaining ones', () => {
   const { recent, all } = filled();
   for (let revision = first + many; revision < first + 4 * many; revision += 201) {
     // Everything, at times: what comes next stands where the newest stood.
@@ -123,7 +123,7 @@ test('memory that is written again holds nothing that is still there', () => {
   }
 });
 
-test('what was taken or handed out does not change while more comes', () => {
+test('changes and frames that were returned stay intact while more changes are added', () => {
   const { recent, all } = filled();
   const handed = recent.between(0, first + many);
   const taken = recent.take(first, Number.POSITIVE_INFINITY);

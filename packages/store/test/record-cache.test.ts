@@ -74,7 +74,7 @@ test('a record that was read does not change when its entry is overwritten or it
   expect(read.every(({ value }, at) => Buffer.compare(value, version(at).value) === 0)).toBe(true);
 });
 
-test('what fits stays, in whatever order it is read and replaced', () => {
+test('records that fit in the cache are never evicted, in any order of reads and replacements', () => {
   const count = 1_000;
   const cache = new RecordCache(count * (entryBytes + 40));
   const random = new SeededRandom(7);
@@ -134,7 +134,7 @@ test.each(['resized', 'deleted'])('records that stay do not retain the memory of
   expect(cache.bytes).toBeLessThan(1 << 20);
 });
 
-test('keys that come and go do not fill it, and those that stay are all known', () => {
+test('short-lived keys neither fill the cache nor evict long-lived ones', () => {
   const cache = new RecordCache(64 << 20);
   for (const at of upTo(50_000)) {
     cache.put(`key-${at}`, record(at));
@@ -146,7 +146,7 @@ test('keys that come and go do not fill it, and those that stay are all known', 
   expect(cache.live).toBe(500);
 });
 
-test('ticks reclaim what the last writes have left', () => {
+test('ticks reclaim the memory that the last writes have wasted', () => {
   const cache = new RecordCache(64 << 20);
   for (const at of upTo(20_000)) cache.put(`key-${at}`, record(at));
   for (const at of upTo(20_000).reverse()) cache.put(`key-${at}`, undefined);

@@ -50,7 +50,7 @@ test('keys with the same hash stay apart', () => {
   expect([index.get(first), log.key(index.get(second))]).toEqual([none, second]);
 });
 
-test('growing reads no entry', () => {
+test('growing the hash table reads no entry of the record log', () => {
   const log = new RecordLog();
   const index = new RecordIndex(log);
   const reads = [vi.spyOn(log, 'key'), vi.spyOn(log, 'hasKey')];

@@ -68,7 +68,7 @@ test.each([300_000, 4 * 2 ** 20])(
   },
 );
 
-test('the export is a function of the state: members with other checkpoints and other files send the same bytes', async () => {
+test('members with the same state export the same bytes, however their files are laid out', async () => {
   const one = await new Member(1).start({ ...tinyLimits, checkpointBytes: 3_000, segmentBytes: 900 });
   const other = await new Member(2).start({
     ...tinyLimits,
@@ -92,7 +92,7 @@ test('the export is a function of the state: members with other checkpoints and 
   expect(compared).toBeGreaterThan(2);
 });
 
-test('a transfer that broke goes on at its offset; one of another snapshot begins again', async () => {
+test('an interrupted transfer resumes at its offset, but that of another snapshot starts from zero', async () => {
   const { from, opened, content, to } = await transfer();
   const first = await to.run(to.store.receiveSnapshot(opened.meta));
   await send(to, first, content, 0, 1_234);
@@ -111,7 +111,7 @@ test('a transfer that broke goes on at its offset; one of another snapshot begin
   await expectSame(to, from, opened.state);
 });
 
-test('a damaged or cut snapshot is refused wherever it is damaged, and the store that runs is not touched', async () => {
+test('a damaged or truncated snapshot is refused, and the current store is unchanged', async () => {
   const { from, opened, content, to } = await transfer();
   to.write(3);
   const own = await to.run(to.store.contentHash());
@@ -151,7 +151,7 @@ test.each([
   { end: 'crash', committed: false, mark: true, kept: 'none' },
   { end: 'close', committed: false, mark: true, kept: 'none' },
 ])(
-  'ended by $end before it is current (durable: $committed, mark in the log: $mark) the store is: $kept',
+  'after $end interrupts an installation (durable: $committed, marked in the log: $mark), a restart finds: $kept',
   async ({ end, committed, mark, kept }) => {
     const { from, opened, content, to } = await transfer();
     await to.live(25);
@@ -181,7 +181,7 @@ test.each([
   },
 );
 
-test('an open view outlives the installation, a checkpoint that was under way does not', async () => {
+test('installing a snapshot keeps open views readable, and cancels a running checkpoint', async () => {
   const { from, opened, content, to } = await transfer();
   await to.live(25);
   await receive(to, opened, content);
@@ -208,7 +208,7 @@ test('an open view outlives the installation, a checkpoint that was under way do
   await to.run(to.store.close());
 });
 
-test('a view that is closed between two pages of a scan holds up nobody: the store that it read ends', async () => {
+test('a view that is closed in the middle of a scan does not keep a replaced store from closing', async () => {
   const { opened, content, to } = await transfer();
   await to.live(25);
   await receive(to, opened, content);
@@ -221,7 +221,7 @@ test('a view that is closed between two pages of a scan holds up nobody: the sto
   await expect(to.run(pages.next())).rejects.toMatchObject({ code: 'ERR_CLOSED' });
 });
 
-test('an export is one file for all who read it, is what it was while checkpoints go on, and leaves nothing behind', async () => {
+test('readers share one export file, which checkpoints do not change and the last reader deletes', async () => {
   const from = await sender();
   const [one, other] = [await open(from), await open(from)];
   const exports = (): string[] => from.world.disk.files.readdir('/data').filter((name) => name.endsWith('.export'));
@@ -239,7 +239,7 @@ test('an export is one file for all who read it, is what it was while checkpoint
   expect(exports()).toEqual([]);
 });
 
-test('a damaged export is not given to those who begin after somebody has ended, while others still read it', async () => {
+test('once a transfer has ended, new ones get a fresh export instead of a possibly damaged one', async () => {
   const from = await sender();
   const [refused, reading] = [await open(from), await open(from)];
   const whole = Buffer.from(await readAll(from, reading));
@@ -253,7 +253,7 @@ test('a damaged export is not given to those who begin after somebody has ended,
   expect(from.world.disk.paths.filter((one) => one.endsWith('.export'))).toEqual([]);
 });
 
-test('an export is whole although compaction and checkpoints overtake it', async () => {
+test('an export stays complete despite concurrent compaction and checkpoints', async () => {
   const from = await sender();
   const quiet = await open(from);
   const expected = await readAll(from, quiet);

@@ -308,7 +308,7 @@ function isCompacted(error: unknown): boolean {
   return error instanceof CoterieError && error.code === 'ERR_COMPACTED';
 }
 
-test('a store is its model, whatever is written, read, checkpointed, compacted, crashed and reopened', async () => {
+test('a store matches a model under random writes, reads, checkpoints, compactions and crashes', async () => {
   const totals = { checkpoints: 0, crashes: 0, pastViews: 0, fileReads: 0, scans: 0, versions: 0 };
   for (let seed = 1; seed <= seeds; seed++) {
     const life = new Life(seed);

@@ -125,7 +125,7 @@ describe('a checkpoint of several batches', () => {
     expect(written).toEqual([...new Set(keys)].sort().map(storedKey));
   });
 
-  test('that a power cut leaves in part is completed at the next start', async () => {
+  test('that a power loss interrupts is completed at the next start', async () => {
     const parts = await eachPart(1, async (life) => {
       const [last] = life.writer.checkpoints.slice(-1);
       expect(await life.check()).toBeGreaterThan(last!.appliedIndex);
@@ -161,7 +161,7 @@ describe('a checkpoint of several batches', () => {
     expect(parts).toBeGreaterThan(1);
   });
 
-  test('is completed however often the power goes while it is', async () => {
+  test('is completed despite repeated power losses during recovery', async () => {
     let again = 0;
     await eachPart(2, async (life) => {
       for (let steps = 1; life.unfinished && steps < 60; steps += 3) {
@@ -176,7 +176,7 @@ describe('a checkpoint of several batches', () => {
     expect(again).toBeGreaterThan(10);
   });
 
-  test('is completed when all that it holds is compacted by itself', async () => {
+  test('is completed after a crash even if it compacts all of its own changes', async () => {
     let compacted = 0;
     for (let steps = 1; steps < 80; steps++) {
       // No other checkpoint than that of the compaction.
@@ -197,7 +197,7 @@ describe('a checkpoint of several batches', () => {
     expect(compacted).toBeGreaterThan(3);
   });
 
-  test('is refused where its history is damaged', async () => {
+  test('fails recovery with ERR_CORRUPT if its history is damaged', async () => {
     let refused = 0;
     await eachPart(4, async (life, step) => {
       if (step % 3 !== 0) return;

@@ -10,7 +10,7 @@ async function keysOf(view: StoreView, reverse = false): Promise<string[]> {
   return keys;
 }
 
-test('a view keeps keys that are deleted under it, and does not see those that come', async () => {
+test('a view still sees keys that are deleted later, and does not see new ones', async () => {
   const world = new World(1);
   const writer = new Writer(await world.open());
   writer.apply([['a', bytes('1')], ['b', bytes('2')]]); // prettier-ignore
@@ -30,7 +30,7 @@ test('a view keeps keys that are deleted under it, and does not see those that c
   expect(await view.until(keysOf(now))).toEqual(['b', 'c']);
 });
 
-test('a scan that is given up leaves nothing open', async () => {
+test('a scan that is abandoned early does not keep the store from closing', async () => {
   const world = new World(2);
   const writer = new Writer(await world.open());
   for (let at = 0; at < 60; at++) writer.apply([[`key-${at}`, bytes('value')]]);
@@ -56,7 +56,7 @@ test('views are bounded in number', async () => {
   writer.store.view();
 });
 
-test('the oldest views end when what they hold back is too much, the younger go on', async () => {
+test('the oldest views end when views retain more than viewBytes, and newer ones stay readable', async () => {
   const world = new World(4);
   const writer = new Writer(await world.open({ ...tinyLimits, viewBytes: 15_000 }));
   const views: { readonly view: StoreView; readonly keys: number }[] = [];
@@ -84,7 +84,7 @@ test('the oldest views end when what they hold back is too much, the younger go 
   expect(new Set(outcomes.slice(ended))).toEqual(new Set(['whole']));
 });
 
-test('a view of the past says what it cannot show', async () => {
+test('viewAt rejects future and compacted revisions, but accepts the compact revision', async () => {
   const world = new World(5);
   const writer = new Writer(await world.open());
   for (let at = 0; at < 30; at++) writer.apply([[`key-${at}`, bytes('value')]]);
