@@ -17,7 +17,7 @@ interface Place {
 }
 
 /**
- * Builds a store without history. The record of the checkpoint goes last: what a crash leaves before is no store.
+ * Builds a store without history. The checkpoint record is written last, so an earlier crash leaves no valid store.
  *
  * In an empty directory, the result becomes current. A successor is built beside the current store instead. Like a
  * received snapshot, it replaces that at the next open if the log starts after it, and is removed otherwise.

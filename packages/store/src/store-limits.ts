@@ -4,7 +4,7 @@ import { budgetBytes, indexShare, memoryShares } from './memory-budget.js';
 const KiB = 1024;
 const MiB = 1024 * KiB;
 
-/** What bounds the memory, the files and the turns of one store. All of it is local: members may differ. */
+/** Limits on a store's memory, files and work per event-loop iteration. They are local, so members may differ. */
 export interface StoreLimits {
   /** The budget from which `memoryShares` derives the sizes that have no default here; default 512 MiB. */
   readonly memoryBytes: number;
@@ -18,13 +18,13 @@ export interface StoreLimits {
   /** Changes and entries that begin a checkpoint: about 2 s of replay after a restart; default 200,000. */
   readonly checkpointOperations: number;
   /**
-   * Bytes of records in one batch of a checkpoint; default 2 MiB. What is filled is one string that moves as it grows,
-   * in one call: at 32 MiB that held the loop for 12 ms, and one sync of it held up those of the log.
+   * Bytes of records in one batch of a checkpoint; default 2 MiB. A batch is one native string, which is copied in one
+   * call when it grows. At 32 MiB that blocked the event loop for 12 ms, and its sync delayed those of the log.
    */
   readonly checkpointBatchBytes: number;
-  /** Records that one turn of a checkpoint, a snapshot or a scan handles; default 512, about a millisecond. */
+  /** Records in one slice of a checkpoint, a snapshot or a scan; default 512, about a millisecond. */
   readonly sliceRecords: number;
-  /** Bytes that one turn handles, and that one read or write of a file moves; default 512 KiB. */
+  /** Bytes in one slice, and in one read or write of a file; default 512 KiB. */
   readonly sliceBytes: number;
   /** Bytes of cached records. */
   readonly cacheBytes: number;
@@ -34,7 +34,7 @@ export interface StoreLimits {
   readonly writeBufferBytes: number;
   /** Bytes of ranges loaded for entries that will be applied. One range is always taken. */
   readonly prefetchBytes: number;
-  /** Bytes of history kept in memory behind a checkpoint, for watches; default 2 MiB. */
+  /** Bytes of checkpointed history that stay in memory for watches; default 2 MiB. */
   readonly recentBytes: number;
   /** Bytes of one history file, beyond which the next revision goes to a new one; default 4 MiB. */
   readonly segmentBytes: number;
@@ -65,7 +65,9 @@ const fixedDefaults = {
   pendingReads: 100_000,
 };
 
-/** The defaults with what the caller sets. @throws CoterieError ERR_INVALID_ARGUMENT for what is no positive integer */
+/**
+ * Merges the given limits with the defaults. @throws CoterieError ERR_INVALID_ARGUMENT unless all are positive integers
+ */
 export function resolveStoreLimits(given: Partial<StoreLimits> = {}): StoreLimits {
   const { memoryBytes = budgetBytes.full, checkpointBytes, cacheBytes } = given;
   const checkpointBytesMax = memoryShares(budgetBytes.full, checkpointBytes).checkpointBytes;

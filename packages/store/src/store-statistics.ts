@@ -8,5 +8,5 @@ export interface StoreStatistics {
   readonly diskWrites: number;
 }
 
-/** As the parts of a store count. */
+/** The writable form, which the parts of a store increment. */
 export type StoreCounters = { -readonly [K in keyof StoreStatistics]: StoreStatistics[K] };

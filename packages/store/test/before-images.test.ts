@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import type { StoreView } from '../src/types.js';
 import { World, Writer, bytes, text, tinyLimits } from './fixture.js';
 
-/** Old views stay exact while checkpoints overwrite the disk, and what they need is given back. */
+/** Old views stay exact while checkpoints overwrite the disk, and their before-images are freed afterwards. */
 
 type Contents = readonly (readonly [key: string, value: string | undefined])[];
 

@@ -49,7 +49,7 @@ class Compacted {
     return names.map(segmentOrdinal).filter((ordinal) => ordinal !== undefined);
   }
 
-  /** What the log holds behind a checkpoint, up to the compaction. */
+  /** Replays the log after a checkpoint, up to the compaction. */
   replay(appliedIndex: number): void {
     for (let at = appliedIndex; at < entries; at++) this.writer.apply(entry(at));
     this.writer.store.logDurable(this.writer.index);
@@ -61,7 +61,7 @@ class Compacted {
     this.writer.store.logDurable(this.writer.index);
   }
 
-  /** From the compact revision on all changes are there, as they were. */
+  /** Checks that all changes from the compact revision on are intact. */
   async check(store: Store, compactRevision: number): Promise<void> {
     const found = await this.world.schedule.until(allChanges(store, Math.max(compactRevision, 2), this.model.revision));
     expect(showChanges(found)).toEqual(
@@ -84,7 +84,7 @@ describe('physical deletion', () => {
     expect(prepared.files()[0]).toBeGreaterThan(before[0]!);
     expect(prepared.files()).toEqual(expect.arrayContaining(before.slice(-3)));
     await prepared.check(writer.store, 12);
-    // Nothing is left to do, and nothing is done.
+    // A repeated call writes no further checkpoint.
     await world.schedule.until(writer.store.deleteCompacted(12));
     expect(writer.checkpoints.length).toBe(checkpoints + 1);
   });
@@ -141,7 +141,7 @@ describe('physical deletion', () => {
     expect(gone).toBe(true);
     expect(state.compactRevision).toBe(0);
 
-    // It is the snapshot of a member that was not compacted: whoever takes it has all of the history.
+    // The snapshot predates the compaction, so its receiver gets the whole history.
     const other = new Writer(await new World(99).open());
     const target = new World(98);
     other.adopt(await target.open());

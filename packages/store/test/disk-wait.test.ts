@@ -35,7 +35,7 @@ test('an overloaded store pauses apply, and reports the progress of its checkpoi
   let at = 0;
   while (!store.overloaded) writer.apply([[`key-${at++}`, bytes('x'.repeat(200))]]);
   const standing = store.diskWait;
-  // A member that catches up applies on, up to a bound.
+  // A member that catches up keeps applying, up to a limit.
   let goesOn = 0;
   const full = at;
   while (store.hasRoom!(() => goesOn++)) writer.apply([[`key-${at++}`, bytes('x'.repeat(200))]]);
@@ -51,7 +51,7 @@ test('an overloaded store pauses apply, and reports the progress of its checkpoi
   expect(store.diskWait).not.toBe(standing);
   expect(store.overloaded).toBe(true);
   await world.schedule.drain();
-  // The checkpoint itself waits for the log, and holds back nobody then.
+  // While the checkpoint waits for the log, it does not pause apply.
   expect(goesOn).toBe(1);
   expect(store.hasRoom!(() => undefined)).toBe(true);
   writer.store.logDurable(writer.index);

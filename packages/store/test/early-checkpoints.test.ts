@@ -1,7 +1,9 @@
 import { expect, test } from 'vitest';
 import { World, Writer, bytes } from './fixture.js';
 
-/** Early: 100 changes and entries, or 125,000 bytes, where keys repeat; 10, or 15,625 bytes, where it is quiet. */
+/**
+ * Early thresholds: 100 changes and entries or 125,000 bytes if keys repeat; 10 or 15,625 bytes if the store is idle.
+ */
 const limits = { checkpointOperations: 2_000, checkpointBytes: 1_000_000, recentBytes: 40_000, sliceBytes: 4_000 };
 
 async function begin(
@@ -9,7 +11,7 @@ async function begin(
 ): Promise<{ world: World; writer: Writer; look: (times?: number) => Promise<number> }> {
   const world = new World(seed);
   const writer = new Writer(await world.open(limits));
-  /** Looks so many times. @returns how many checkpoints there have been */
+  /** Runs this many maintenance ticks. @returns the number of checkpoints so far */
   const look = async (times = 1): Promise<number> => {
     for (; times > 0; times--) {
       writer.store.look?.();
@@ -29,7 +31,7 @@ test('many changes to few keys trigger an early checkpoint, but single changes t
   expect(await look()).toBe(1);
   for (let at = 0; at < 200; at++) writer.apply([[`other-${at}`, bytes('value')]]);
   expect(await look()).toBe(1);
-  // Large values are a reason too, by fewer changes.
+  // Large values trigger a checkpoint after fewer changes.
   for (let at = 0; at < 2_000; at++) writer.apply([[`other-${at}`, bytes('value')]]);
   expect(await look()).toBe(2);
   for (let at = 0; at < 40; at++) writer.apply([['large', new Uint8Array(4_000)]]);
@@ -46,7 +48,7 @@ test('a store checkpoints once when it becomes idle, unless its backlog is tiny'
   expect(await look()).toBe(1);
   expect(writer.store.recovered()).toMatchObject({ appliedIndex: writer.index });
   expect(await look(10)).toBe(1);
-  // Less than ten changes and entries: nothing that a start would notice.
+  // Fewer than ten changes and entries, which would not slow a restart.
   for (let at = 0; at < 4; at++) writer.apply([[`key-${at}`, bytes('value')]]);
   expect(await look(10)).toBe(1);
 });

@@ -11,7 +11,7 @@ import type { Store } from '../src/store.js';
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyEvent, KeyRecord, RevisionEvents, StoreState } from '../src/types.js';
 
-/** Things that will happen, in an order that a seed decides: whatever is due may be next. */
+/** Pending callbacks, which run in an order that a seed decides. Any of them may be next. */
 export class Schedule {
   readonly #random: Random;
   #due: (() => void)[] = [];
@@ -36,7 +36,7 @@ export class Schedule {
     return true;
   }
 
-  /** Takes away what is due; `add` gives it back. */
+  /** Removes the pending callbacks. `add` schedules them again. */
   take(): readonly (() => void)[] {
     const due = this.#due;
     this.#due = [];
@@ -47,7 +47,7 @@ export class Schedule {
     this.#due = [];
   }
 
-  /** Goes on until nothing is due and all that follows from it has run. */
+  /** Runs all pending callbacks, including those that they schedule. */
   async drain(): Promise<void> {
     for (;;) {
       await settled();
@@ -121,8 +121,7 @@ export class World {
   }
 
   /**
-   * First all that was ready to run has run: a process that is gone must not go on from a promise that was settled
-   * before.
+   * Runs ready promise callbacks first, because a crashed process must not continue from an already settled promise.
    */
   async crash(): Promise<void> {
     await settled();
@@ -232,7 +231,7 @@ export function text(value: Uint8Array | undefined): string | undefined {
   return value === undefined ? undefined : Buffer.from(value).toString();
 }
 
-/** The changes of these revisions, in pieces, as a reader of the history has them. */
+/** Reads the changes of these revisions in chunks, as a reader of the history does. */
 export async function allChanges(store: Store, first: number, through: number, maxBytes = 500) {
   const found: RevisionEvents[] = [];
   for (let from = first; from <= through;) {

@@ -3,8 +3,7 @@ import type { KeyRange } from '@coterie/kv/commands';
 import { World, Writer, bytes, settled, text, tinyLimits } from './fixture.js';
 
 /**
- * What was read from the disk comes back late: after the key was changed, after a checkpoint took the change to the
- * disk.
+ * Disk reads that complete late: after their key was changed, or after a checkpoint has written that change.
  */
 
 let world: World;
@@ -33,7 +32,7 @@ async function checkpoint(): Promise<void> {
   expect(writer.failures).toEqual([]);
 }
 
-/** Begins reading `a`, and holds back what the disk says. */
+/** Begins reading `a`, and delays the disk's answer. */
 async function beginRead(): Promise<{ readonly late: readonly (() => void)[]; readonly read: Promise<unknown> }> {
   const read = writer.store.get('a');
   await Promise.resolve();
@@ -210,7 +209,7 @@ test('reading the head of a queue does not rescan the keys that were already pop
     expect(found.map((entry) => entry.key)).toEqual([key]);
     writer.apply([[key, undefined]]);
   }
-  // One page of the disk for about ten keys; over all that were taken it would be some thousand pages.
+  // About one disk page per ten keys. Rescanning all popped keys would take thousands of pages.
   expect(reads).toBeLessThan(150);
 });
 

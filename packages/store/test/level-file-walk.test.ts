@@ -12,7 +12,7 @@ let store: OrderedStore;
 const close = (): Promise<unknown> => completion<undefined>((done) => store.close(done));
 const tables = (): string[] => readdirSync(directory).filter((name) => name.endsWith('.ldb'));
 
-/** Opened again, LevelDB makes a table of what its log has. */
+/** On reopening, LevelDB turns its log into a table. */
 async function addTable(at: number): Promise<void> {
   const batch = store.batch();
   for (let i = 0; i < 500; i++) batch.put(`key-${i * 10 + at}`, new Uint8Array(1000).fill(at));

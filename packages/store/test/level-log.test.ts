@@ -10,7 +10,7 @@ const dir = temporaryDirectory();
 let log = '';
 let bytes = new Uint8Array(0);
 
-/** A log longer than two pieces: a batch that lies across their border, a small one, one more. */
+/** A log longer than two pieces, with a batch that spans their boundary, a small batch, and a third one. */
 beforeAll(async () => {
   const level = new ClassicLevel<string, Uint8Array>(dir, { valueEncoding: 'view', writeBufferSize: 64 << 20 });
   await level.open();

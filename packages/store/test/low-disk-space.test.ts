@@ -17,7 +17,7 @@ async function withMergesLeft(directory: string): Promise<void> {
   await level.open();
   for (let version = 1; version <= 5; version++) {
     await level.put('key', new Uint8Array(valueBytes).fill(version));
-    // Of nothing, which has LevelDB make a table of its memory.
+    // Compacting an empty range makes LevelDB flush its memtable.
     await level.compactRange('\0', '\0');
   }
   await level.close();
@@ -31,7 +31,7 @@ test('a store is not opened where the merges that LevelDB has left would fill th
   await expect(classicOrderedStores.open(directory)).rejects.toMatchObject({ code: 'ERR_NO_SPACE' });
   expect(readdirSync(directory)).toEqual(before);
 
-  // What a merge has left that found the disk full: LevelDB removes it first.
+  // The output of a compaction that filled the disk. LevelDB removes it first.
   writeFileSync(`${directory}/000999.ldb`, new Uint8Array(20 * valueBytes));
   const store = await classicOrderedStores.open(directory);
   expect(store.getSync('key', undefined)?.[0]).toBe(5);

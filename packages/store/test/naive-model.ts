@@ -1,7 +1,7 @@
 import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
 import type { KeyedRecord, KeyRecord, RevisionEvents } from '../src/types.js';
 
-/** What a store is to be, without any of its parts: every revision kept whole. */
+/** A reference model of a store, which keeps every revision in full. */
 export class NaiveModel {
   readonly log: RevisionEvents[] = [];
   readonly #states = new Map<number, ReadonlyMap<BinaryKey, KeyRecord>>();
@@ -12,7 +12,7 @@ export class NaiveModel {
     this.#states.set(revision, new Map());
   }
 
-  /** A change that is applied again, after a restart, must be what it was. */
+  /** A change that is replayed after a restart must equal the original. */
   take(change: RevisionEvents): void {
     if (change.revision <= this.revision) return;
     const next = new Map(this.at(this.revision));

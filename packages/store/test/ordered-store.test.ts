@@ -126,7 +126,7 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
       const sound = reverse ? [...keys].reverse() : keys;
       expect(found).toEqual(sound.slice(0, found.length));
       expect(found.length).toBeGreaterThan(0);
-      // A page that has what was asked for and stands beside the damage is nobody's loss.
+      // A page that is complete before it reaches the damage must succeed.
       const beside = store.iterate({ ...range, pageRecords: 5 });
       expect((await page(beside)).map(([key]) => key)).toEqual(sound.slice(0, 5));
       beside.close();
@@ -272,7 +272,7 @@ function damageBlock(stores: OrderedStores, directory: string): void {
   expect(tables).toHaveLength(1);
   const path = join(directory, tables[0]!);
   const file = openSync(path, 'r+');
-  // LevelDB has mapped the table into memory, so that it sees this. Behind each block stands how it is packed.
+  // LevelDB sees this write, because it has mapped the table. Each block is followed by its compression type.
   const { offset, size } = tableBlocks(readFileSync(path))[5]!;
   writeSync(file, Uint8Array.of(7), 0, 1, offset + size);
   closeSync(file);

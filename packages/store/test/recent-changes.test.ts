@@ -8,7 +8,7 @@ import type { KeyEvent, KeyRecord, RevisionEvents } from '../src/types.js';
 import { bytes, makeRecord } from './fixture.js';
 
 const first = 10;
-/** More than three of the runs that they stand in, and several spaces. */
+/** Enough changes for more than three runs and several spaces. */
 const many = 2_000;
 const limits = resolveStoreLimits({ sliceBytes: 20_000, recentBytes: 200_000, checkpointBytes: 3_000_000 });
 
@@ -32,7 +32,7 @@ function filled(): { readonly recent: RecentChanges; readonly all: RevisionEvent
   return { recent, all };
 }
 
-/** To compare: elements of long values one by one take minutes. */
+/** A form that is fast to compare. Comparing long values element by element takes minutes. */
 const shown = (changes: readonly RevisionEvents[]): readonly string[] =>
   changes.map(({ revision, events }) =>
     events.map(({ key, before, after }) => [revision, key, recordShown(before), recordShown(after)].join()).join(),
@@ -97,7 +97,7 @@ test('trim drops the oldest changes, but keeps the given bytes and all after the
       expect(recent.firstRevision).toBeGreaterThanOrEqual(firstRevision);
       expect(recent.firstRevision).toBeLessThanOrEqual(Math.max(firstRevision, through + 1));
       expect(recent.bytes).toBeGreaterThanOrEqual(keep);
-      // One run at the most is more than there should be.
+      // At most one run more than required is kept.
       const [oldest] = recent.between(0, first + many);
       if (oldest !== undefined && changesBefore(oldest.run, through + 1) === oldest.run.length)
         expect(recent.bytes - oldest.run.frameBytes).toBeLessThan(keep);
@@ -111,7 +111,7 @@ test('trim drops the oldest changes, but keeps the given bytes and all after the
 test('reusing the buffers of trimmed changes does not corrupt the remaining ones', () => {
   const { recent, all } = filled();
   for (let revision = first + many; revision < first + 4 * many; revision += 201) {
-    // Everything, at times: what comes next stands where the newest stood.
+    // Sometimes trims everything, so that the next changes reuse the memory of the newest ones.
     recent.trim(revision % 5 === 0 ? revision : revision - 300, 0);
     for (let at = 0; at < 201; at++) {
       all.push(change(revision + at));

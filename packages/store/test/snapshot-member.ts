@@ -103,7 +103,7 @@ export async function send(
   }
 }
 
-/** One with a snapshot to send, what it sends, and another that has just begun. */
+/** A sender, its snapshot, and a new member to receive it. */
 export async function transfer() {
   const from = await sender();
   const opened = await open(from);

@@ -96,7 +96,7 @@ test('an interrupted transfer resumes at its offset, but that of another snapsho
   const { from, opened, content, to } = await transfer();
   const first = await to.run(to.store.receiveSnapshot(opened.meta));
   await send(to, first, content, 0, 1_234);
-  // Every transfer that fails ends so.
+  // Every failed transfer ends with an abort.
   await to.run(first.abort());
   await to.run(first.abort());
   const second = await to.run(to.store.receiveSnapshot(opened.meta));
@@ -171,7 +171,7 @@ test.each([
     await opening;
     if (kept === 'snapshot') await expectSame(to, from, opened.state);
     else expect(to.store.recovered()).toEqual(old);
-    // Whichever it was, it stays so, and the place of the other one can be used again.
+    // The surviving state outlasts another crash, and the directory of the other one can be reused.
     await to.world.crash();
     await to.start(tinyLimits, mark ? opened.meta.index : 0);
     expect(to.store.recovered()).toEqual(kept === 'snapshot' ? opened.state : old);
@@ -268,7 +268,7 @@ test('an export stays complete despite concurrent compaction and checkpoints', a
       schedule.step();
     }
     await settled();
-    // What the export waits for comes late, when what it reads is compacted and gone for everybody else.
+    // The export's disk operations complete only after the history that it reads has been compacted.
     const late = schedule.take();
     again.writer.compact(again.writer.revision - 1);
     await again.live(25);

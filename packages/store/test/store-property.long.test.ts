@@ -29,8 +29,7 @@ const keys: BinaryKey[] = [
 type Entry = readonly (readonly [BinaryKey, Uint8Array | undefined])[] | { readonly compact: number };
 
 /**
- * One life of a store: random writes, reads and crashes in an order that the seed decides, held against the naive
- * model.
+ * One run of a store: random writes, reads and crashes in a seeded order, compared with the naive model.
  */
 class Life {
   readonly world: World;
@@ -291,7 +290,7 @@ class Life {
     again.logDurable(this.logDurable);
   }
 
-  /** Reads beside everything else. What a crash or a close cuts off is not looked at. */
+  /** Runs a read concurrently. Its result is ignored if a crash or a close interrupts it. */
   #task(read: (alive: () => boolean) => Promise<void>): void {
     const epoch = this.#epoch;
     const alive = (): boolean => epoch === this.#epoch;

@@ -9,7 +9,7 @@ import { NaiveModel } from './naive-model.js';
 const place = '/data/store-1';
 const before = 12;
 const during = 14;
-/** Each checkpoint takes several batches of these, or one only. */
+/** Limits at which a checkpoint takes several batches, or only one. */
 const inSteps: Partial<StoreLimits> = { ...tinyLimits, checkpointBytes: 9_000, checkpointBatchBytes: 400 };
 const atOnce: Partial<StoreLimits> = { ...tinyLimits, checkpointBatchBytes: 1_000_000 };
 
@@ -22,7 +22,7 @@ function entry(at: number): [string, Uint8Array | undefined][] {
   ];
 }
 
-/** A life of a store up to where a checkpoint is due, and what its keys and revisions should be. */
+/** A store that is written until a checkpoint is due, with its expected keys and revisions. */
 class Life {
   readonly model = new NaiveModel(initialState.revision);
   writer!: Writer;
@@ -74,7 +74,7 @@ class Life {
     return this.unfinished;
   }
 
-  /** Opens, and holds the state found against the model. @returns the applied index found */
+  /** Opens the store, and compares its state with the model. @returns the recovered applied index */
   async check(): Promise<number> {
     const store = await this.world.open(this.limits);
     const state = store.recovered();

@@ -3,12 +3,12 @@ import type * as ClassicLevel from 'classic-level';
 import type * as SortedBtree from 'sorted-btree';
 
 /*
- * The libraries that ordered stores are made of, loaded when the first one is opened: a member has one kind of them.
- * And by `require`: the first CommonJS module that is imported costs a process 4 MB, since Node has to look through its
- * text for names. Node takes this file, bundlers `bundled.ts` (`imports` of the package.json).
+ * Loads the libraries behind the ordered stores on first use, because a member needs only one of them. It uses
+ * `require`: the first `import` of a CommonJS module costs a process 4 MB, since Node must parse it for export names.
+ * Node resolves to this file, and bundlers to `bundled.ts` (see `imports` in package.json).
  */
 const { url } = import.meta as { readonly url?: string };
-// A bundler that does not ask for `module` takes this file all the same, and makes CommonJS of it without a URL.
+// A bundler without the `module` condition also resolves to this file, and converts it to CommonJS without a URL.
 const require = createRequire(url ?? __filename);
 
 // Cached, because Jest refuses `require` once a test file has ended.

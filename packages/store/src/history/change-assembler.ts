@@ -1,14 +1,14 @@
 import { corruptHistory, peekFrame, readEvent, type EventFrame } from './event-codec.js';
 import type { KeyEvent, RevisionEvents } from '../types.js';
 
-/** A frame holds one key and two values at the most, so a longer one is damage and not a reason to ask for memory. */
+/** A frame holds at most one key and two values. A greater length is corrupt, and must not cause an allocation. */
 const frameBytesMax = 64 * 1024 * 1024;
 
 type FrameVisitor = (bytes: Uint8Array, at: number, frame: EventFrame) => void;
 
 /**
- * Puts revisions together from the bytes of event frames as they come, and checks that no event is missing inside a
- * revision and no revision among those that are asked for. (What is compacted may never have been written.)
+ * Assembles revisions from a stream of event frames. It checks that no event of a revision is missing, and none of the
+ * requested revisions. (Compacted revisions may never have been written.)
  */
 export class ChangeAssembler {
   readonly changes: RevisionEvents[] = [];
@@ -32,7 +32,7 @@ export class ChangeAssembler {
     this.#from = from;
   }
 
-  /** Whether it stands between two revisions. */
+  /** Whether the last frame completed a revision. */
   get whole(): boolean {
     return this.#expectSub === 0;
   }

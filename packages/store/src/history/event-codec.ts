@@ -20,8 +20,8 @@ import type { KeyEvent, KeyRecord, RevisionEvents } from '../types.js';
  * Flags: 1 there is a version after it, 2 there is one before it, 4 it is the last event of its revision, 8 its lease
  * expired, 16 its lease was revoked.
  *
- * The values are covered by the checksums in their records' heads, which apply has computed: nothing is summed twice on
- * the way here.
+ * The values are covered by the checksums in their records' heads. Apply has computed those, so no value is checksummed
+ * twice.
  */
 const frameHeadBytes = 36;
 
@@ -31,7 +31,7 @@ const isLast = 4;
 const isExpired = 8;
 const isRevoked = 16;
 
-/** A frame as it stands in a buffer, its values not yet looked at. */
+/** A frame in a buffer, whose values are not verified yet. */
 export interface EventFrame {
   readonly revision: number;
   readonly sub: number;
@@ -48,7 +48,7 @@ export function frameBytes({ key, after, before }: KeyEvent): number {
 /** What frames are written to. */
 export interface FrameTarget {
   readonly bytes: Buffer;
-  /** Of the same bytes: to make one takes longer than to write a frame. */
+  /** A view of the same bytes. It is reused, because creating one takes longer than writing a frame. */
   readonly view: DataView;
 }
 

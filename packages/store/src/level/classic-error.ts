@@ -54,7 +54,7 @@ export function isTableBusy(error: unknown): boolean {
   return table !== undefined && existsSync(table);
 }
 
-/** Whether a read could not open a table for a reason that passes: it is busy, or no file descriptor is left. */
+/** Whether a read could not open a table for a transient reason: it is busy, or no file descriptor is left. */
 export function cannotOpenYet(error: unknown): boolean {
   return isTableBusy(error) || lacksDescriptor(error);
 }

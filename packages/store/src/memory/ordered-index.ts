@@ -11,7 +11,7 @@ const blockKeys = 256;
  * that are written again, because only new keys come here (ADR 0001).
  */
 export class OrderedIndex {
-  /** Never empty; the first block alone may be. */
+  /** There is always a block, and only the first one may be empty. */
   readonly #blocks: string[][] = [[]];
 
   /** @returns false when the key was there */
@@ -42,7 +42,7 @@ export class OrderedIndex {
     return position > 0 ? block[position - 1] : this.#blocks[at - 1]?.at(-1);
   }
 
-  /** Keys in [start, end) in order, from `start` up. The index must not change while they are drawn. */
+  /** Keys in [start, end) in order, from `start` up. The index must not change during the iteration. */
   *ascending(start: string, end: string | undefined): Generator<string, void> {
     let position: number | undefined;
     for (let at = this.#blockOf(start); at < this.#blocks.length; at++) {
@@ -56,7 +56,7 @@ export class OrderedIndex {
     }
   }
 
-  /** Keys in [start, end) in order, from `end` down. The index must not change while they are drawn. */
+  /** Keys in [start, end) in order, from `end` down. The index must not change during the iteration. */
   *descending(start: string, end: string | undefined): Generator<string, void> {
     const last = end === undefined ? this.#blocks.length - 1 : this.#blockOf(end);
     for (let at = last; at >= 0; at--) {
@@ -70,7 +70,7 @@ export class OrderedIndex {
     }
   }
 
-  /** The last block whose first key is not behind `key`. */
+  /** The last block whose first key is not after `key`. */
   #blockOf(key: string): number {
     let low = 0;
     let high = this.#blocks.length - 1;

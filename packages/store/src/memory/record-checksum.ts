@@ -2,7 +2,7 @@ import { crc32c } from '@coterie/wal';
 import type { BinaryKey } from '@coterie/kv/commands';
 import type { KeyRecord } from '../types.js';
 
-/** Four numbers and the length of the key stand before the key, so that no two records share one byte string. */
+/** Four numbers and the length of the key precede the key, so that no two records have the same encoding. */
 const headBytes = 36;
 
 let scratch = new Uint8Array(headBytes + 1024);

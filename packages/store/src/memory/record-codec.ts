@@ -37,7 +37,7 @@ export function readRecord(view: DataView, at: number, key: BinaryKey, value: Ui
   return record;
 }
 
-/** Holds a record against its checksum. @throws CoterieError ERR_CORRUPT */
+/** Verifies a record's checksum. @throws CoterieError ERR_CORRUPT */
 export function checkRecord(key: BinaryKey, record: KeyRecord): void {
   if (recordChecksum(key, record) !== record.crc32c) throw corruptRecord(key, 'its checksum does not match');
 }

@@ -7,13 +7,13 @@ import type { BinaryKey } from '@coterie/kv/commands';
 const userPrefix = 'k';
 const ownPrefix = 'm';
 
-/** Behind every user key. */
+/** Sorts after every user key. */
 const userKeysEnd: OrderedKey = String.fromCharCode(userPrefix.charCodeAt(0) + 1);
 
-/** Where the state of the checkpoint stands. */
+/** The key of the checkpoint record. */
 export const checkpointKey: OrderedKey = `${ownPrefix}checkpoint`;
 
-/** Where a checkpoint stands that takes more than one batch, from its first batch to its last. */
+/** The key of the record of a checkpoint with several batches, from its first batch to its last. */
 export const unfinishedKey: OrderedKey = `${ownPrefix}unfinished`;
 
 /** The range of the blocks of lease pages. */

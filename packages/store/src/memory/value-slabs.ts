@@ -1,5 +1,5 @@
 const slabBytes = 16 * 1024;
-/** Larger values get a buffer of their own: in a slab one of them would hold back the place of many. */
+/** Larger values get a buffer of their own, because in a slab each would take the space of many small ones. */
 export const slabValueBytes = 2 * 1024;
 
 const nothing = new Uint8Array(0);
@@ -7,8 +7,8 @@ const nothing = new Uint8Array(0);
 /**
  * Copies values out of the buffers they came in, so that a small value does not keep a large frame in memory.
  *
- * Small ones share slabs: a buffer of its own costs a value of 256 bytes some 300 bytes more and twice the time (ADR
- * 0001). A place in the slab instead of an array view costs a tenth more processor time.
+ * Small values share slabs: for 256 bytes, a separate buffer takes about 300 bytes more and twice the time (ADR 0001).
+ * Storing an offset into the slab instead of an array view costs a tenth more CPU time.
  */
 export class ValueSlabs {
   #slab = nothing.buffer;

@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { EmptyBTree } from 'sorted-btree';
 import { sortedBtree } from '#engines';
 
-// Its class is a CommonJS default export, which Node and bundlers hand over differently; the empty tree is a named one.
+// The class is a CommonJS default export, which Node and bundlers import differently. The empty tree is a named export.
 export type Tree = typeof EmptyBTree;
 
 export type Change = readonly [key: string, value: Uint8Array | undefined];
@@ -18,7 +18,7 @@ export const unreadable = new Uint8Array(0);
 /** What one directory holds; outlives the stores that open it. */
 export class ModelContents {
   inUse = false;
-  /** What every crash leaves. */
+  /** The contents that survive any crash. */
   #base: Tree;
   #batches: WrittenBatch[] = [];
 
@@ -56,7 +56,7 @@ export class ModelContents {
   }
 
   damageBlock(first: string, records: number): boolean {
-    // Only what is on the disk stands in a block.
+    // Only durable records are in a table block.
     const keys: string[] = [];
     for (const key of this.#base.keys(first) as Iterable<string>) {
       if (keys.push(key) >= records) break;

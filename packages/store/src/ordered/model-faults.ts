@@ -38,7 +38,7 @@ export class ModelFaults {
 
   #inject<T>(strike: DiskStrike | undefined, operation: OrderedOperation, act: () => T): T {
     if (strike?.kind === 'error') {
-      // What cannot be read is damage.
+      // A failed read counts as corruption.
       const code = operation === 'read' && strike.code === 'EIO' ? 'ERR_CORRUPT' : 'ERR_STORAGE';
       throw new CoterieError(code, { message: `${operation}: simulated ${strike.code}` });
     }

@@ -145,7 +145,7 @@ export class LiveView implements StoreView {
         const page = inMemory ?? (await this.#pageOnDisk(cursor!, known !== undefined));
         const { keys, live } = page;
         if (what.cached && image === layers.image) {
-          // The empty end of a range is worth remembering only after a page that is.
+          // The empty end of a range is worth remembering only if the page before it was remembered.
           if (keys.length > 0) fits = page === inMemory || this.#fitsInCache(page);
           if (fits && page !== inMemory) layers.scanned.set(rest, reverse, keys);
         }

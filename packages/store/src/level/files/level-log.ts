@@ -21,7 +21,7 @@ export function unmasked(stored: number): number {
   return ((rotated << 15) | (rotated >>> 17)) >>> 0;
 }
 
-/** Pieces of a log in which {@link LevelLogReader} reads it: whole blocks, all but the last. */
+/** The size of the pieces that {@link LevelLogReader} reads. All but the last consist of whole blocks. */
 export const levelPieceBytes = 32 * blockBytes;
 
 /** Continues at the next block after a defect, as LevelDB does, to see whether valid records follow. */
@@ -29,7 +29,7 @@ export class LevelLogReader {
   readonly #take: ((record: Uint8Array, at: number) => void) | undefined;
   #bytes: Uint8Array = new Uint8Array(0);
   #view = viewOf(this.#bytes);
-  /** Of the piece, in the log. */
+  /** The offset of the current piece in the log. */
   #base = 0;
   #parts: Uint8Array[] = [];
   /** Where the record that is being put together began. */

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 
-/** The one way in which files of LevelDB are found to be damaged. */
+/** The error for any damage in LevelDB's files. */
 export function corruptLevel(what: string): Error {
   return new CoterieError('ERR_CORRUPT', { message: `the files of the store are damaged: ${what}` });
 }

@@ -4,12 +4,12 @@ import { corruptLevel, LevelReader } from './level-numbers.js';
 import { decompressSnappy } from './snappy.js';
 
 export const footerBytes = 48;
-/** Behind each block: how it is packed, and its checksum. */
+/** Each block is followed by its compression type and its checksum. */
 export const trailerBytes = 5;
 const magic = [0x57, 0xfb, 0x80, 0x8b, 0x24, 0x75, 0x47, 0xdb] as const;
 const packedBySnappy = 1;
 
-/** Where a block of a table stands, without its trailer. */
+/** The position of a block in a table, without its trailer. */
 export interface Handle {
   readonly offset: number;
   readonly size: number;
@@ -28,7 +28,7 @@ export function tableBlocks(bytes: Uint8Array): readonly Handle[] {
   return [...blocks, index];
 }
 
-/** Where the blocks are named that are not data. @throws CoterieError ERR_CORRUPT */
+/** Reads the positions of the metaindex and the index. @throws CoterieError ERR_CORRUPT */
 export function readFooter(bytes: Uint8Array): { readonly metaindex: Handle; readonly index: Handle } {
   const footer = new LevelReader(bytes.subarray(0, footerBytes - magic.length));
   const metaindex = readHandle(footer);
@@ -39,23 +39,23 @@ export function readFooter(bytes: Uint8Array): { readonly metaindex: Handle; rea
   return { metaindex, index };
 }
 
-/** What names the blocks of a table. */
+/** The metadata that locates the blocks of a table. */
 export interface TableIndex {
-  /** Of the data, behind those that were taken. */
+  /** The index entries of the data blocks that are not read yet. */
   readonly entries: LevelReader;
   readonly metaindex: Handle;
   readonly index: Handle;
 }
 
-/** The block in front of the index that begins at `at`: behind the data stand one filter, if any, and the metaindex. */
+/** The block before the index that begins at `at`. The data is followed by an optional filter and the metaindex. */
 export function nextBlock(at: number, { entries, metaindex }: TableIndex): Handle {
   if (!entries.done) return nextHandle(entries);
   return at < metaindex.offset ? { offset: at, size: metaindex.offset - at - trailerBytes } : metaindex;
 }
 
 /**
- * What an index has for {@link nextBlock}: entries of shared and own key bytes and a value; behind them stand offsets
- * and their count.
+ * The entries of an index, for {@link nextBlock}. Each has shared and unshared key bytes and a value. They are followed
+ * by offsets and their count.
  */
 export function indexEntries(stored: Uint8Array, size: number): LevelReader {
   const content = stored.subarray(0, size);

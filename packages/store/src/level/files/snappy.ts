@@ -19,7 +19,7 @@ export function decompressSnappy(packed: Uint8Array): Uint8Array {
     } else {
       const offset = copyOffset(from, tag);
       if (offset === 0 || offset > at) throw corruptLevel('a packed block copies from nowhere');
-      // Byte by byte: a copy may reach into what it writes, and then repeats it.
+      // Byte by byte, because a copy may overlap its own output, and then repeats it.
       for (let done = 0; done < length; done++) unpacked[at + done] = unpacked[at + done - offset] as number;
     }
     at += length;

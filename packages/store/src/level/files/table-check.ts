@@ -34,7 +34,7 @@ export class TableCheck {
   readonly #path: string;
   readonly #table: LiveTable;
   #index: TableIndex | undefined;
-  /** Up to here it is checked. */
+  /** The offset up to which the table is verified. */
   #at = 0;
   #buffer = new Uint8Array(0);
 
@@ -80,7 +80,7 @@ export class TableCheck {
     return { entries: indexEntries(stored, index.size), metaindex, index };
   }
 
-  /** @returns whether there is more behind it */
+  /** @returns whether more pieces follow */
   async #checkPiece(file: FileHandle, index: TableIndex): Promise<boolean> {
     const from = this.#at;
     const before = index.entries.at;
