@@ -14,7 +14,9 @@ it('a pending read of an ended view reports why it ended, not the resulting disk
       release: nothing,
       iterate: () => ({ next: () => new Promise((_, reject) => (answer = reject)), close: nothing }),
     },
-    ...{ memtables: { active: memory }, revision: 2, closed: nothing },
+    memtables: { active: memory },
+    revision: 2,
+    closed: nothing,
   };
   const view = new LiveView(source as unknown as ViewSource);
   const page = view.scan({ range: { start: '' }, reverse: false, pageBytes: 1 }).next();
