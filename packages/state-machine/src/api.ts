@@ -10,8 +10,8 @@ export interface StateMachineLimits {
   /** Makes commands wait for the slowest healthy member, which may lag by so many bytes. By default, they do not. */
   lagBytes?: number;
   /**
-   * The most commands in one log entry, while this member leads. They are applied without yielding to the event loop, so
-   * together they should take well under half of `electionTimeoutMs`. Default 128.
+   * The most commands in one log entry, while this member leads. They are applied without yielding to the event loop,
+   * so together they should take well under half of `electionTimeoutMs`. Default 128.
    */
   entryCommands?: number;
 }

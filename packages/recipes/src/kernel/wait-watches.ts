@@ -17,9 +17,9 @@ const crowdedWatches = 8_192;
 const gatherMs = 50;
 
 /**
- * The watches of one store's waits. With two reads and a watch for each of 20,000 waits, a client would reach its limits
- * of open calls and streams, and refuse the application's other calls. The waits cannot take turns instead, because one
- * that starts late can miss its state, such as a job's result that has expired.
+ * The watches of one store's waits. With two reads and a watch for each of 20,000 waits, a client would reach its
+ * limits of open calls and streams, and refuse the application's other calls. The waits cannot take turns instead,
+ * because one that starts late can miss its state, such as a job's result that has expired.
  */
 class WaitWatches {
   #open = 0;
