@@ -41,8 +41,8 @@ async function refusal(call: Promise<{ close(): Promise<void> }>): Promise<strin
   );
 }
 
-describe('a data directory that cannot be used is named with what to do', () => {
-  it('where it is open, and its peer goes on', async () => {
+describe('openPeer refuses a data directory with a clear message', () => {
+  it('if it is already open, and the peer that uses it keeps working', async () => {
     const dataDir = inRoot('open');
     await using peer = await openPeer({ ...solo, dataDir });
     await peer.put('k', 'v');
@@ -56,7 +56,7 @@ describe('a data directory that cannot be used is named with what to do', () => 
     ['another member', { name: 'b' }],
     ['another cluster', { cluster: { id: 'y', solo: true } }],
     ['a cluster with others', { cluster: { id: 'x', peers: { a: 'ws://127.0.0.1:7001', b: 'ws://127.0.0.1:7002' } } }],
-  ])('where it is of %s, and its owner still opens it', async (_what, other) => {
+  ])('if it belongs to %s, and its owner can still open it', async (_what, other) => {
     const dataDir = inRoot('taken');
     const owner = await openPeer({ ...solo, dataDir });
     await owner.put('k', 'v');
@@ -70,7 +70,7 @@ describe('a data directory that cannot be used is named with what to do', () => 
     expect(await again.get('k')).toMatchObject({ value: 'v' });
   });
 
-  it.each(['file', 'file/below'])('where a file stands in its place: %s', async (name) => {
+  it.each(['file', 'file/below'])('if its path is a file, or below one: %s', async (name) => {
     fs.writeFileSync(inRoot('file'), '');
     const expected = `CoterieError [ERR_STORAGE]: cannot use the data directory ${inRoot(name)}: it is a file, or below one. Choose another directory`;
     expect(await refusal(openPeer({ ...solo, dataDir: inRoot(name) }))).toContain(expected);
@@ -86,7 +86,7 @@ describe('a data directory that cannot be used is named with what to do', () => 
     await expect(recoverCluster({ dataDir: inRoot(name) })).rejects.toMatchObject(looked);
   });
 
-  it.skipIf(lacks('nonRoot', 'permissions'))('where this user may not write', async () => {
+  it.skipIf(lacks('nonRoot', 'permissions'))('if the user lacks write permission', async () => {
     fs.mkdirSync(inRoot('foreign'), 0o500);
     const said = await refusal(openPeer({ ...solo, dataDir: inRoot('foreign') }));
     expect(said).toContain(`cannot use the data directory ${inRoot('foreign')} (as user ${process.getuid!()})`);
@@ -94,7 +94,7 @@ describe('a data directory that cannot be used is named with what to do', () => 
   });
 });
 
-it('says what is wrong where LevelDB is not there for this system, and serves from memory all the same', () => {
+it('without a LevelDB binary, a peer on disk fails with a clear error, and one in memory works', () => {
   const program = `
     const { openPeer } = await import('${pathToFileURL(path.resolve(import.meta.dirname, '../dist/index.js')).href}');
     const peer = await openPeer({ name: 'a', cluster: { id: 'x', solo: true } });
@@ -112,7 +112,7 @@ it('says what is wrong where LevelDB is not there for this system, and serves fr
   expect(status).toBe(1);
 });
 
-it('a port in use: refused, and what was refused has let go of everything', async () => {
+it('a port in use fails openPeer with ERR_LISTEN, leaves no files, and allows a later attempt', async () => {
   const taken = net.createServer().listen(0, '127.0.0.1');
   await once(taken, 'listening');
   const { port } = taken.address() as AddressInfo;
@@ -127,7 +127,7 @@ it('a port in use: refused, and what was refused has let go of everything', asyn
   await (await openPeer(options)).close();
 });
 
-it('peers that nobody can reach: it has said who it is, durably, and founded nothing', async () => {
+it('a peer that cannot reach the others stores its identity, but does not bootstrap a cluster', async () => {
   const dataDir = inRoot('a');
   const [port = 0, ...others] = await freePorts(3);
   const [a, b, c] = [port, ...others].map((each) => `ws://127.0.0.1:${each}`) as [string, string, string];

@@ -15,7 +15,7 @@ const list = { name: 'a', listen: { port: 7001 }, cluster: { id: 'x', peers } };
 /** The list with something else in its cluster. */
 const listWith = (more: object) => ({ ...list, cluster: { ...list.cluster, ...more } });
 
-describe('options that cannot be', () => {
+describe('invalid options', () => {
   it.each<readonly [argument: string, options: unknown, text?: string]>([
     ['options', undefined, "must be an object such as { name: 'a', cluster: { id: 'orders', solo: true } }, not undef"],
     ['options', 'one'],
@@ -82,7 +82,7 @@ describe('options that cannot be', () => {
     ['transport', { ...list, listen: undefined, transport: {} }],
     ['clock.now', { ...solo, clock: {} }],
     ['logger.debug', { ...solo, logger: 5 }],
-  ])('%s of %o', async (argument, options, text = '') => {
+  ])('are refused with the argument name %s: %o', async (argument, options, text = '') => {
     const dataDir = path.join(root, 'never');
     const given = typeof options === 'object' ? { dataDir, ...options } : options;
     const error: unknown = await openPeer(given as PeerOptions).then(
@@ -95,14 +95,14 @@ describe('options that cannot be', () => {
   });
 });
 
-it('certificates prove nothing where the server of the application asks nobody for one', async () => {
+it("include a remote peer without a secret, if the application's server requests no client certificates", async () => {
   const listen = { server: createServer(), path: '/peers', tls: { cert: 'one', key: 'its key', ca: 'who issued it' } };
   const opening = openPeer({ ...listWith({ peers: { ...peers, b: 'wss://peer-b:7001' } }), listen });
   const message = expect.stringContaining('without a cluster.secret');
   await expect(opening).rejects.toMatchObject({ argument: 'cluster.peers.b', message });
 });
 
-it('options without effect are warned of in the log, or by the process where there is none, once', async () => {
+it('options without effect cause a logged warning, or a single process warning without a logger', async () => {
   const warn = vi.fn<Logger['warn']>();
   const logger = { debug: vi.fn(), info: vi.fn(), warn, error: vi.fn() };
   const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
@@ -114,7 +114,7 @@ it('options without effect are warned of in the log, or by the process where the
   emitWarning.mockRestore();
 });
 
-it('a logger that throws harms nobody', async () => {
+it('a peer opens and closes although its logger throws', async () => {
   const fail = (): never => {
     throw new Error('logger');
   };
@@ -123,7 +123,7 @@ it('a logger that throws harms nobody', async () => {
   await peer.close();
 });
 
-describe('calls that cannot be', () => {
+describe('an invalid call is refused and writes nothing', () => {
   let peer: Peer;
   beforeAll(async () => {
     peer = await openPeer(solo);

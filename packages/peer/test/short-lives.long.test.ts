@@ -7,7 +7,7 @@ import { openPeer } from '../src/index.js';
 const dataDir = path.join(temporaryDirectory(), 'short');
 const solo = { name: 'a', cluster: { id: 'x', solo: true } } as const;
 
-it('keeps its log short in many short lives', async () => {
+it('a peer keeps its log short over many short runs', async () => {
   const value = 'x'.repeat(50_000);
   for (let life = 0; life < 7; life++) {
     await using peer = await openPeer({ ...solo, dataDir });

@@ -36,8 +36,8 @@ function knock(port: number, path: string): Promise<string> {
   });
 }
 
-describe('attached to the application\u2019s server', () => {
-  it('takes its own path and leaves everything else alone', async () => {
+describe('a transport attached to the application’s server', () => {
+  it('handles only upgrades on its own path, and leaves other requests to the application', async () => {
     const { server, port } = await application();
     const sockets = new WebSocketServer({ server, path: '/chat' });
     sockets.on('connection', (ws) => ws.send('welcome to the chat'));
@@ -49,7 +49,7 @@ describe('attached to the application\u2019s server', () => {
     expect(await (await fetch(`http://127.0.0.1:${port}/coterie`)).text()).toBe('hello from the application');
   });
 
-  it('is left alone by a listener that takes every upgrade, whoever came first', async () => {
+  it('keeps its path when the application adds a listener that accepts every upgrade', async () => {
     const { server, port } = await application();
     const greedy = (): void => {
       new WebSocketServer({ server }).on('connection', (ws) => ws.send('mine'));
@@ -61,7 +61,7 @@ describe('attached to the application\u2019s server', () => {
     expect(await knock(port, '/other')).toBe('mine');
   });
 
-  it('refuses upgrades that nobody wants, and only those', async () => {
+  it('answers upgrades on other paths with 404, unless the application has an upgrade listener', async () => {
     const { server, port } = await application();
     const a = await open(1, { listen: { server, path: '/one' } });
     const b = await open(2, { listen: { server, path: '/two' } });
@@ -106,7 +106,7 @@ describe('attached to the application\u2019s server', () => {
     expect(server).toMatchObject(options);
   });
 
-  it('gives everything back when it closes, and the server goes on', async () => {
+  it("restores the server's emit and listeners when it closes, and the server keeps working", async () => {
     const { server, port } = await application();
     const [emit, listeners] = [server.emit, server.listenerCount('upgrade')];
     const a = await open(1, { listen: { server, path: '/coterie' } });
@@ -119,7 +119,7 @@ describe('attached to the application\u2019s server', () => {
     await until('the peer is told', () => b.unreachable.length > 0);
   });
 
-  it('passes on when somebody wrapped emit after it', async () => {
+  it('frees its path when it closes, even if other code has wrapped emit since', async () => {
     const { server, port } = await application();
     const a = await open(1, { listen: { server, path: '/coterie' } });
     const ours = server.emit;
@@ -140,7 +140,7 @@ describe('attached to the application\u2019s server', () => {
     await a.transport.close();
   });
 
-  it('bounds those who have not said who they are, and does not touch the application\u2019s sockets', async () => {
+  it('limits and times out connections without a hello, and ignores the application’s sockets', async () => {
     const { server, port } = await application();
     await open(1, { listen: { server, path: '/coterie' }, limits: { maxPendingConnections: 2, helloTimeoutMs: 200 } });
     const idle = connect(port, '127.0.0.1');
@@ -159,7 +159,7 @@ describe('attached to the application\u2019s server', () => {
     [undefined, {}, 'only loopback is served'],
     ['10.0.0.9', { insecure: true }, 'Sec-WebSocket-Key'],
     ['127.0.0.1', {}, 'Sec-WebSocket-Key'],
-  ])('a server bound to the world serves %s with %j: %s', async (remoteAddress, options, answer) => {
+  ])('answers an upgrade from %s, with the options %j, with the text: %s', async (remoteAddress, options, answer) => {
     const { server } = await application();
     await open(1, { listen: { server, path: '/coterie' }, ...options });
     // As Node hands an upgrade over, from a machine that the test does not have.

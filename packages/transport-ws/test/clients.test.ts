@@ -30,7 +30,7 @@ async function connected(): Promise<{ port: ClientPort; member: ClientPort }> {
   return { port, member: members[0]! };
 }
 
-it('tells a client before it is let in that there is no room for it', async () => {
+it('refuses a client beyond maxClients during the handshake, and names the limit', async () => {
   const dial = dialFrom(await open(1, { clients, limits: { maxClients: 1 } }));
   await dial();
   await expect(dial()).rejects.toThrow('1 clients are connected here (limit maxClients)');
@@ -52,7 +52,7 @@ it('closes a connection of the account that has the most, to admit another accou
   for (const dial of [one, two]) await expect(dial()).rejects.toThrow('limit maxClients');
 });
 
-it('takes the certificate of any peer for that of a client without a name, its own too', async () => {
+it("accepts a peer's certificate from an unnamed client, and refuses a client without a certificate", async () => {
   const tls = { ...ofHost, caFile: file('ca.crt'), requestCert: true };
   const end = await open(1, { clients, listen: { port: 0, tls }, tls, checkNames: true });
   const trusted = { caFile: ofHost.certFile };

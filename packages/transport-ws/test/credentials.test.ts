@@ -34,14 +34,14 @@ function files(name: string) {
   return { tls, show };
 }
 
-it('a certificate of ninety days, as the page on security makes them, is to be renewed in its last two weeks', () => {
+it('a 90-day certificate is due for renewal in its last 14 days', () => {
   const credentials = new Credentials({ cert: readFileSync(file('quarter.crt')) }, 'tls', new Journal());
   const expires = Date.parse(/on (.*)$/.exec(credentials.whyRenew(Infinity) ?? '')?.[1] ?? '');
   expect(credentials.whyRenew(expires - 14.1 * dayMs)).toBeUndefined();
   expect(credentials.whyRenew(expires - 13.9 * dayMs)).toContain('its certificate expires on');
 });
 
-it('all connections are made with certificates that were read once, until they are renewed', () => {
+it('connections share one TLS context until the certificate is renewed', () => {
   const { tls, show } = files('n2');
   const credentials = new Credentials(tls, 'tls', new Journal());
   const { secureContext } = credentials.dialOptions;
@@ -52,7 +52,7 @@ it('all connections are made with certificates that were read once, until they a
   expect(credentials.dialOptions.secureContext).not.toBe(secureContext);
 });
 
-it('files are checked when they change, and not again: a bundle of authorities takes long', () => {
+it('certificate files are validated only once per change, because a CA bundle is slow to parse', () => {
   const { tls, show } = files('n2');
   const journal = new Journal();
   const credentials = new Credentials(tls, 'tls', journal);
@@ -73,7 +73,7 @@ it('files are checked when they change, and not again: a bundle of authorities t
   ]);
 });
 
-it('a renewal is one line in the log, though it is shown to callers and to who is called', async () => {
+it('a renewal is logged once, although the certificate is used for both listening and dialing', async () => {
   const { tls, show } = files('n2');
   const limits = { ...quick, certificateRefreshMs: 50 };
   const end = await open(2, { listen: { port: 0, tls: { ...tls, requestCert: true } }, tls, limits });
@@ -84,7 +84,7 @@ it('a renewal is one line in the log, though it is shown to callers and to who i
   expect(renewals()).toBe(1);
 });
 
-it('an archive with certificate and key counts as a certificate, and its end is told of', () => {
+it('a PFX archive counts as a certificate, and its expiry is reported', () => {
   const tls = { pfx, passphrase: 'coterie', caFile: file('ca.crt') };
   const listen = { port: 0, host: '0.0.0.0', tls: { ...tls, requestCert: true } };
   expect(() => new WsTransport({ listen, tls, checkNames: true })).not.toThrow();

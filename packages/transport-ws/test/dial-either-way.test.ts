@@ -12,7 +12,7 @@ function certified(name: string, lenient: boolean): Partial<WsTransportOptions> 
 
 const warnings = (end: End): string[] => end.journal.lines.filter((line) => line.startsWith('warn'));
 
-it('a certificate that is not trusted is named while its peer can still do without', async () => {
+it('an untrusted certificate causes a warning if the connection can fall back to plaintext', async () => {
   const [a, b] = [await open(1, certified('n1', true)), await open(2, certified('n2-foreign', true))];
   a.transport.setPeers([b.peer]);
   b.transport.setPeers([a.peer]);
@@ -20,7 +20,7 @@ it('a certificate that is not trusted is named while its peer can still do witho
   expect(warnings(a).join('\n')).toMatch(/without TLS.*"peer":"n2".*UNABLE_TO_VERIFY_LEAF_SIGNATURE/);
 });
 
-it('and is what keeps it out when it cannot any more', async () => {
+it("an untrusted certificate is reported as the link's fault if its peer requires TLS", async () => {
   const [a, b] = [await open(1, certified('n1', true)), await open(2, certified('n2-foreign', false))];
   for (const address of [b.peer.address, b.peer.address.replace('wss:', 'ws:')]) {
     a.transport.setPeers([]);
@@ -33,7 +33,7 @@ it('and is what keeps it out when it cannot any more', async () => {
   }
 });
 
-it('a peer that has no TLS yet is no reason to warn', async () => {
+it('falling back to plaintext causes no warning if the peer has no TLS yet', async () => {
   const [a, b] = [await open(1, certified('n1', true)), await open(2, { limits: quick })];
   a.transport.setPeers([{ ...b.peer, address: b.peer.address.replace('ws:', 'wss:') }]);
   b.transport.setPeers([{ ...a.peer, address: a.peer.address.replace('wss:', 'ws:') }]);

@@ -34,12 +34,12 @@ async function goneAddress(): Promise<string> {
 
 const addressOf = async (server: Server): Promise<string> => `ws://127.0.0.1:${await listen(server)}`;
 
-describe('why a peer cannot be reached', () => {
-  it('nothing listens there', async () => {
+describe('the fault reported for an unreachable peer', () => {
+  it("is 'refused' if nothing listens at its address", async () => {
     expect(await faultAt(await goneAddress())).toMatchObject({ reason: 'refused' });
   });
 
-  it('an HTTP server that knows no such path, or no upgrades at all', async () => {
+  it("is 'http' for an unknown path, or a server without WebSocket upgrades", async () => {
     const b = await open(2);
     const wrongPath = await faultAt(`${b.peer.address}/elsewhere`);
     expect(wrongPath).toMatchObject({ reason: 'http', status: 404, detail: expect.stringContaining('/elsewhere') });
@@ -47,7 +47,7 @@ describe('why a peer cannot be reached', () => {
     expect(await faultAt(plain)).toMatchObject({ reason: 'http', status: 200 });
   });
 
-  it('something that speaks no HTTP, that says nothing, or that hangs up', async () => {
+  it("is 'foreign' for a server that does not speak HTTP, stays silent or disconnects", async () => {
     const smtp = createServer((socket) => socket.end('220 mail ready\r\n'));
     const rude = createServer((socket) => socket.destroy());
     const mute = createServer((socket) => socket.resume());
@@ -55,7 +55,7 @@ describe('why a peer cannot be reached', () => {
       expect(await faultAt(await addressOf(server))).toMatchObject({ reason: 'foreign' });
   });
 
-  it('another peer lives there', async () => {
+  it("is 'misdirected' if another peer listens at its address", async () => {
     const c = await open(3);
     c.transport.setPeers([{ id: 1, name: 'n1', address: await goneAddress() }]);
     expect(await faultAt(c.peer.address)).toMatchObject({ reason: 'misdirected' });
@@ -68,19 +68,19 @@ describe('why a peer cannot be reached', () => {
     ['wss://b.example:7001', 'DEPTH_ZERO_SELF_SIGNED_CERT', 'tls'],
     ['wss://b.example:7001', 'ECONNREFUSED', 'refused'],
     ['ws://b.example:7001', 'ECONNRESET', 'foreign'],
-  ])('%s with %s: %s', (address, code, reason) => {
+  ])('at %s with the error %s is %s', (address, code, reason) => {
     const error = Object.assign(new Error('it failed'), { code });
     expect(faultOfError(error, { id: 2, name: 'n2', address })).toMatchObject({ reason });
   });
 
-  it('nobody answers at all', () => {
+  it("is 'no-answer' if connecting times out, and 'unresolved' if the lookup does", () => {
     const connecting = { connecting: true } as never;
     expect(faultOfSilence(connecting, false, 2000)).toMatchObject({ reason: 'no-answer' });
     expect(faultOfSilence(connecting, true, 2000)).toMatchObject({ reason: 'unresolved' });
   });
 });
 
-describe('what a peer says itself', () => {
+describe('a fault found in an incoming hello', () => {
   const friend = { id: 7, name: 'friend' };
 
   it.each<[string, Partial<Hello>, string, string]>([
@@ -88,7 +88,7 @@ describe('what a peer says itself', () => {
     ['another protocol', { version: 99 }, 'other-version', 'version 99'],
     ['other ids', { from: { id: 8, name: 'friend' } }, 'other-list', 'uses the id 8 for itself'],
     ['somebody else in our place', { to: { id: 4, name: 'n4' } }, 'misdirected', "dialed 'n4' at '127.0.0.1:"],
-  ])('%s: tells more than its refusal of us', async (_, change, reason, detail) => {
+  ])('takes precedence over the failure to dial that peer: %s', async (_, change, reason, detail) => {
     const end = await open(1, { limits });
     end.transport.setPeers([{ ...friend, address: await goneAddress() }]);
     await until('refused', () => faultOf(end, 7)?.reason === 'refused');
@@ -103,7 +103,7 @@ describe('what a peer says itself', () => {
     expect(faultOf(end, 7)).toMatchObject({ reason: 'refused' });
   });
 
-  it('is forgotten when it does not come again', async () => {
+  it('expires unless it is repeated', async () => {
     const end = await open(1, { limits });
     end.transport.setPeers([{ ...friend, address: await goneAddress() }]);
     const caller = await new Caller(end.transport.address ?? '').open();
@@ -112,7 +112,7 @@ describe('what a peer says itself', () => {
     await until('forgotten', () => faultOf(end, 7)?.reason === 'refused');
   });
 
-  it('a flood of strangers, each with a name and a cluster of his own, fills neither memory nor log', async () => {
+  it('causes a limited number of warnings and no link state, in a flood of unknown peers', async () => {
     const end = await open(1, { limits });
     for (let i = 0; i < 150; i++) {
       const caller = await new Caller(end.transport.address ?? '').open();
@@ -124,13 +124,13 @@ describe('what a peer says itself', () => {
   });
 });
 
-describe('between two ends', () => {
-  it('nothing is wrong when both have connected', async () => {
+describe('the link status of two peers', () => {
+  it('has no fault when both have connected', async () => {
     const [a, b] = await openPair({ limits });
     expect([faultOf(a, 2), faultOf(b, 1)]).toEqual([undefined, undefined]);
   });
 
-  it('a peer that cannot reach us is told of, and no longer when it can', async () => {
+  it("is 'one-way' for as long as one peer cannot dial the other", async () => {
     const [a, b] = [await open(1, { limits }), await open(2, { limits })];
     b.transport.setPeers([{ ...a.peer, address: await goneAddress() }]);
     a.transport.setPeers([b.peer]);
@@ -139,7 +139,7 @@ describe('between two ends', () => {
     await until('both ways', () => faultOf(a, 2) === undefined && faultOf(b, 1) === undefined);
   });
 
-  it('two processes of one name: all three see it, and no longer when one has gone', async () => {
+  it("is 'name-taken' on all sides for as long as two processes share a name", async () => {
     const [a, b] = await openPair({ limits });
     const twin = await open(2, { limits });
     twin.transport.setPeers([a.peer]);
@@ -150,7 +150,7 @@ describe('between two ends', () => {
     await until('over', () => faultOf(a, 2) === undefined && faultOf(b, 1) === undefined);
   });
 
-  it('a connection that replaces a dead one is no second process', async () => {
+  it("is not 'name-taken' when a new connection replaces a dead one", async () => {
     const end = await open(1, { limits: { ...limits, pingIntervalMs: 60_000 } });
     const friend = { id: 7, name: 'friend' };
     end.transport.setPeers([{ ...friend, address: await goneAddress() }]);
@@ -165,7 +165,7 @@ describe('between two ends', () => {
   });
 });
 
-it('a handler that wants to know is told each change once, and the log is left to it', async () => {
+it('is passed to a registered handler once per change, instead of being logged', async () => {
   const told: string[] = [];
   const a = await open(1, { limits }, (id, fault) => void told.push(`${id} ${fault?.reason ?? 'in order'}`));
   const b = await open(2, { limits });
@@ -181,7 +181,7 @@ it('a handler that wants to know is told each change once, and the log is left t
   expect(told).toEqual(['2 refused', '2 in order']);
 });
 
-it('an application that forgot to let its server listen is told so', async () => {
+it("reports 'not-listening' until the application's server listens", async () => {
   const server = createHttpServer();
   const told: string[] = [];
   await open(1, { limits, listen: { server, path: '/raft' } }, (id, fault) => {
@@ -193,7 +193,7 @@ it('an application that forgot to let its server listen is told so', async () =>
   expect(told).toEqual(['1 not-listening', '1 in order']);
 });
 
-it('two workers of node:cluster do not share a port without a word', async () => {
+it('a second node:cluster worker on the same port fails with ERR_LISTEN', async () => {
   const built = new URL('../dist/index.js', import.meta.url).href;
   // Both ask for the same port by its number: only then would they share it.
   const free = await open(9);

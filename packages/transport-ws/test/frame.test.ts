@@ -7,7 +7,7 @@ import { decodeMessages, encodeMessages } from '../src/wire/frame.js';
 import { message } from './message-arbitrary.js';
 
 describe('encodeMessages and decodeMessages', () => {
-  it('give back what was encoded, as plain objects', () => {
+  it('round-trip messages as plain objects', () => {
     fc.assert(
       fc.property(fc.array(message, { maxLength: 12 }), (messages) => {
         const decoded = decodeMessages(encodeMessages(messages));
@@ -76,7 +76,7 @@ describe('encodeMessages and decodeMessages', () => {
     expect(decoded?.type === 'propose' && decoded.entries[0]?.data.buffer === frame.buffer).toBe(true);
   });
 
-  it('refuse a frame over the limit before they look at it', () => {
+  it('refuse a frame over the size limit before parsing it', () => {
     const frame = encodeMessages([{ type: 'timeoutNow', group: 0, from: 1, to: 2, term: 3 }]);
     expect(decodeMessages(frame, { maxBytes: frame.length })).toHaveLength(1);
     expect(() => decodeMessages(frame, { maxBytes: frame.length - 1 })).toThrow(

@@ -54,7 +54,7 @@ describe('close', () => {
     expect(await run(held)).toBe('still here\n');
   });
 
-  it('sends what was handed in before', async () => {
+  it('delivers the messages that were queued before it', async () => {
     const [a, b] = await openPair({ limits: quick });
     a.transport.sendBytes(2, new Uint8Array(4 << 20));
     a.transport.send(2, [beat(1, 2, 77)]);
@@ -63,7 +63,7 @@ describe('close', () => {
     expect(b.bytes[0]?.length).toBe(4 << 20);
   });
 
-  it('tells the others at once', async () => {
+  it('makes other peers report the link as lost, without waiting for a ping', async () => {
     const [a, b] = await openPair({ limits: { ...quick, pingIntervalMs: 60_000 } });
     await a.transport.close();
     await until('told', () => b.unreachable.length > 0);

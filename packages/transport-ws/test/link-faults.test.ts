@@ -11,7 +11,7 @@ function desk() {
   return { faults, told };
 }
 
-it('a peer that stops has no wrong address, though its own connection closes a moment later', () => {
+it('a stopping peer is not reported as having a wrong address, although its incoming connection closes later', () => {
   const { faults, told } = desk();
   faults.dialled(2, undefined);
   faults.heard(2, '10.0.0.7');
@@ -20,7 +20,7 @@ it('a peer that stops has no wrong address, though its own connection closes a m
   expect(told).toEqual([undefined, refused]);
 });
 
-it('a peer that calls us and was never found has one, for as long as it is up', () => {
+it('a peer that was never reached is reported as having a wrong address while its incoming connection lasts', () => {
   const { faults, told } = desk();
   faults.heard(2, '10.0.0.7');
   faults.dialled(2, refused);
@@ -28,7 +28,7 @@ it('a peer that calls us and was never found has one, for as long as it is up', 
   expect(told).toEqual([{ ...refused, callsFrom: '10.0.0.7' }, refused]);
 });
 
-it('a name alone says nothing against a link that works', () => {
+it('a fault from an unauthenticated hello does not override a working link', () => {
   const { faults, told } = desk();
   const lost: LinkFault = { reason: 'misdirected', detail: "it looked for 'x' and found this peer" };
   faults.dialled(2, undefined);
@@ -38,7 +38,7 @@ it('a name alone says nothing against a link that works', () => {
   expect(told).toEqual([undefined, lost]);
 });
 
-it('a new address has to be found again', () => {
+it('after a peer moves, reaching its old address does not prevent the report of a wrong address', () => {
   const { faults, told } = desk();
   faults.dialled(2, undefined);
   faults.heard(2, '10.0.0.7');

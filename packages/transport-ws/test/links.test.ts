@@ -49,8 +49,8 @@ async function portOfNobody(): Promise<number> {
   return port;
 }
 
-describe('a turn', () => {
-  it('goes out as one frame for its messages and one for its bytes, in the order of sending', async () => {
+describe('the output of one event-loop iteration', () => {
+  it('is sent as one frame of messages and one of bytes, in order', async () => {
     const { address, frames } = await greeter('n2', 2);
     const a = await open(1, { limits });
     a.transport.setPeers([{ id: 2, name: 'n2', address }]);
@@ -62,7 +62,7 @@ describe('a turn', () => {
     expect(frames.map((frame) => frame[0])).toEqual([0xdc, 0xc1]);
   });
 
-  it('is split where it would exceed a frame, and a message that alone would is dropped and reported', async () => {
+  it('is split at the frame limit, and a single oversized message is dropped and reported', async () => {
     const [a, b] = await openPair({ limits: { ...limits, maxFrameBytes: 300_000, snapshotChunkBytes: 1000 } });
     const entries = (bytes: number) => [{ term: 1, index: 1, kind: 'normal' as const, data: new Uint8Array(bytes) }];
     const propose = (bytes: number) =>
@@ -79,7 +79,7 @@ describe('a turn', () => {
 });
 
 describe('a link', () => {
-  it('keeps what is sent while it connects', async () => {
+  it('buffers messages while it connects', async () => {
     const [a, b] = [await open(1, { limits }), await open(2, { limits })];
     b.transport.setPeers([a.peer]);
     a.transport.setPeers([b.peer]);
@@ -88,7 +88,7 @@ describe('a link', () => {
     expect(b.beats).toEqual([1, 2, 3]);
   });
 
-  it('comes back by itself after a cut, and says lost', async () => {
+  it("reports 'lost' and reconnects after its connection is cut", async () => {
     const { a, b, wire } = await openWired(limits);
     for (let round = 1; round <= 5; round++) {
       await until('connected', () => a.state(b) === 'connected');
@@ -100,7 +100,7 @@ describe('a link', () => {
     expect(a.unreachable.every(([id, reason]) => id === 2 && reason === 'lost')).toBe(true);
   });
 
-  it('says lost and then refused when the process behind it has gone, faster than one heartbeat', async () => {
+  it("reports 'lost' and then 'refused' when its peer has stopped, without waiting for the backoff", async () => {
     const [a, b] = await openPair({ limits: { ...limits, backoffBaseMs: 60_000, backoffCapMs: 60_000 } });
     // Long enough to count as a good connection, which is dialled again at once.
     await pause(3 * limits.pingIntervalMs);
@@ -112,7 +112,7 @@ describe('a link', () => {
     ]);
   });
 
-  it('waits longer before each dial of a door that opens and shuts', async () => {
+  it('backs off exponentially from a server that accepts and immediately closes connections', async () => {
     const rude = createServer((socket) => socket.on('error', () => undefined).destroy());
     const port = await listen(rude);
     const drawn: number[] = [];
@@ -122,7 +122,7 @@ describe('a link', () => {
     expect(drawn.slice(0, 6)).toEqual([5, 9, 17, 31, 31, 31]);
   });
 
-  it('waits longer before each dial of a peer that welcomes and hangs up, and forgets it after a good connection', async () => {
+  it('backs off from a peer that disconnects after its welcome, until a connection is stable', async () => {
     let moody = true;
     const { address, sockets } = await greeter('n2', 2, (ws) => {
       if (moody) ws.close(1000);
@@ -143,7 +143,7 @@ describe('a link', () => {
     expect(drawn.slice(0, 2)).toEqual([5, 9]);
   });
 
-  it('dials a peer that was away as soon as that one dials', async () => {
+  it('skips the backoff when a peer that was down connects', async () => {
     const patient = { ...limits, backoffBaseMs: 60_000, backoffCapMs: 60_000 };
     const a = await open(1, { limits: patient, random: drawing([]) });
     const port = await portOfNobody();
@@ -154,7 +154,7 @@ describe('a link', () => {
     await until('both connect', () => a.state(b) === 'connected' && b.state(a) === 'connected');
   });
 
-  it('dials all that were away as soon as one of them is there', async () => {
+  it('redials all unreachable peers as soon as one of them is back', async () => {
     const patient = { ...limits, backoffBaseMs: 60_000, backoffCapMs: 60_000 };
     const a = await open(1, { limits: patient, random: drawing([]) });
     const ports = [await portOfNobody(), await portOfNobody()];
@@ -170,7 +170,7 @@ describe('a link', () => {
     await until('both are reached', () => a.state(b) === 'connected' && a.state(c) === 'connected');
   });
 
-  it('waits for a peer that has hung up at once, although that one dials', async () => {
+  it('keeps its backoff for a peer that disconnected immediately, even if that peer connects', async () => {
     const patient = { ...limits, backoffBaseMs: 60_000, backoffCapMs: 60_000 };
     const { address, sockets } = await greeter('n2', 2, (ws) => ws.close(1000));
     const a = await open(1, { limits: patient, random: drawing([]) });
@@ -181,7 +181,7 @@ describe('a link', () => {
     expect(sockets).toHaveLength(1);
   });
 
-  it('notices a pulled cable, both ends, and comes back when it is in again', async () => {
+  it('detects silent packet loss at both ends, and reconnects when it ends', async () => {
     const { a, b, wire } = await openWired(limits);
     await until('connected', () => a.state(b) === 'connected' && b.transport.status()[0]?.heard === true);
     await pause(10 * limits.pingIntervalMs);
@@ -195,7 +195,7 @@ describe('a link', () => {
     await until('it carries', () => b.beats.includes(99));
   });
 
-  it('drops what a slow peer does not take above the high-water mark, says so once a turn, and grows no further', async () => {
+  it('drops data for a slow peer above the high-water mark, and reports it at most once per iteration', async () => {
     const { address, sockets } = await greeter('n2', 2);
     const highWaterBytes = 1 << 20;
     const a = await open(1, { limits: { ...limits, pingIntervalMs: 60_000, highWaterBytes } });
@@ -227,7 +227,7 @@ describe('a link', () => {
     await until('heard', () => b.beats.includes(1));
   });
 
-  it('says why it cannot connect once, not with every dial', async () => {
+  it('logs why it cannot connect once, not for every dial', async () => {
     const [a, b] = [await open(1, { limits }), await open(2, { limits })];
     a.transport.setPeers([b.peer]);
     await until('many dials', () => a.unreachable.length > 8);

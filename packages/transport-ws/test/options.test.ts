@@ -25,12 +25,12 @@ describe('options', () => {
     expect(() => new WsTransport(options as WsTransportOptions)).toThrow(refusing(argument));
   });
 
-  it('take undefined as left out', () => {
+  it('treat undefined as omitted', () => {
     const options = { listen: { port: 0, host: undefined }, limits: { pingIntervalMs: undefined }, logger: undefined };
     expect(() => new WsTransport(options)).not.toThrow();
   });
 
-  it('serve beyond loopback only when told that it is insecure', () => {
+  it('allow unauthenticated listening beyond loopback if insecure is set', () => {
     expect(() => new WsTransport({ listen: { port: 0, host: '0.0.0.0' }, insecure: true })).not.toThrow();
   });
 });
@@ -61,7 +61,7 @@ describe('peer addresses', () => {
     expect(end.transport.status().map(({ name }) => name)).toEqual(['b']);
   });
 
-  it('leave out this end itself', async () => {
+  it('ignore the entry of the local peer', async () => {
     const end = await open(1);
     end.transport.setPeers([end.peer]);
     expect(end.transport.status()).toEqual([]);

@@ -18,7 +18,7 @@ class Caller extends EventEmitter {
   }
 }
 
-it('lets those who speak finish, and turns away who is silent', () => {
+it('at the limit per address, evicts a silent connection and keeps those that have sent data', () => {
   const pending = new PendingConnections(
     { maxPendingConnections: 10, maxPendingPerAddress: 3, helloTimeoutMs: 60_000 },
     () => undefined,
@@ -35,7 +35,7 @@ it('lets those who speak finish, and turns away who is silent', () => {
   expect(enter(5)).toBe(true);
 });
 
-it('says whom it has no room for', () => {
+it('reports the address of a connection that is refused at maxPendingConnections', () => {
   const refused: string[] = [];
   const pending = new PendingConnections(
     { maxPendingConnections: 2, maxPendingPerAddress: 2, helloTimeoutMs: 60_000 },

@@ -41,7 +41,7 @@ async function handshake(agreed?: readonly [Offer, Offer]): Promise<readonly [he
   return [hello, end.welcome({ version, from: b, ...opaque }, hello)];
 }
 
-it('shows the hello and the welcome of both versions', async () => {
+it('the protocol page shows the hello and the welcome of both versions', async () => {
   expect(offers.map(formatOffer)).toHaveLength(2);
   for (const [version, agreed] of [
     [1, undefined],
@@ -53,7 +53,7 @@ it('shows the hello and the welcome of both versions', async () => {
   }
 });
 
-it('says what a proof is made of', () => {
+it('the protocol page describes how an authentication proof is computed', () => {
   const digest = (part: string | Uint8Array): Buffer => createHash('sha256').update(part).digest();
   const key = scryptSync(secret, 'coterie/orders', 32, { N: 16_384, r: 8, p: 1 });
   const prove = (...parts: (string | Uint8Array)[]): string =>
@@ -87,13 +87,13 @@ const messages: readonly Message[] = [
   { type: 'transferLeader', ...head, target: 3 },
 ];
 
-it('shows a frame with a message of each kind, and one of bytes', () => {
+it('the protocol page shows a frame with each kind of message, and a frame of bytes', () => {
   expect(hex(encodeMessages(messages))).toBe(shown('messages'));
   expect(decodeMessages(Buffer.from(shown('messages'), 'hex'))).toEqual(messages);
   expect(hex(bytesFrame([text('one'), text('two')]))).toBe(shown('bytes'));
 });
 
-it('shows each note of a transfer', () => {
+it('the protocol page shows each message of a snapshot transfer', () => {
   const conf = { voters: [1, 2], votersOutgoing: [], learners: [3], learnersNext: [], autoLeave: false };
   const notes = [
     encodeBegin({ index: 8, term: 5, size: 2, conf }, 2),
@@ -108,7 +108,7 @@ it('shows each note of a transfer', () => {
   expect(notes.map(hex).join('')).toBe(shown('snapshot'));
 });
 
-it('lists the codes with which a connection is closed', () => {
+it('the protocol page lists the close codes', () => {
   const listed = [...page.matchAll(/^\| (1001|4\d{3}) /gm)].map(([, code]) => Number(code));
   expect(listed).toEqual(Object.values(closeCodes));
 });

@@ -14,7 +14,7 @@ function connection(): { calls: string[]; handle: (bytes: number, ms: number) =>
   return { calls, handle };
 }
 
-test('large messages that use up the share pause reading until the next turn, which has a share of its own', async () => {
+test('large messages that use up the read budget pause reading until the next event-loop iteration', async () => {
   const { calls, handle } = connection();
   for (let turn = 0; turn < 2; turn++) {
     handle(100_000, 1);
@@ -28,7 +28,7 @@ test('large messages that use up the share pause reading until the next turn, wh
   }
 });
 
-test('the share grows with the turns of a busy application', async () => {
+test("the read budget grows with the length of a busy application's event-loop iterations", async () => {
   const { calls, handle } = connection();
   handle(100_000, 2);
   await nextTurn();
@@ -39,7 +39,7 @@ test('the share grows with the turns of a busy application', async () => {
   expect(calls).toEqual(['pause', 'resume', 'pause']);
 });
 
-test('small messages alone never pause it', async () => {
+test('small messages alone never pause reading', async () => {
   const { calls, handle } = connection();
   for (let n = 0; n < 10; n++) handle(1_000, 5);
   await nextTurn();

@@ -49,28 +49,28 @@ async function refuse([a, b]: readonly [End, End], why: RegExp): Promise<void> {
 }
 
 describe('a cluster secret', () => {
-  it('lets those talk who know it, with TLS and without', async () => {
+  it('connects peers that share it, with and without TLS', async () => {
     await talk(await pair({ secrets: [secret] }, { secrets: [secret] }));
     await talk(await pair(certified('n1', { secrets: [secret] }), certified('n2', { secrets: [secret] })));
   });
 
-  it('is the same with the white space and byte order mark of its file', async () => {
+  it('ignores surrounding white space and a byte order mark', async () => {
     const utf16 = Buffer.from(`\ufeff${secret}\r\n`, 'utf16le').toString();
     await talk(await pair({ secrets: [`${secret}\n`] }, { secrets: [`\ufeff ${secret} \r\n\r\n`] }));
     await talk(await pair({ secrets: [secret] }, { secrets: [utf16] }));
   });
 
-  it('keeps out who knows another one, or none', async () => {
+  it('refuses a peer with another secret, or none', async () => {
     await refuse(await pair({ secrets: [secret] }, { secrets: [other] }), /cluster\.secret differs/);
     await refuse(await pair({ secrets: [secret] }, {}), /a proof of cluster\.secret is missing/);
   });
 
-  it('may be exchanged: the old one and the new one count for as long as both are set', async () => {
+  it('can be rotated: the old and the new one are accepted while both are set', async () => {
     await talk(await pair({ secrets: [secret] }, { secrets: [other, secret] }));
     await talk(await pair({ secrets: [other] }, { secrets: [other, secret] }));
   });
 
-  it('is not asked for while the cluster is being secured, but a wrong one is refused', async () => {
+  it('is optional in lenient mode, but a wrong one is refused', async () => {
     const lenient = { secrets: [secret], lenient: true };
     await talk(await pair(lenient, {}));
     await talk(await pair(lenient, lenient));
@@ -78,7 +78,7 @@ describe('a cluster secret', () => {
     await refuse(await pair(lenient, { secrets: [other], lenient: true }), /cluster\.secret differs/);
   });
 
-  it('is asked of whoever speaks protocol 1, which has no proofs', async () => {
+  it('refuses a caller of protocol version 1, which cannot authenticate', async () => {
     const end = await open(1, { secrets: [secret] });
     const friend = { id: 7, name: 'friend' };
     end.transport.setPeers([{ ...friend, address: 'ws://127.0.0.1:9' }]);
@@ -88,7 +88,7 @@ describe('a cluster secret', () => {
     expect(caller.messages).toEqual([]);
   });
 
-  it('never goes over the wire, and a proof counts on its own connection alone', async () => {
+  it('is never transmitted, and a handshake replayed on another connection is refused', async () => {
     const [a, b] = [await open(1, { secrets: [secret] }), await open(2, { secrets: [secret] })];
     const tap = await wiretap(b.port);
     a.transport.setPeers([{ ...b.peer, address: `ws://127.0.0.1:${tap.port}` }]);
@@ -105,7 +105,7 @@ describe('a cluster secret', () => {
     expect(a.state(b)).toBe('connected');
   });
 
-  it('does not count when somebody in the middle has a TLS session of his own with each end', async () => {
+  it('does not authenticate through a man in the middle that terminates TLS', async () => {
     const ends = [1, 2].map((id) => open(id, { ...certified(`n${id}`, { secrets: [secret] }) }));
     const [a, b] = [await ends[0]!, await ends[1]!];
     const relay = await relayWith(b.port);
@@ -118,7 +118,7 @@ describe('a cluster secret', () => {
 });
 
 describe('certificates', () => {
-  it('let those talk who are named in one of the own authority', async () => {
+  it('connect peers if they come from the trusted CA and name those peers', async () => {
     await talk(await pair(certified('n1'), certified('n2')));
   });
 
@@ -126,7 +126,7 @@ describe('certificates', () => {
     ['another authority', 'n2-foreign', /self-signed|UNABLE_TO_VERIFY|unable to verify|CERT/i],
     ['the past', 'n2-expired', /CERT_HAS_EXPIRED|expired/i],
     ['another peer', 'n1', /another name|ERR_TLS_CERT_ALTNAME_INVALID|altnames/],
-  ])('of %s do not', async (_, name, why) => {
+  ])('from %s are refused', async (_, name, why) => {
     await refuse(await pair(certified('n1'), certified(name)), why);
   });
 
@@ -136,14 +136,14 @@ describe('certificates', () => {
     await refuse(await pair(certified('n3', shared), certified('n1', shared)), /another name|ALTNAME_INVALID|altnames/);
   });
 
-  it('are asked of whoever dials', async () => {
+  it('are required of the dialing peer', async () => {
     const { tls: _, ...silent } = certified('n2');
     const [a, b] = await pair(certified('n1'), { ...silent, tls: { caFile: file('ca.crt') } });
     await until('b is refused', () => b.unreachable.length > 2);
     expect(b.state(a)).not.toBe('connected');
   });
 
-  it('that are refused are named in the log of who refuses them', async () => {
+  it('that fail verification are logged by the listener, with the reason', async () => {
     const [a, b] = [await open(1, certified('n1')), await open(2, certified('n2-foreign'))];
     b.transport.setPeers([a.peer]);
     await until('b is refused', () => b.unreachable.length > 0);
@@ -152,7 +152,7 @@ describe('certificates', () => {
     );
   });
 
-  it('may come later: while a cluster is being secured, ends with TLS and without talk both ways', async () => {
+  it('are optional in lenient mode, where peers with and without TLS connect in both directions', async () => {
     const plain = (end: End) => ({ ...end.peer, address: end.peer.address.replace('wss:', 'ws:') });
     const meet = async (a: End, b: End, seen = plain): Promise<void> => {
       a.transport.setPeers([seen(b)]);
@@ -170,7 +170,7 @@ describe('certificates', () => {
     await talk([a, b]);
   });
 
-  it('are read again when they are renewed, and a key that does not fit yet changes nothing', async () => {
+  it('are reloaded when they are renewed, and the old one stays while the key does not match', async () => {
     const folder = temporaryFolder();
     const [certFile, keyFile] = [path.join(folder, 'tls.crt'), path.join(folder, 'tls.key')];
     const renew = (ending: 'crt' | 'key', name: string): void =>
@@ -200,7 +200,7 @@ describe('certificates', () => {
     expect(await shown()).not.toBe(before);
   });
 
-  it('may be of another authority, as soon as that stands in the files too', async () => {
+  it('from another CA are accepted once that CA is added to caFile', async () => {
     const caFile = path.join(temporaryFolder(), 'ca.crt');
     copyFileSync(file('ca.crt'), caFile);
     const tls = { certFile: file('n1.crt'), keyFile: file('n1.key'), caFile };
@@ -217,12 +217,12 @@ describe('certificates', () => {
   it.each([
     ['no authority at all', ''],
     ['half of one', text('ca.crt').slice(0, 300)],
-  ])('are refused with %s: Node would trust others, or nobody', (_, ca) => {
+  ])('are refused at startup if the CA option has %s', (_, ca) => {
     const tls = { cert: text('n1.crt'), key: text('n1.key'), ca };
     expect(() => new WsTransport({ listen: { port: 0, tls }, tls })).toThrow(/incomplete/);
   });
 
-  it('that have expired, or are about to, are told of', async () => {
+  it('that have expired are reported as a fault of the local peer', async () => {
     const faults: unknown[] = [];
     await open(2, certified('n2-expired'), (id, fault) => void faults.push([id, fault?.reason]));
     await until('told', () => faults.length > 0);
@@ -245,21 +245,24 @@ describe('on an https server of the application', () => {
     ['only loopback is served', {}, {}],
     ['Sec-WebSocket-Key', {}, { secrets: [secret] }],
     ['Sec-WebSocket-Key', { requestCert: true }, {}],
-  ])('a caller from elsewhere hears: %s, where it asks so: %j %j', async (answer, asks, more) => {
-    const { server } = await attached(asks, more);
-    // As Node hands an upgrade over, from a machine that the test does not have.
-    const socket = Object.assign(new PassThrough(), { remoteAddress: '10.0.0.9', encrypted: true });
-    server.emit(
-      'upgrade',
-      { method: 'GET', url: '/peers', headers: { upgrade: 'websocket' }, socket },
-      socket,
-      Buffer.alloc(0),
-    );
-    expect(String(socket.read())).toContain(answer);
-    socket.destroy();
-  });
+  ])(
+    'a non-loopback caller gets a response containing %s, with server options %j and transport options %j',
+    async (answer, asks, more) => {
+      const { server } = await attached(asks, more);
+      // As Node hands an upgrade over, from a machine that the test does not have.
+      const socket = Object.assign(new PassThrough(), { remoteAddress: '10.0.0.9', encrypted: true });
+      server.emit(
+        'upgrade',
+        { method: 'GET', url: '/peers', headers: { upgrade: 'websocket' }, socket },
+        socket,
+        Buffer.alloc(0),
+      );
+      expect(String(socket.read())).toContain(answer);
+      socket.destroy();
+    },
+  );
 
-  it('certificates are asked of whoever dials, where they are all that proves who he is', async () => {
+  it('the dialing peer needs a trusted certificate, unless a secret authenticates it', async () => {
     const asks = { requestCert: true, rejectUnauthorized: false };
     const meet = async (more: Options, name: string): Promise<readonly [End, End]> => {
       const [{ end: a }, b] = [await attached(asks, more), await open(2, { ...certified(name), ...more })];
@@ -277,8 +280,8 @@ describe('on an https server of the application', () => {
   });
 });
 
-describe('strangers', () => {
-  it('ten thousand silent sockets keep no peer out', async () => {
+describe('unauthenticated connections', () => {
+  it('do not block peers, even if 10,000 of them stay silent', async () => {
     const [a, b] = await pair({ secrets: [secret] }, { secrets: [secret] });
     await talk([a, b]);
     const sockets: Socket[] = [];
@@ -303,7 +306,7 @@ describe('strangers', () => {
     ['', {}],
     [' with TLS', certified('n2')],
     [' while a cluster is being secured', certified('n2', { lenient: true })],
-  ])('have little time, and make room for peers%s', async (_, options) => {
+  ])('are closed after the hello timeout, and do not block peers%s', async (_, options) => {
     const limits = { ...quick, helloTimeoutMs: 300, maxConnections: 50, maxPendingConnections: 20 };
     const b = await open(2, { ...options, secrets: [secret], limits });
     const silent = Array.from({ length: 40 }, () =>
@@ -319,7 +322,7 @@ describe('strangers', () => {
     expect(b.journal.lines.join('\n')).toContain('no hello within 300 ms');
   });
 
-  it('have no more time where they come again from the port that they had', async () => {
+  it('still time out when they reconnect from the same source port', async () => {
     const b = await open(2, { secrets: [secret], limits: { ...quick, helloTimeoutMs: 300 } });
     const from = await freePort();
     const knock = async (): Promise<Socket> => {
@@ -335,7 +338,7 @@ describe('strangers', () => {
     await until('it is hung up on', () => last.closed);
   });
 
-  it('are told of once, under whatever name they come, when the peer of that name is well', async () => {
+  it('are logged once when they use the name of a healthy peer', async () => {
     const [a, b] = await pair({ secrets: [secret] }, { secrets: [secret] });
     await talk([a, b]);
     const caller = await new Caller(b.transport.address ?? '').open();
@@ -344,7 +347,7 @@ describe('strangers', () => {
     expect(b.journal.lines.filter((line) => line.startsWith('warn connection refused'))).toHaveLength(1);
   });
 
-  it('who know a name and not the secret cannot make the peer of that name look ill', async () => {
+  it('cannot cause a link fault for a peer by using its name', async () => {
     const [a, b] = await pair({ secrets: [secret] }, { secrets: [secret] });
     await talk([a, b]);
     const caller = await new Caller(b.transport.address ?? '').open();
@@ -353,7 +356,7 @@ describe('strangers', () => {
     expect(b.transport.status()[0]?.fault).toBeUndefined();
   });
 
-  it('a page is served only where it is listed', async () => {
+  it('from a browser are accepted only if their origin is listed', async () => {
     const end = await open(1, { origins: ['https://app.example'] });
     const listed = await new Caller(end.transport.address ?? '', { origin: 'https://app.example' }).open();
     expect(listed.ws.readyState).toBe(listed.ws.OPEN);

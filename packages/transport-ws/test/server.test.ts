@@ -24,7 +24,7 @@ describe('a listener', () => {
     await second.transport.close();
   });
 
-  it('tells its address when the system chose the port', async () => {
+  it('reports its address when the system chose the port', async () => {
     const end = await open(1, { listen: { port: 0, path: '/raft' } });
     expect(end.transport.address).toMatch(/^ws:\/\/127\.0\.0\.1:\d+\/raft$/);
     await end.transport.close();
@@ -39,7 +39,7 @@ describe('a listener', () => {
     ['a stranger', { from: { id: 8, name: 'friend' } }, closeCodes.stranger],
     ['a stranger with a known id', { from: { id: 7, name: 'other' } }, closeCodes.stranger],
     ['a proof that nobody here can check', { proof: Uint8Array.of(1) }, closeCodes.notAdmitted],
-  ])('refuses %s with a code of its own, and says so in the log', async (_, change, code) => {
+  ])('refuses %s with a specific close code, and logs it', async (_, change, code) => {
     const end = await listening();
     const caller = await new Caller(end.transport.address ?? '').open();
     caller.ws.send(hello(friend, end, change));
@@ -47,7 +47,7 @@ describe('a listener', () => {
     expect(end.journal.lines.join('\n')).toContain('connection refused');
   });
 
-  it('asks admit for the last word, and takes a throw as a no', async () => {
+  it('refuses a peer if the admit callback returns false or throws', async () => {
     const asked: [string, number[]][] = [];
     const end = await open(1, {
       admit: (peer, incarnation) => {
@@ -75,14 +75,14 @@ describe('a listener', () => {
     ['an empty hello', new Uint8Array()],
     ['bytes that are no hello', Uint8Array.of(0x93, 1, 2, 3)],
     ['text', 'hello'],
-  ])('closes on %s', async (_, first) => {
+  ])('closes a connection that starts with %s', async (_, first) => {
     const end = await listening();
     const caller = await new Caller(end.transport.address ?? '').open();
     caller.ws.send(first);
     expect((await caller.closed).code).toBe(closeCodes.malformed);
   });
 
-  it('does not buffer a hello that never ends', async () => {
+  it('closes a connection whose hello is oversized', async () => {
     const end = await listening();
     const caller = await new Caller(end.transport.address ?? '').open();
     caller.ws.send(new Uint8Array(1 << 20));
@@ -96,7 +96,7 @@ describe('a listener', () => {
     expect(end.journal.lines.join('\n')).toContain('browsers are not served');
   });
 
-  it('answers plain HTTP and other paths without a word of use', async () => {
+  it('answers plain HTTP with 426, and refuses upgrades on other paths', async () => {
     const end = await listening();
     const http = `http://127.0.0.1:${end.port}/`;
     expect((await fetch(http)).status).toBe(426);
@@ -104,7 +104,7 @@ describe('a listener', () => {
     expect((await elsewhere.closed).code).toBe(1006);
   });
 
-  it('gives nobody longer than the hello timeout, whether he speaks HTTP or not', async () => {
+  it('closes a connection after the hello timeout, at any stage of the handshake', async () => {
     const end = await listening({ helloTimeoutMs: 150 });
     const silent = connect(end.port, '127.0.0.1');
     const slow = connect(end.port, '127.0.0.1');
@@ -122,7 +122,7 @@ describe('a listener', () => {
     await Promise.all([...ended, mute.closed]);
   });
 
-  it('holds no more strangers at once than it is told, and serves peers again when they are gone', async () => {
+  it('keeps at most maxPendingConnections unauthenticated connections, and accepts peers afterwards', async () => {
     const end = await listening({ maxPendingConnections: 3, helloTimeoutMs: 400 });
     const sockets = Array.from({ length: 10 }, () =>
       connect(end.port, '127.0.0.1')
@@ -136,22 +136,25 @@ describe('a listener', () => {
     await new Caller(end.transport.address ?? '').enter(friend, end);
   });
 
-  it.skipIf(lacks('loopbackAddresses'))('says whom it has no room for', async () => {
-    const end = await listening({ maxPendingConnections: 2, maxPendingPerAddress: 1, maxConnections: 2 });
-    const from = (localAddress: string) =>
-      connect({ port: end.port, host: '127.0.0.1', localAddress })
-        .on('error', () => 0)
-        .resume();
-    const early = [from('127.0.0.1'), from('127.0.0.2')];
-    await until('both wait', () => early.every((socket) => socket.readyState === 'open'));
-    const late = from('127.0.0.3');
-    await until('it is turned away', () => late.closed);
-    const said = end.journal.lines.filter((line) => line.startsWith('warn connection refused'));
-    expect(said.join('\n')).toMatch(/127\.0\.0\.3.*there are 2 connections already/);
-    for (const socket of early) socket.destroy();
-  });
+  it.skipIf(lacks('loopbackAddresses'))(
+    'logs the address of a connection that is refused at maxConnections',
+    async () => {
+      const end = await listening({ maxPendingConnections: 2, maxPendingPerAddress: 1, maxConnections: 2 });
+      const from = (localAddress: string) =>
+        connect({ port: end.port, host: '127.0.0.1', localAddress })
+          .on('error', () => 0)
+          .resume();
+      const early = [from('127.0.0.1'), from('127.0.0.2')];
+      await until('both wait', () => early.every((socket) => socket.readyState === 'open'));
+      const late = from('127.0.0.3');
+      await until('it is turned away', () => late.closed);
+      const said = end.journal.lines.filter((line) => line.startsWith('warn connection refused'));
+      expect(said.join('\n')).toMatch(/127\.0\.0\.3.*there are 2 connections already/);
+      for (const socket of early) socket.destroy();
+    },
+  );
 
-  it('closes the connection of a peer that sends a malformed frame, and lives on', async () => {
+  it('closes the connection of a peer that sends a malformed frame, and keeps serving', async () => {
     const end = await listening();
     for (const frame of [new Uint8Array(), Uint8Array.of(0xff), Uint8Array.of(0x92, 1, 0), Uint8Array.of(0xc1, 0, 0)]) {
       const caller = await new Caller(end.transport.address ?? '').enter(friend, end);
@@ -161,14 +164,14 @@ describe('a listener', () => {
     await new Caller(end.transport.address ?? '').enter(friend, end);
   });
 
-  it('takes no frame longer than its limit', async () => {
+  it('closes a connection whose frame exceeds maxFrameBytes', async () => {
     const end = await listening({ maxFrameBytes: 300_000 });
     const caller = await new Caller(end.transport.address ?? '').enter(friend, end);
     caller.ws.send(new Uint8Array(300_001));
     expect((await caller.closed).code).toBe(1009);
   });
 
-  it('hears nothing more from a peer that was just removed, not even what is on the way', async () => {
+  it('delivers no more messages from a removed peer, not even those in flight', async () => {
     const end = await listening();
     const caller = await new Caller(end.transport.address ?? '').enter(friend, end);
     caller.ws.send(encodeMessages([beat(7, 1, 1)]));

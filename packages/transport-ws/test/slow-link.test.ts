@@ -13,7 +13,7 @@ vi.mock('@coterie/system', async (importOriginal) => {
   return { ...system, setInterval };
 });
 
-it('a slow way is not taken for a dead peer, at either end', async () => {
+it('neither end mistakes a slow link for a dead peer', async () => {
   const { a, b, wire } = await openWired({ ...quick, highWaterBytes: 64 << 20 });
   await until('connected', () => a.state(b) === 'connected' && b.state(a) === 'connected');
   let goOn: (() => void) | undefined;

@@ -72,7 +72,7 @@ async function pairWithStore(change = {}): Promise<{ a: End; b: End; store: Stor
 }
 
 describe('a snapshot transfer', () => {
-  it('goes on over a new connection where the sink stands', async () => {
+  it("resumes at the sink's offset after the connection is cut", async () => {
     const { a, b, wire } = await openWired(limits);
     const store = new Store();
     b.takeSnapshot = async () => store.sink();
@@ -94,7 +94,7 @@ describe('a snapshot transfer', () => {
     expect(read.length * 10_000).toBeLessThanOrEqual(content.length + cuts * (limits.snapshotWindowBytes + 10_000));
   });
 
-  it('begins again where the receiver has lost what it had', async () => {
+  it('restarts from the beginning if the receiver has lost its partial data', async () => {
     const { a, b, wire } = await openWired(limits);
     const stores: Store[] = [];
     // Every connection finds a receiver that was started anew.
@@ -114,7 +114,7 @@ describe('a snapshot transfer', () => {
     expect(Buffer.concat(stores[1]?.chunks ?? []).equals(content)).toBe(true);
   });
 
-  it('does not try for ever when nothing gets further', async () => {
+  it('fails without a retry if an attempt makes no progress', async () => {
     const { a, b, wire } = await openWired(limits);
     let offered = 0;
     b.takeSnapshot = async () => {
@@ -126,7 +126,7 @@ describe('a snapshot transfer', () => {
     expect(offered).toBe(1);
   });
 
-  it('has no more on the way than the window, however slow the sink', async () => {
+  it('has at most snapshotWindowBytes in flight, however slow the sink', async () => {
     const { a, store } = await pairWithStore();
     let [read, most] = [0, 0];
     store.onWrite = async () => {
@@ -142,7 +142,7 @@ describe('a snapshot transfer', () => {
     expect(most).toBeLessThanOrEqual(limits.snapshotWindowBytes);
   });
 
-  it('bounds the number of chunks on the way when a source gives crumbs', async () => {
+  it('completes when its source returns one byte per read', async () => {
     const { a, store } = await pairWithStore();
     const crumbs: SnapshotSource = { ...source(), size: 5000, read: async (at) => content.subarray(at, at + 1) };
     const small = { ...meta, size: 5000 };
@@ -150,7 +150,7 @@ describe('a snapshot transfer', () => {
     expect(Buffer.concat(store.chunks).equals(content.subarray(0, 5000))).toBe(true);
   });
 
-  it('waits for a slow disk longer than the longest silence', async () => {
+  it("succeeds although the sink's commit takes longer than snapshotStallMs", async () => {
     const { a, store } = await pairWithStore({ snapshotStallMs: 200 });
     store.onCommit = () => pause(600);
     expect(await ship(a)).toBe('ok');
@@ -166,7 +166,7 @@ describe('a snapshot transfer', () => {
     expect(await ship(a)).toBe('failed');
   });
 
-  it('to one peer is the only one at a time', async () => {
+  it('fails while another one to the same peer is in progress', async () => {
     const { a, store } = await pairWithStore();
     const gate = new Gate();
     store.onWrite = () => gate.pass();
@@ -177,7 +177,7 @@ describe('a snapshot transfer', () => {
     expect(await first).toBe('ok');
   });
 
-  it('carries nothing at all when the snapshot is empty', async () => {
+  it('commits an empty snapshot', async () => {
     const { a, store } = await pairWithStore();
     const empty = { ...meta, size: 0 };
     expect(await ship(a, source(new Uint8Array()), empty)).toBe('ok');
@@ -196,7 +196,7 @@ describe('a snapshot transfer', () => {
     await until('aborted', () => store.ends.includes('abort'));
   });
 
-  it('does not hold up close when its sink is stuck for ever', async () => {
+  it('does not block close when its sink hangs', async () => {
     const { a, b, store } = await pairWithStore();
     store.onWrite = () => new Promise(() => undefined);
     const transfer = ship(a);
@@ -259,7 +259,7 @@ describe('a receiver of snapshots', () => {
     expect(store.ends).toEqual(['abort']);
   });
 
-  it('says what it did, and why not only to its own log', async () => {
+  it('logs the error of a failed commit, and sends the sender a refusal without its details', async () => {
     const { b, store, caller, said } = await visited();
     store.onCommit = () => Promise.reject(new Error('secret path /var/lib'));
     caller.ws.send(encodeBegin(meta, 1000));
@@ -285,7 +285,7 @@ describe('a receiver of snapshots', () => {
     expect(store.ends).toEqual(['abort']);
   });
 
-  it('waits with the newest only, behind a sink that is stuck', async () => {
+  it('keeps only the newest transfer waiting while a sink is stuck', async () => {
     const { b, store, caller } = await visited();
     const gate = await stuck(store, caller);
     const later: Caller[] = [];

@@ -9,7 +9,7 @@ const packr = packer();
 const edges = [0, 15, 16, 31, 32, 127, 128, 255, 256, 65_535, 65_536];
 const length = fc.oneof(fc.constantFrom(...edges), fc.nat(300));
 
-describe('takes whatever msgpackr writes:', () => {
+describe('the strict reader accepts what msgpackr writes:', () => {
   it.each<[string, fc.Arbitrary<unknown>, (reader: StrictReader) => unknown]>([
     ['numbers', fc.oneof(fc.constantFrom(...edges, 2 ** 32 - 1, 2 ** 32), fc.maxSafeNat()), (r) => r.uint()],
     ['texts', fc.string({ unit: 'grapheme', maxLength: 400 }), (r) => r.text()],
@@ -37,7 +37,7 @@ describe('takes whatever msgpackr writes:', () => {
   });
 });
 
-describe('refuses a longer form:', () => {
+describe('the strict reader refuses a non-minimal encoding:', () => {
   it.each<[string, number[], (reader: StrictReader) => unknown]>([
     ['a number in 8 bits', [0xcc, 1], (r) => r.uint()],
     ['a number in 16 bits', [0xcd, 0, 255], (r) => r.uint()],
@@ -52,7 +52,7 @@ describe('refuses a longer form:', () => {
   });
 });
 
-it('a hello and a welcome have as many elements as they say', () => {
+it('a hello or a welcome with a wrong array length is refused', () => {
   const ends = [
     { id: 1, name: 'a' },
     { id: 2, name: 'b' },

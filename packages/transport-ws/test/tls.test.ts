@@ -13,7 +13,7 @@ const [key, cert] = [fixture('localhost-key.pem'), fixture('localhost-cert.pem')
 const secure = { listen: { port: 0, tls: { key, cert } }, tls: { ca: cert }, limits: quick };
 
 describe('over TLS', () => {
-  it('two ends talk, and close leaves nothing behind', async () => {
+  it('two peers exchange messages, and close leaks nothing', async () => {
     const [a, b] = [await open(1, secure), await open(2, secure)];
     expect(a.transport.address).toMatch(/^wss:/);
     a.transport.setPeers([b.peer]);
@@ -27,7 +27,7 @@ describe('over TLS', () => {
     await Promise.all([a.transport.close(), b.transport.close()]);
   });
 
-  it('an end that does not trust the certificate does not talk', async () => {
+  it('a peer that does not trust the certificate does not connect', async () => {
     const [a, b] = [await open(1, { ...secure, tls: {} }), await open(2, secure)];
     b.transport.setPeers([a.peer]);
     a.transport.setPeers([b.peer]);
@@ -36,7 +36,7 @@ describe('over TLS', () => {
     expect(a.journal.lines.join('\n')).toContain('self-signed certificate');
   });
 
-  it('an application\u2019s https server can be attached to', async () => {
+  it('the transport can attach to an application’s https server', async () => {
     const server = createServer({ key, cert });
     await listen(server);
     const a = await open(1, { ...secure, listen: { server, path: '/coterie' } });
@@ -48,7 +48,7 @@ describe('over TLS', () => {
     expect(a.transport.address).toMatch(/^wss:.*\/coterie$/);
   });
 
-  it('strangers get no more time with a handshake than without, and close does not wait for them', async () => {
+  it('the hello timeout applies before and after the TLS handshake, and close ends pending connections', async () => {
     const end = await open(1, { ...secure, limits: { ...quick, helloTimeoutMs: 150, maxConnections: 3 } });
     const silent = connect(end.port, '127.0.0.1')
       .on('error', () => 0)

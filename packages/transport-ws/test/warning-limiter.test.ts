@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { WarningLimiter } from '../src/warning-limiter.js';
 import { Journal } from './ends.js';
 
-it('whoever fills the log with one mistake silences nobody who makes another, and the log says that it is full', () => {
+it('a flood of one kind of warning is cut off with a notice, and does not suppress other kinds', () => {
   const journal = new Journal();
   const said = new WarningLimiter(journal);
   for (let i = 0; i < 1_000; i++) said.warn('TLS', `stranger ${i}`, { i }, 'the TLS handshake failed');

@@ -25,7 +25,7 @@ const parse = (bounds: object, within: string): KeyRange =>
   parseRange(bounds, 'range', within, (each) => within + String(each));
 
 describe('a range object', () => {
-  it('holds the keys of its namespace that its bounds say, and no other', () => {
+  it('contains exactly the keys of its namespace that are within its bounds', () => {
     fc.assert(
       fc.property(range, namespace, key, (bounds, within, name) => {
         const { prefix, gt, gte, lt, lte } = bounds;
@@ -64,7 +64,7 @@ describe('a range object', () => {
 });
 
 describe('merged ranges', () => {
-  it('hold the same keys, apart from one another and in order', () => {
+  it('cover the same keys as their input, and are disjoint and sorted', () => {
     const some = fc.array(range, { minLength: 1, maxLength: 6 });
     fc.assert(
       fc.property(some, key, (bounds, stored) => {

@@ -38,7 +38,7 @@ function virtualTime() {
   };
 }
 
-describe('what is refused', () => {
+describe('a call with an invalid argument, an aborted signal or a timeout of 0', () => {
   it('never reaches the engine', async () => {
     const asked: string[] = [];
     const engine = new Proxy(new ModelEngine(), {
@@ -82,7 +82,7 @@ describe('update', () => {
     expect([error.code, error.outcome, error.retryable, writes]).toEqual(['ERR_TIMEOUT', 'unknown', false, 1]);
   });
 
-  it('pauses longer after each miss, up to a limit, a part of it by chance', async () => {
+  it('backs off exponentially after each conflict, with jitter and up to a limit', async () => {
     class Engine extends ModelEngine {
       override async write(request: WriteRequest): Promise<WriteResult> {
         return { kind: 'put', ok: false, revision: request.kind === 'put' ? 9 : 0 };
@@ -130,7 +130,7 @@ describe('update', () => {
     expect([error.name, error.outcome, writes]).toEqual(['AbortError', 'not-applied', 2]);
   });
 
-  it('leaves errors of fn as they are', async () => {
+  it('passes on errors thrown by its callback unchanged', async () => {
     const own = new CoterieError('ERR_CONFLICT', { message: 'the caller’s own' });
     const error = await failure(
       createKv(new ModelEngine()).update('a', () => {
@@ -154,7 +154,7 @@ describe('a watch over an engine that fails', () => {
   const opened: RawBatch = { kind: 'opened', revision: 4, events: [] };
   const fault = new CoterieError('ERR_STORAGE', { message: 'the disk' });
 
-  it('breaks when it cannot be opened', async () => {
+  it('rejects ready and the first next() when its stream cannot be opened', async () => {
     const watch = createKv(
       new Broken(() => {
         throw fault;
@@ -165,7 +165,7 @@ describe('a watch over an engine that fails', () => {
     expect((await watch.next()).done).toBe(true);
   });
 
-  it('breaks once, and closes what is below', async () => {
+  it('throws the error of its stream once, then ends and closes the stream', async () => {
     let closed = 0;
     const pages: (readonly RawBatch[])[] = [[opened], [{ kind: 'progress', revision: 5, events: [] }]];
     const watch = createKv(
@@ -194,7 +194,7 @@ describe('a watch over an engine that fails', () => {
     expect((await watch.next()).done).toBe(true);
   });
 
-  it('does not take the fault of being closed for its own', async () => {
+  it('ends normally when closing the store makes a pending pull fail', async () => {
     const lifecycle = new KvLifecycle();
     let reject: ((error: unknown) => void) | undefined;
     const stream: EngineStream<RawBatch> = {
@@ -208,7 +208,7 @@ describe('a watch over an engine that fails', () => {
     expect((await pending).done).toBe(true);
   });
 
-  it('hands out nothing after close, also what is at hand', async () => {
+  it('delivers nothing after close, not even buffered batches', async () => {
     const kv = createKv(new ModelEngine());
     await kv.put('a', '1');
     const watch = kv.watch('a', { initial: true });
@@ -217,7 +217,7 @@ describe('a watch over an engine that fails', () => {
     expect((await watch.next()).done).toBe(true);
   });
 
-  it('leaves no listener on its signal and nothing with the store', async () => {
+  it('removes the listener from its signal when it is closed, as an iteration does', async () => {
     let listeners = 0;
     const signal = {
       aborted: false,
@@ -238,8 +238,8 @@ describe('a watch over an engine that fails', () => {
   });
 });
 
-describe('the life of a store', () => {
-  it('calls the remaining handlers without waiting once the signal has fired', async () => {
+describe('the close lifecycle of a store', () => {
+  it('calls the remaining onClose handlers without awaiting them once the signal has aborted', async () => {
     const lifecycle = new KvLifecycle();
     const kv = createKv(new ModelEngine(), { lifecycle });
     const ran: string[] = [];
@@ -257,7 +257,7 @@ describe('the life of a store', () => {
     expect(errors).toEqual([new Error('oldest')]);
   });
 
-  it('tells the owner what handlers throw', async () => {
+  it('reports the errors of onClose handlers to the owner', async () => {
     const lifecycle = new KvLifecycle();
     const kv = createKv(new ModelEngine(), { lifecycle });
     const errors: unknown[] = [];
@@ -269,7 +269,7 @@ describe('the life of a store', () => {
     expect(errors).toEqual(['second', 'first']);
   });
 
-  it('runs a handler that comes while handlers run', async () => {
+  it('runs an onClose handler that another handler registers', async () => {
     const lifecycle = new KvLifecycle();
     const kv = createKv(new ModelEngine(), { lifecycle });
     const ran: number[] = [];
@@ -282,7 +282,7 @@ describe('the life of a store', () => {
     expect(ran).toEqual([2, 3, 1]);
   });
 
-  it('can be had by what extends a Kv', async () => {
+  it('can be controlled by a subclass of KvRoot', async () => {
     class Peer extends KvRoot {
       readonly name = 'a';
       readonly #lifecycle: KvLifecycle;
@@ -323,7 +323,7 @@ describe('limits', () => {
 });
 
 describe('very many watches', () => {
-  it('of one signal have one listener, and end with it, some turns later', async () => {
+  it('that share a signal add one listener to it, and all end when it aborts', async () => {
     const kv = createKv(new ModelEngine());
     const controller = new AbortController();
     let added = 0;
@@ -344,8 +344,8 @@ describe('very many watches', () => {
   });
 });
 
-describe('giving way', () => {
-  it('is asked for only after a stretch; those who wait go on in order, a stretch at a time', async () => {
+describe('yielding to the event loop', () => {
+  it('starts only after a time slice is used up, and waiters resume in order, one slice at a time', async () => {
     let now = 0;
     const deferred: (() => void)[] = [];
     const pacer = new Pacer(
@@ -377,7 +377,7 @@ describe('giving way', () => {
     expect(pacer.pause()).toBeDefined();
   });
 
-  it('happens within a large result', async () => {
+  it('happens while a large range result is decoded', async () => {
     let now = 0;
     let turns = 0;
     const engine = new ModelEngine();

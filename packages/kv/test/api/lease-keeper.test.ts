@@ -43,7 +43,7 @@ function setUp() {
   return { clock, engine, kv, lifecycle, pass };
 }
 
-test('held is a matter of the clock, not of a timer: false after a block, and the signal with it', async () => {
+test('reading lease.held after the deadline returns false and aborts the signal, without a timer', async () => {
   const { clock, kv, engine } = setUp();
   engine.renewing = () => new Promise(() => undefined);
   const lease = await kv.lease({ ttlMs: 1_000 });
@@ -61,7 +61,7 @@ test('held is a matter of the clock, not of a timer: false after a block, and th
   expect(lease.signal.reason).toMatchObject({ code: 'ERR_LEASE_NOT_FOUND' });
 });
 
-test('a holder counts from when a renewal was sent, not from when it was answered', async () => {
+test('the remaining time of a lease counts from when a renewal was sent, not from when it was answered', async () => {
   const { kv, engine, pass } = setUp();
   let answer: (() => void) | undefined;
   engine.renewing = (apply) => new Promise((resolve) => (answer ??= () => resolve(apply())));
@@ -85,7 +85,7 @@ test('a lease survives renewals that each take half of its TTL', async () => {
   expect([lease.held, engine.renewals.length]).toEqual([true, 7]);
 });
 
-test('an answer that comes when the time is over does not bring a lease back', async () => {
+test('a renewal that is answered after the deadline does not revive the lease', async () => {
   const { kv, engine, pass } = setUp();
   let answer: (() => void) | undefined;
   engine.renewing = (apply) => new Promise((resolve) => (answer = () => resolve(apply())));
@@ -98,7 +98,7 @@ test('an answer that comes when the time is over does not bring a lease back', a
   await expect(lease.renew()).rejects.toMatchObject({ code: 'ERR_LEASE_NOT_FOUND' });
 });
 
-test('renewals that fail are sent again until one comes through', async () => {
+test('failed renewals are retried until one succeeds', async () => {
   const { kv, engine, pass } = setUp();
   let failures = 3;
   engine.renewing = (apply) =>
@@ -109,7 +109,7 @@ test('renewals that fail are sent again until one comes through', async () => {
   expect(lease.held).toBe(true);
 });
 
-test('all that is due goes in one message, at most one each 100 ms, and none has more than a command takes', async () => {
+test('due renewals are batched: at most one command per 100 ms, each within renewalsPerCommand', async () => {
   const { kv, engine, pass } = setUp();
   for (let i = 0; i < 50; i++) {
     await kv.lease({ ttlMs: 1_000 + i });
@@ -133,7 +133,7 @@ test('a lease that is gone in the store is lost at the next renewal', async () =
   expect([lease.held, lease.signal.aborted]).toEqual([false, true]);
 });
 
-test('a store that closes revokes what it keeps alive, and nothing else', async () => {
+test('closing a store revokes only the leases that it keeps alive', async () => {
   const { kv, engine, lifecycle } = setUp();
   const [kept, other] = [await kv.lease({ ttlMs: 5_000 }), await kv.lease({ ttlMs: 5_000, keepAlive: false })];
   await kv.put('kept', '', { lease: kept });
@@ -145,7 +145,7 @@ test('a store that closes revokes what it keeps alive, and nothing else', async 
   expect([kept.held, other.held]).toEqual([false, false]);
 });
 
-test('explicit renewals of one moment share a command, and each has its own result', async () => {
+test('concurrent explicit renewals share a command, and each has its own result', async () => {
   const { kv, engine } = setUp();
   const leases = await Promise.all([1, 2, 3, 4].map(() => kv.lease({ ttlMs: 1_000, keepAlive: false })));
   await engine.write({ kind: 'revokeLease', id: leases[1]!.id, generation: 0 }, {});
@@ -155,7 +155,7 @@ test('explicit renewals of one moment share a command, and each has its own resu
   expect(engine.renewals.map((renewal) => renewal.leases)).toEqual([3, 1]);
 });
 
-test('a later write does not overtake a renewal that waits for others', async () => {
+test('a later write does not overtake a renewal that is waiting to be batched', async () => {
   const { kv, engine } = setUp();
   const lease = await kv.lease({ ttlMs: 1_000, keepAlive: false });
   const write = vi.spyOn(engine, 'write');

@@ -27,8 +27,8 @@ function setUp() {
   };
 }
 
-describe('a lease on a machine that sleeps', () => {
-  test('is not held on the first look after a sleep longer than its time', async () => {
+describe('a lease on a suspended machine', () => {
+  test('is not held immediately after a suspension as long as its TTL', async () => {
     const { kv, sleep } = setUp();
     const lease = await kv.lease({ ttlMs: 10_000 });
     sleep(8_000);
@@ -38,7 +38,7 @@ describe('a lease on a machine that sleeps', () => {
     expect([lease.held, lease.signal.aborted, lease.remainingMs()]).toEqual([false, true, 0]);
   });
 
-  test('tells it by its signal, though nobody asks', async () => {
+  test('aborts its signal at the next timer tick, even if held is never read', async () => {
     const { kv, sleep, tick } = setUp();
     const lease = await kv.lease({ ttlMs: 10_000 });
     sleep(10_000);
@@ -46,7 +46,7 @@ describe('a lease on a machine that sleeps', () => {
     expect(lease.signal.aborted).toBe(true);
   });
 
-  test('loses nothing when the calendar is set back, and its own time goes on', async () => {
+  test('ignores a backward jump of the system clock, and expires by the monotonic clock', async () => {
     const { kv, sleep, run } = setUp();
     const lease = await kv.lease({ ttlMs: 10_000, keepAlive: false });
     sleep(-3_600_000);
@@ -56,7 +56,7 @@ describe('a lease on a machine that sleeps', () => {
     expect(lease.held).toBe(false);
   });
 
-  test('begins anew with each renewal', async () => {
+  test('survives repeated short suspensions if it is renewed between them', async () => {
     const { kv, sleep } = setUp();
     const lease = await kv.lease({ ttlMs: 10_000 });
     for (let night = 0; night < 5; night++) {

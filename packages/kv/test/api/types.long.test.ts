@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 
 const root = path.resolve(import.meta.dirname, '../../../..');
 
-it('the public types are what programs outside are written against', () => {
+it('the type tests of the public API compile without errors', () => {
   const read = ts.readConfigFile(path.join(root, 'tsconfig.base.json'), (file) => ts.sys.readFile(file));
   const { options } = ts.parseJsonConfigFileContent({ ...read.config, files: [] }, ts.sys, root);
   const file = path.join(import.meta.dirname, 'types.test-d.ts');

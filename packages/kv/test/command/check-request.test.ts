@@ -86,7 +86,7 @@ describe('operations are counted as etcd does', () => {
     ['a fence around the deepest', txn([nested(replicatedLimits.txnDepth)], [], [absent('f')]), 'ok'],
   ])('%s', (_, request, expected) => expect(codeOf(request)).toBe(expected));
 
-  test('fences without end are refused', () => {
+  test('a transaction wrapped in 40 nested fences is refused with ERR_TOO_MANY_OPS', () => {
     let request = txn([put('a')]);
     for (let at = 0; at < 40; at++) request = txn([request], [], [absent('f')]);
     expect(codeOf(request)).toBe('ERR_TOO_MANY_OPS');
@@ -128,7 +128,7 @@ describe('sizes and arguments', () => {
     expect(resolveLimits({ watchBytes: undefined })).toEqual(defaultLimits);
   });
 
-  test('what passes fits its limit when it is encoded', () => {
+  test('the size check never underestimates the encoded size of a request', () => {
     fc.assert(
       fc.property(aRequest, (request) => {
         fc.pre(codeOf(request) === 'ok' && request.kind !== 'compact');

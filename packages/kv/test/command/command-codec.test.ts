@@ -43,8 +43,8 @@ function decodes(bytes: Uint8Array): boolean {
   }
 }
 
-describe('commands as bytes', () => {
-  test('a write comes back as it was', () => {
+describe('the command encoding', () => {
+  test('round-trips any write', () => {
     fc.assert(
       fc.property(
         aNumber,
@@ -60,7 +60,7 @@ describe('commands as bytes', () => {
     );
   });
 
-  test('so do the others', () => {
+  test('round-trips the skip, touch, endSession and openSession commands', () => {
     fc.assert(
       fc.property(aNumber, aSequence, aNumber, aNonce, (session, sequence, ackedBelow, nonce) => {
         expect(decodeCommand(encodeSkip(session, sequence, ackedBelow))).toEqual({
@@ -76,7 +76,7 @@ describe('commands as bytes', () => {
     );
   });
 
-  test('numbers of every size survive, as do the longest keys and values', () => {
+  test('round-trips numbers of every size, and the longest keys and values', () => {
     for (const number of [0, 127, 128, 2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 48 - 1, Number.MAX_SAFE_INTEGER]) {
       const request = { kind: 'put', key: 'k', value: new Uint8Array(0), prev: true, ifRevision: number } as const;
       expect(decodeCommand(encodeWrite(1, 1, 1, request))).toMatchObject({ request });
@@ -95,7 +95,7 @@ describe('commands as bytes', () => {
     expect(Buffer.compare(decoded.request.value, large.value)).toBe(0);
   });
 
-  test('any bytes are a command or ERR_CORRUPT', () => {
+  test('decodes random bytes to a command or throws ERR_CORRUPT', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
         decodes(bytes);
@@ -105,7 +105,7 @@ describe('commands as bytes', () => {
     );
   });
 
-  test('damaged commands are a command or ERR_CORRUPT, shortened ones always ERR_CORRUPT', () => {
+  test('decodes a damaged command or throws ERR_CORRUPT, and always throws for a truncated one', () => {
     fc.assert(
       fc.property(aCommand, fc.nat(), fc.integer({ min: 1, max: 255 }), (command, at, flip) => {
         const damaged = new Uint8Array(command);
@@ -118,7 +118,7 @@ describe('commands as bytes', () => {
     );
   });
 
-  test('lengths that promise more than there is cost nothing', () => {
+  test('rejects a length that exceeds the remaining bytes', () => {
     const header = encodeSkip(1, 1, 1);
     const put = [...header.subarray(0, 1), 2, ...header.subarray(2), 1, 0];
     expect(decodes(new Uint8Array([...put, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]))).toBe(false);
@@ -126,14 +126,14 @@ describe('commands as bytes', () => {
     expect(decodes(new Uint8Array([...put.slice(0, -2), ...new Array<number>(200).fill(6)]))).toBe(false);
   });
 
-  test('transactions nested too deeply are refused, not followed', () => {
+  test('rejects transactions that are nested too deeply', () => {
     const header = [...encodeSkip(1, 1, 1)];
     header[1] = 2;
     const nested = Array.from({ length: 1_000 }, () => [6, 0, 1]).flat();
     expect(decodes(new Uint8Array([...header, ...nested]))).toBe(false);
   });
 
-  test('a command is addressed again in place', () => {
+  test('lets readdress change the session and sequence of an encoded command in place', () => {
     fc.assert(
       fc.property(aRequest, aNumber, aSequence, aNumber, (request, session, sequence, ackedBelow) => {
         const command = encodeWrite(0, 1, 1, request);
@@ -143,7 +143,7 @@ describe('commands as bytes', () => {
     );
   });
 
-  test('of a write that cannot be read, the place in its session can', () => {
+  test('keeps the session and sequence of a write readable when its request is corrupt', () => {
     const command = new Uint8Array(encodeWrite(9, 8, 7, { kind: 'compact', revision: 5 }));
     command[20] = 99;
     expect(decodes(command)).toBe(false);
@@ -151,7 +151,7 @@ describe('commands as bytes', () => {
     expect(decodeSequencedHead(encodeTouch(1, 1))).toBeUndefined();
   });
 
-  test('the encoding of a put is what it was when it was first written to a log', () => {
+  test('keeps the exact bytes of a put, which existing logs contain', () => {
     const put = encodeWrite(258, 3, 2, { kind: 'put', key: 'k\xe9', value: Uint8Array.of(1, 2, 3), prev: true });
     expect(Buffer.from(put).toString('hex')).toBe(
       '0102' + '000000000102' + '000000000003' + '000000000002' + '0101026be903010203',

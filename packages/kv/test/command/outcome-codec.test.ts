@@ -102,7 +102,7 @@ const anOutcome: fc.Arbitrary<CommandOutcome> = fc.oneof(
   fc.constantFrom(...refusals),
 );
 
-test('what a session keeps of an outcome comes back from a checkpoint as it was', () => {
+test('the stored form of any outcome round-trips through its checkpoint encoding', () => {
   fc.assert(
     fc.property(fc.array(anOutcome, { maxLength: 5 }), (outcomes) => {
       const kept = outcomes.map(keptForm);
@@ -116,7 +116,7 @@ test('what a session keeps of an outcome comes back from a checkpoint as it was'
   );
 });
 
-test('no entry is kept, and what is kept counts', () => {
+test('the stored form of an outcome is a copy without entries, and has a positive size', () => {
   fc.assert(
     fc.property(anOutcome, (outcome) => {
       const kept = keptForm(outcome);
@@ -127,7 +127,7 @@ test('no entry is kept, and what is kept counts', () => {
   );
 });
 
-test('a refusal is an error whose outcome is known', () => {
+test('a refusal becomes an error with the same code and fields, and the outcome not-applied', () => {
   for (const refusal of refusals) {
     const { kind: _, code, ...fields } = refusal;
     expect(refusalError(refusal)).toMatchObject({ code, outcome: 'not-applied', ...fields });

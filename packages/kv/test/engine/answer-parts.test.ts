@@ -48,7 +48,7 @@ describe('a large answer', () => {
     return connection;
   }
 
-  it('comes in parts, each in a turn of its own, and is whole at the other end', async () => {
+  it('crosses the port in parts of limited size, and is reassembled', async () => {
     const sizes: number[] = [];
     const { engine } = joinSmall((bytes) => sizes.push(bytes));
     // `toEqual` compares the 10 MB byte by byte in JavaScript, which takes many seconds.
@@ -81,7 +81,7 @@ describe('a large answer', () => {
     expect(() => ofParts([], { entries: packed.subarray(0, -1) })).toThrow(RangeError);
   });
 
-  it('ends where its call is aborted, or its port closed', async () => {
+  it('stops being sent when its call is aborted or its port closes', async () => {
     const abort = new AbortController();
     let count = 0;
     const { engine, close } = joinSmall(() => ++count === 3 && abort.abort());

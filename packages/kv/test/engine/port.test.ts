@@ -101,7 +101,7 @@ describe('calls through a port', () => {
     expect(held.writes.map(({ control }) => control.timeoutMs)).toEqual([1_234, undefined]);
   });
 
-  it('are cancelled by their signal, and the engine has the last word on the outcome', async () => {
+  it('are cancelled by their signal, and reject with the outcome that the engine reports', async () => {
     const held = new HeldEngine();
     const { engine } = join(held);
     const controller = new AbortController();
@@ -117,7 +117,7 @@ describe('calls through a port', () => {
     expect(error.cause).toBe(reason);
   });
 
-  it('that were answered before the cancel came keep their answer, and leave no listener', async () => {
+  it('remove the listener from their signal when they are answered', async () => {
     const held = new HeldEngine();
     const { engine } = join(held);
     let listeners = 0;
@@ -143,7 +143,7 @@ describe('calls through a port', () => {
     expect(held.writes).toEqual([]);
   });
 
-  it('bring errors over with all that they say', async () => {
+  it("reject with all fields of the engine's error", async () => {
     const held = new HeldEngine();
     const { engine } = join(held);
     const write = failure(engine.write(put('a'), {}));
@@ -156,7 +156,7 @@ describe('calls through a port', () => {
     expect([...(error as CoterieError<'ERR_DECODING'>).key]).toEqual([...Buffer.from('key')]);
   });
 
-  it('that hit a fault without an outcome have an unknown one', async () => {
+  it("have the outcome 'unknown' after an unexpected error or a result that cannot be cloned", async () => {
     const held = new HeldEngine();
     const { engine } = join(held);
     const [broken, uncloneable] = [failure(engine.write(put('a'), {})), failure(engine.write(put('b'), {}))];
@@ -168,7 +168,7 @@ describe('calls through a port', () => {
     }
   });
 
-  it('that cannot be cloned are refused, and the port goes on', async () => {
+  it('that cannot be cloned are refused, and the port stays usable', async () => {
     const { engine } = join(new ModelEngine());
     const request = { ...put('a'), odd: Symbol('s') } as unknown as WriteRequest;
     expect(await failure(engine.write(request, {}))).toMatchObject({
@@ -179,7 +179,7 @@ describe('calls through a port', () => {
     expect(await engine.write(put('a'), {})).toMatchObject({ ok: true });
   });
 
-  it('are bounded on both sides', async () => {
+  it('are refused with ERR_OVERLOADED beyond the limit of either side', async () => {
     const held = new HeldEngine();
     const near = join(held, { limits: { portCalls: 2 } });
     void near.engine.write(put('a'), {}).catch(() => undefined);
@@ -192,7 +192,7 @@ describe('calls through a port', () => {
     expect(await failure(far.engine.watch(watchAll).next())).toMatchObject({ code: 'ERR_OVERLOADED' });
   });
 
-  it('to what is not served are refused', async () => {
+  it('are refused with ERR_PROTOCOL if the method is not served', async () => {
     const more = { ...kvSurface, toString: 'read' } as unknown as typeof kvSurface;
     const { port1, port2 } = new MessageChannel();
     serveEngine(new ModelEngine(), port1);
@@ -205,7 +205,7 @@ describe('calls through a port', () => {
 
 describe('a port that closes', () => {
   for (const side of ['application', 'engine'] as const) {
-    it(`rejects what is open, closed from the side of the ${side}`, async () => {
+    it(`rejects pending calls and pulls with ERR_CLOSED, when the ${side} closes it`, async () => {
       const held = new HeldEngine();
       const { engine, connection, server } = join(held);
       const write = failure(engine.write(put('a'), {}));
@@ -228,7 +228,7 @@ describe('a port that closes', () => {
     });
   }
 
-  it('gives up cancellable calls on the engine’s side', async () => {
+  it('aborts cancellable calls on the engine’s side', async () => {
     const held = new HeldEngine();
     const { engine, connection } = join(held);
     const write = failure(engine.write(put('a'), { signal: new AbortController().signal }));
@@ -260,7 +260,7 @@ describe('a port that closes', () => {
 });
 
 describe('streams through a port', () => {
-  it('bring nothing that was not asked for', async () => {
+  it('read from the engine only when the consumer pulls', async () => {
     let pulls = 0;
     class Engine extends ModelEngine {
       override iterate(_request: IterateRequest) {
@@ -283,7 +283,7 @@ describe('streams through a port', () => {
     expect(server.open.streams).toBe(0);
   });
 
-  it('end a pull that waits when they are closed, on both sides', async () => {
+  it("end a pending pull when they are closed, and are released on the engine's side", async () => {
     const { engine, server } = join(new ModelEngine());
     const stream = engine.watch(watchAll);
     await stream.next();
@@ -294,7 +294,7 @@ describe('streams through a port', () => {
     await until(() => server.open.streams === 0);
   });
 
-  it('tell an error once, at the pull', async () => {
+  it("reject one pull with the engine's error, and then end", async () => {
     const { engine, server } = join(new ModelEngine());
     const stream = engine.iterate({ range: { start: '' }, reverse: false, revision: 99 });
     expect(await failure(stream.next())).toMatchObject({ code: 'ERR_FUTURE_REVISION', revision: 1 });
@@ -302,7 +302,7 @@ describe('streams through a port', () => {
     expect(server.open.streams).toBe(0);
   });
 
-  it('tell an error of the opening at the first pull', async () => {
+  it('reject the first pull if they could not be opened', async () => {
     class Engine extends ModelEngine {
       override watch(_request: WatchRequest): EngineStream<RawBatch> {
         throw new CoterieError('ERR_OVERLOADED', { message: 'too many watches' });
@@ -315,7 +315,7 @@ describe('streams through a port', () => {
     expect(await failure(stream.next())).toMatchObject({ code: 'ERR_OVERLOADED' });
   });
 
-  it('are bounded', async () => {
+  it('are refused beyond the limit portStreams', async () => {
     const { engine } = join(new ModelEngine(), { limits: { portStreams: 1 } });
     const stream = engine.watch(watchAll);
     expect(() => engine.watch(watchAll)).toThrow(CoterieError);
@@ -324,14 +324,14 @@ describe('streams through a port', () => {
   });
 });
 
-describe('an engine with more calls', () => {
+describe('an engine with additional methods', () => {
   interface Peer extends KvEngine {
     status(request: undefined, control: CallControl): Promise<{ readonly term: number }>;
     statusChanges(request: undefined): EngineStream<number>;
   }
   const surface: Surface<Peer> = { ...kvSurface, status: 'read', statusChanges: 'stream' };
 
-  it('needs one line for each', async () => {
+  it('serves each method that its surface lists', async () => {
     const engine = Object.assign(new ModelEngine(), {
       status: async () => ({ term: 3 }),
       statusChanges: () => ({ next: async () => [1, 2], close: () => undefined }),
@@ -342,7 +342,7 @@ describe('an engine with more calls', () => {
     expect(await peer.write(put('a'), {})).toMatchObject({ ok: true });
   });
 
-  it('is asked for all of them by the compiler', () => {
+  it('does not compile with a surface that omits a method or gives it the wrong kind', () => {
     // @ts-expect-error statusChanges is missing
     const missing: Surface<Peer> = { ...kvSurface, status: 'read' };
     // @ts-expect-error a call is not a stream
@@ -373,7 +373,7 @@ describe('bytes through a port', () => {
 });
 
 describe('a port to another thread', () => {
-  it('closes when the thread dies, and what was open is unknown', async () => {
+  it("closes when the thread dies, and a pending write rejects with the outcome 'unknown'", async () => {
     const { port1, port2 } = new MessageChannel();
     const source = `
       const { parentPort } = require('node:worker_threads');

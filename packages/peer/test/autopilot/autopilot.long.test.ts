@@ -30,7 +30,7 @@ test('a dead voter is replaced, and rejoins with its disk as a learner', async (
   await untilRoster(a, 'a b c? d');
 });
 
-test('voters that close together pass on their votes first, the leader too', async () => {
+test('voters that close together, including the leader, first hand their votes to other members', async () => {
   await using cluster = new GrowingCluster({ autopilot: { deadAfterMs: 60_000 } });
   const a = await grown(cluster, ['b', 'c', 'd', 'e']);
   await untilRoster(a, 'a b c d? e?');
@@ -40,7 +40,7 @@ test('voters that close together pass on their votes first, the leader too', asy
   expect(await a.put('key', 'value')).toMatchObject({ ok: true });
 });
 
-test('listed peers and demoted members stay as they are', async () => {
+test('autopilot does not change statically listed peers or demoted members', async () => {
   await using cluster = new GrowingCluster({ autopilot: { voters: 3, minVoters: 1, deadAfterMs } });
   const [a, , c] = await cluster.found(['a', 'b', 'c']);
   await cluster.join('d', ['a']);

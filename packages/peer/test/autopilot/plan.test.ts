@@ -101,7 +101,7 @@ test('voters are spread over zones', () => {
   expect(next(['voter @a', 'voter @a promoted', 'voter @b', 'learner @c'])).toBeUndefined();
 });
 
-test('in any cluster, the steps keep every rule and come to an end', () => {
+test('for any generated cluster, the planned changes obey every rule and terminate', () => {
   const member = fc
     .tuple(
       fc.constantFrom('voter', 'learner'),

@@ -109,22 +109,25 @@ test('a join ends in time, and as a spare only if every replaceable voter works'
   expect(new Set(roles)).toEqual(new Set(['voter', 'learner']));
 });
 
-test.each([0, 1, 2])('if the voters lag in turns, a join beside %i spares ends, and no vote returns', (spares) => {
-  const policy = new Autopilot({ voters: 3, minVoters: 3, deadAfterMs: 60_000 }, electionTimeoutMs, logger);
-  let members = Array.from({ length: 3 + spares }, (_, i) => record(i + 1, { voter: i < 3 }));
-  members.push(record(joinerId, { joining: true }));
-  const demoted: number[] = [];
-  for (let nowMs = 0; nowMs <= 6000 * members.length && members.at(-1)!.joining === true; nowMs += tickMs) {
-    const slow = members.filter(({ voter, leader }) => voter && !leader)[Math.floor(nowMs / 1000) % 2];
-    members = members.map((member) => ({ ...member, caughtUp: member !== slow }));
-    const { write = [] } = nextEdit(members, { policy, electionTimeoutMs, joinTimeoutMs: 60_000 }, nowMs) ?? {};
-    for (const { id, voter } of write)
-      if (voter) expect(demoted).not.toContain(id);
-      else demoted.push(id);
-    members = members.map((member) => ({ ...member, ...write.find(({ id }) => id === member.id) }));
-  }
-  expect(members.at(-1)).toMatchObject({ voter: true, joining: undefined });
-});
+test.each([0, 1, 2])(
+  'if the voters lag in turns, a join beside %i spares ends, and no demoted voter is promoted again',
+  (spares) => {
+    const policy = new Autopilot({ voters: 3, minVoters: 3, deadAfterMs: 60_000 }, electionTimeoutMs, logger);
+    let members = Array.from({ length: 3 + spares }, (_, i) => record(i + 1, { voter: i < 3 }));
+    members.push(record(joinerId, { joining: true }));
+    const demoted: number[] = [];
+    for (let nowMs = 0; nowMs <= 6000 * members.length && members.at(-1)!.joining === true; nowMs += tickMs) {
+      const slow = members.filter(({ voter, leader }) => voter && !leader)[Math.floor(nowMs / 1000) % 2];
+      members = members.map((member) => ({ ...member, caughtUp: member !== slow }));
+      const { write = [] } = nextEdit(members, { policy, electionTimeoutMs, joinTimeoutMs: 60_000 }, nowMs) ?? {};
+      for (const { id, voter } of write)
+        if (voter) expect(demoted).not.toContain(id);
+        else demoted.push(id);
+      members = members.map((member) => ({ ...member, ...write.find(({ id }) => id === member.id) }));
+    }
+    expect(members.at(-1)).toMatchObject({ voter: true, joining: undefined });
+  },
+);
 
 test.each([
   [2, { reason: 'zones', promote: [4], demote: [2] }],

@@ -75,7 +75,7 @@ it('one member is restored, and two others join it on empty directories', async 
   }
 }, 180_000);
 
-it('without a list, the first one it is opened with is its own', async () => {
+it('a member restored without a peer list adopts the first list that it is opened with', async () => {
   const { file } = await backupFile(3);
   const dataDir = fresh();
   await restoreBackup(fs.createReadStream(file), { dataDir, name: 'a', cluster: { id: 'x' } });
@@ -85,7 +85,7 @@ it('without a list, the first one it is opened with is its own', async () => {
   expect((await peer.get('k2'))?.value).toBe('2');
 });
 
-it('goes from a peer to a store and from a store to a peer', async () => {
+it("a peer's backup restores into a store, and a store's backup into a peer", async () => {
   const { file } = await backupFile(5);
   const dir = fresh();
   await restoreStore(fs.createReadStream(file), { dir });
@@ -111,7 +111,7 @@ it.each([
   ['cluster.peers.a', { cluster: { id: 'x', peers: { a: 'nowhere' } } }],
   ['bumpRevisions', { bumpRevisions: 0.5 }],
   ['dataDir', { dataDir: '' }],
-])('refuses a bad %s before anything is made', async (argument, options) => {
+])('a restore refuses a bad %s before it creates anything', async (argument, options) => {
   const dataDir = fresh();
   const given = { dataDir, name: 'a', cluster: { id: 'x' }, ...options } as RestoreOptions;
   const restoring = restoreBackup(Readable.from([]), given);

@@ -16,7 +16,7 @@ afterAll(() => Promise.all(peers.map((peer) => peer.close())));
 
 // Three times what one session may have open, from each peer.
 it.each([true, false])(
-  'an import at once is slowed down, not refused; by the leader alone: %s',
+  'a burst of 12,000 puts per writer succeeds without a refusal (written on the leader: %s)',
   async (led) => {
     const from = peers.filter((peer) => (peer.status().leader === peer.name) === led);
     const value = 'v'.repeat(1000);

@@ -8,7 +8,7 @@ import { expect, test } from 'vitest';
 import { PortStorage } from '../../src/data-dir/port-storage.js';
 import { encodeMember } from '../../src/network/member-record.js';
 
-test('a checkpoint never gets ahead of the log in its present form', async () => {
+test('no checkpoint covers entries that are not yet durable in the log', async () => {
   const time = new VirtualTime();
   const random = new SeededRandom(1);
   let syncMs = 0.1;

@@ -31,7 +31,7 @@ function newEngine(name: keyof typeof peers, network: MemoryNetwork, storage: Pe
 
 const eio = (): Error => Object.assign(new Error('EIO: injected'), { code: 'EIO' });
 
-test('a promise that cannot be made durable stops the peer; nothing is thrown at the transport', async () => {
+test('a failure to store a bootstrap promise stops the peer, and does not throw into the transport', async () => {
   const network = new MemoryNetwork();
   const storage = memoryStorage();
   const save = storage.saveIdentity.bind(storage);
@@ -47,7 +47,7 @@ test('a promise that cannot be made durable stops the peer; nothing is thrown at
   await Promise.all([a.close(), b.close()]);
 });
 
-test('an identity that cannot be read is an error of the disk, with its cause', () => {
+test('an unreadable identity file is reported as ERR_STORAGE', () => {
   const disk = new MemoryDisk({ random: new SeededRandom(1), schedule: () => undefined, ignoreCase: true });
   const storage = new PortStorage({ dir: 'data', files: disk.files } as ConstructorParameters<typeof PortStorage>[0]);
   disk.files.mkdir('data');

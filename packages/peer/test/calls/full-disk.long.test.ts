@@ -5,7 +5,7 @@ let cluster: SmallCluster;
 
 afterEach(() => cluster.close());
 
-test('a peer without room for a checkpoint goes on, then refuses writes, says so, and heals by itself', async () => {
+test('a peer without disk space for a checkpoint reports it, and refuses writes until space is free', async () => {
   const said: string[] = [];
   const tell = (_: object, message: string): void => void said.push(message);
   const logger = { debug: () => undefined, info: tell, warn: tell, error: tell };
@@ -35,7 +35,7 @@ test('a peer without room for a checkpoint goes on, then refuses writes, says so
   expect(engine.replica!.machine.checkpointIndex).toBeGreaterThan(0);
 });
 
-test('a peer without room for the next segment of its log says so, and that there is room again', async () => {
+test('a peer without disk space for a log segment reports it, and refuses writes until space is free', async () => {
   cluster = new SmallCluster(['a']);
   await cluster.openAll();
   const engine = cluster.engine('a');

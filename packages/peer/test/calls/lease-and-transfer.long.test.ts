@@ -15,7 +15,7 @@ async function cluster(options: { readonly leaseReads?: boolean }): Promise<read
   return all;
 }
 
-test('leadership is handed over at the wish of any peer', async () => {
+test('a follower can request a leadership transfer, with or without a target', async () => {
   const all = await cluster({});
   const leader = all.find((peer) => peer.status().role === 'leader')!;
   const [asker, target] = all.filter((peer) => peer !== leader) as [Peer, Peer];
@@ -27,7 +27,7 @@ test('leadership is handed over at the wish of any peer', async () => {
 }, 30_000);
 
 test.each([{ leaseReads: true }, {}])(
-  'reads by lease see what was written, everywhere, with %o',
+  'lease reads on every member see the latest write, with %o',
   async (options) => {
     const all = await cluster(options);
     for (const [i, peer] of all.entries()) {
@@ -49,7 +49,7 @@ test.each([
   ['leaseReads', 1],
   ['leaseDriftPercent', 95],
   ['leaderPriority', 101],
-])('refuses %s %s', async (argument, value) => {
+])('openPeer refuses the option %s with the value %s', async (argument, value) => {
   const opening = openPeer({ name: 'a', cluster: { id: 'test', solo: true }, [argument]: value });
   await expect(opening).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument });
 });

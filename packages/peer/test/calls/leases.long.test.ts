@@ -14,7 +14,7 @@ async function cluster(): Promise<readonly Peer[]> {
   return all;
 }
 
-test('a lease that is kept alive outlives changes of leader; one that is not ends under the next leader', async () => {
+test('a lease with keepAlive survives leader changes, and one without it still expires', async () => {
   const all = await cluster();
   const holder = all.find((peer) => peer.status().role !== 'leader')!;
   const kept = await holder.lease({ ttlMs: 4_000 });
@@ -31,7 +31,7 @@ test('a lease that is kept alive outlives changes of leader; one that is not end
   await Promise.all(all.map((peer) => peer.close()));
 }, 60_000);
 
-test('a peer that closes revokes what it keeps alive: the others see it go at once', async () => {
+test('closing a peer revokes the leases that it keeps alive, and other peers see their keys deleted', async () => {
   const all = await cluster();
   const closing = all.find((peer) => peer.status().role !== 'leader')!;
   const other = all.find((peer) => peer !== closing)!;
@@ -47,7 +47,7 @@ test('a peer that closes revokes what it keeps alive: the others see it go at on
   await Promise.all(all.map((peer) => peer.close()));
 }, 60_000);
 
-test('all members have one state hash behind grants, renewals, ends and puts with a time to live', async () => {
+test('all members have the same state hash after lease grants, renewals, expiries and puts with a TTL', async () => {
   const all = await cluster();
   for (const [i, peer] of all.entries()) {
     await peer.put(`own/${i}`, '1', { ttlMs: 200 });

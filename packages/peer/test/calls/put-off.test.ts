@@ -2,7 +2,7 @@ import { op } from '@coterie/kv';
 import { expect, test } from 'vitest';
 import { openPeer } from '../../src/open-peer.js';
 
-test('what apply has put off is taken again by the leader that had taken it', { timeout: 60_000 }, async () => {
+test('range deletes that apply defers are retried in order under the same leader', { timeout: 60_000 }, async () => {
   const peer = await openPeer({ name: 'a', cluster: { id: 'put-off', solo: true }, electionTimeoutMs: 100 });
   try {
     await peer.ready();

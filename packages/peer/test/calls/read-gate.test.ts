@@ -10,7 +10,7 @@ import type { Replica } from '../../src/replica/replica.js';
 
 const empty = { hardState: { term: 0, vote: 0, commit: 0 }, start: { index: 0, term: 0 }, entries: [] };
 
-it('shows no earlier state than this process has shown, when the state was built anew from an older one', async () => {
+it('after a rebuild from an older state, a serializable read waits for the highest revision served', async () => {
   const life = { shownRevision: 0, stage: { name: 'starting', replica: undefined, refusal: undefined } as const };
   const gate = new ReadGate(life as never, undefined as never, { now: () => 0 } as never, 1000);
   const asked: number[] = [];

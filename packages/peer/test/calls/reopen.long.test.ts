@@ -4,7 +4,7 @@ import path from 'node:path';
 import { expect, test } from 'vitest';
 import { openPeer } from '../../src/index.js';
 
-test('a peer opens again where closing has taken longer than it may, or was not waited for', async () => {
+test('a data directory can be reopened after a close that timed out or was not awaited', async () => {
   const dataDir = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-reopen-'));
   const options = { name: 'a', dataDir, cluster: { id: 'x', solo: true as const } };
   const value = 'x'.repeat(3000);

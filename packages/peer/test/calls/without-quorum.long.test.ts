@@ -36,7 +36,7 @@ async function initialKeys(watch: EngineStream<RawBatch>): Promise<readonly stri
   }
 }
 
-it('serves its committed state after a restart without a quorum', async () => {
+it('a peer serves its committed state after a restart without a quorum', async () => {
   const engine = await lastSurvivor();
   const watch = engine.watch({ ...everything, initial: true });
   const { result } = await new PeerGatewayEngine(engine).roster({ consistency: 'any', poll: false }, {});
@@ -51,7 +51,7 @@ it('serves its committed state after a restart without a quorum', async () => {
   expect(await codeOf(engine.get({ key: 'k', consistency: 'linearizable' }, { timeoutMs: 20 }))).toBe('ERR_NO_LEADER');
 });
 
-it('shows nothing of the empty store with which it joins, but reports its status', async () => {
+it('a joining peer serves no reads from its empty store, but reports its status', async () => {
   const cluster = await threeMembers();
   const { leader, followers } = cluster;
   const name = followers[0]!;

@@ -9,7 +9,7 @@ const promised = { ...fresh, uid: 7 };
 
 // A process may die between the rename of its identity and the sync of the name. The next one reads the new identity
 // and speaks of it; a power loss must not take back what was said.
-test('what a start reads of an identity is durable before anybody hears of it', async () => {
+test('an unsynced identity file that is read at startup is made durable, and survives a power loss', async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = new SeededRandom(seed);
     const now = (_ms: number, fn: () => void): void => fn();

@@ -123,7 +123,7 @@ class World {
 const oneCluster = [expect.any(Number)];
 
 describe('bootstrap from discovered peers', () => {
-  test('five peers with three expected found one cluster from the first three names', () => {
+  test('five peers with three expected bootstrap one cluster from the first three names', () => {
     const world = new World('abcde', 3);
     world.run('edcba');
     expect(world.outcomes('abcde')).toEqual(oneCluster);
@@ -131,7 +131,7 @@ describe('bootstrap from discovered peers', () => {
     expect(world.at('d').bootstrap.committed).toBeUndefined();
   });
 
-  test('a single expected peer founds a cluster alone', () => {
+  test('a single expected peer bootstraps a cluster alone', () => {
     const world = new World('a', 1);
     world.run('a');
     expect(world.committed.size).toBe(1);

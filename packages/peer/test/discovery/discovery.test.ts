@@ -18,7 +18,7 @@ function startAll(world: Replicas, names: string, hosts: () => string | Promise<
 }
 
 describe('discovery through DNS', () => {
-  test('the first three of five found the cluster, and the others are sent to them', async () => {
+  test('the first three of five peers bootstrap the cluster, and the others are directed to them', async () => {
     const world = new Replicas();
     const [e] = startAll(world, 'edcba', () => 'abcde');
     await world.run(3000);
@@ -105,7 +105,7 @@ describe('discovery through DNS', () => {
     expect(world.clusters()).toEqual(['abc']);
   });
 
-  test('views that only touch merge into one', async () => {
+  test('two groups whose DNS answers share only one peer form one cluster', async () => {
     const world = new Replicas();
     startAll(world, 'abc', () => 'abcd');
     startAll(world, 'defg', () => 'defg');
@@ -176,7 +176,7 @@ describe('discovery through DNS', () => {
     ['a learner', { expect: 2 }, { expect: 2, mayFound: false }, 'found 1 (a)'],
     ['a shared advertise', { expect: 2, url: 'ws://b:1', aliases: ['ws://a:1'] }, { expect: 2 }, 'its own advertise'],
     ['an unreachable advertise', { expect: 2 }, { expect: 2, url: 'ws://x:1', aliases: ['ws://b:1'] }, 'ws://x:1'],
-  ])('%s prevents the bootstrap and is named', async (_, first, second, text) => {
+  ])('%s prevents the bootstrap and is reported', async (_, first, second, text) => {
     const world = new Replicas();
     const a = world.start('a', { source: srv(() => 'ab'), ...first });
     world.start('b', { source: srv(() => 'ab'), ...second });
@@ -187,7 +187,7 @@ describe('discovery through DNS', () => {
     expect(world.logged).toContain('a: discovery needs attention');
   });
 
-  test('two processes with one name are named', async () => {
+  test('two processes with the same name are reported', async () => {
     const world = new Replicas();
     const a = world.start('a', { source: srv(() => 'ab'), expect: 2 });
     world.start('a', { source: srv(() => 'ab'), expect: 2, url: 'ws://b:1' });

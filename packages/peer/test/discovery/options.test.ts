@@ -83,7 +83,7 @@ describe('default names and addresses', () => {
     expect(await complete({ listen })).toBe(expected);
   });
 
-  test('apply to join too, and give way to explicit values', async () => {
+  test('also apply with cluster.join, and explicit values override them', async () => {
     const cluster = { id: 'orders', join: ['ws://10.0.0.1:7001'], insecure: true };
     expect(await complete({ cluster, listen: { port: 7001, host: '0.0.0.0' } })).toBe('web-0-7001 ws://10.0.0.4:7001');
     expect(await complete({ name: 'a', advertise: 'ws://a.test:1' })).toBe('a ws://a.test:1');

@@ -52,14 +52,17 @@ function isSyncOfLog(line: string, synchronous: readonly string[]): boolean {
   return call !== 'pwrite64' || synchronous.includes(file);
 }
 
-describe.skipIf(lacks({ 'strace, and permission to trace': canTrace() }))('what the kernel sees of a solo peer', () => {
-  test('every put that is awaited alone is synced', () => {
-    expect(trace('sequential').length).toBeGreaterThanOrEqual(puts);
-  });
+describe.skipIf(lacks({ 'strace, and permission to trace': canTrace() }))(
+  'the system calls of a solo peer show that',
+  () => {
+    test('each sequential put is synced', () => {
+      expect(trace('sequential').length).toBeGreaterThanOrEqual(puts);
+    });
 
-  test('puts that are under way together share their syncs', () => {
-    const syncs = trace('concurrent').length;
-    expect(syncs).toBeGreaterThan(0);
-    expect(syncs).toBeLessThan(100);
-  });
-});
+    test('concurrent puts share their syncs', () => {
+      const syncs = trace('concurrent').length;
+      expect(syncs).toBeGreaterThan(0);
+      expect(syncs).toBeLessThan(100);
+    });
+  },
+);

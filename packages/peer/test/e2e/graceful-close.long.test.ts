@@ -14,7 +14,7 @@ async function expectEndsByItself(exit: Promise<Exit>): Promise<void> {
   expect(await Promise.race([exit, late])).toEqual({ code: 0, signal: null });
 }
 
-test('a leader that closes hands over: the next one does not wait for an election timeout', async () => {
+test('a closing leader transfers leadership, so its successor does not wait for an election timeout', async () => {
   const electionTimeoutMs = 5_000;
   await using cluster = await PeerCluster.of(['a', 'b', 'c'], { electionTimeoutMs });
   // The first election is the only one that has to wait for the timeout.
@@ -38,7 +38,7 @@ test('a leader that closes hands over: the next one does not wait for an electio
   expect(await cluster.at(leader).call<object[]>('members')).toHaveLength(3);
 });
 
-test('the last of two closes within closeTimeoutMs, without a quorum', async () => {
+test('the last of two members closes within closeTimeoutMs, without a quorum', async () => {
   const closeTimeoutMs = 2_000;
   await using cluster = await (await PeerCluster.of(['a', 'b'], { closeTimeoutMs })).startReady();
   await cluster.at('a').call('put', 'k', 'v');
@@ -52,7 +52,7 @@ test('the last of two closes within closeTimeoutMs, without a quorum', async () 
   }
 });
 
-test('a leader whose followers have just died closes in time: there is nobody to hand over to', async () => {
+test('a leader whose followers have just died closes in time, although it cannot transfer leadership', async () => {
   const closeTimeoutMs = 2_000;
   await using cluster = await (await PeerCluster.of(['a', 'b', 'c'], { closeTimeoutMs })).startReady();
   const leader = await cluster.leader();
@@ -62,7 +62,7 @@ test('a leader whose followers have just died closes in time: there is nobody to
   await expectEndsByItself(exit);
 });
 
-test('all three close at once', async () => {
+test('all three members can close at the same time', async () => {
   const closeTimeoutMs = 2_000;
   await using cluster = await (await PeerCluster.of(['a', 'b', 'c'], { closeTimeoutMs })).startReady();
   const closing = await Promise.all(cluster.names.map((name) => cluster.close(name)));

@@ -8,7 +8,7 @@ const names = ['a', 'b', 'c'];
 const local = { consistency: 'serializable', timeoutMs: 20_000 } as const;
 const read = (process: PeerProcess, key: string) => process.call<{ value: string } | null>('get', key, local);
 
-test('a member that was closed shows what it had shown, alone and at once', async () => {
+test('after a clean shutdown, a member that restarts alone serves the data that it had served', async () => {
   await using cluster = await (await PeerCluster.of(names)).startReady();
   for (let i = 0; i < 50; i++) await cluster.at('a').call('put', `k${i}`, 'v');
   expect(await read(cluster.at('a'), 'k49')).toMatchObject({ value: 'v' });
@@ -16,7 +16,7 @@ test('a member that was closed shows what it had shown, alone and at once', asyn
   expect(await read(await cluster.start('a'), 'k49')).toMatchObject({ value: 'v' });
 });
 
-test('members that were killed under load show what they had shown, or wait for a leader', async () => {
+test('members that were killed under load serve no older data after their restart', async () => {
   await using cluster = await (await PeerCluster.of(names)).startReady();
   await cluster.at('a').call('putMany', 'k', 2_000, 100);
   await Promise.all(names.map((name) => cluster.kill(name)));

@@ -77,7 +77,7 @@ describe.skipIf(noStrace)('a fault of a real disk under a solo peer', () => {
     await expectAll(options, 50 + acknowledged);
   });
 
-  test('a log that cannot be read is no empty log: the peer does not open, and the next start has it all', async () => {
+  test('an unreadable log fails openPeer with ERR_STORAGE, and the next start has every write', async () => {
     const options = soloOptions();
     const first = await PeerProcess.open(options);
     await first.call('ready');
@@ -105,7 +105,7 @@ describe.skipIf(noStrace)('a fault of a real disk under a solo peer', () => {
 });
 
 describe.skipIf(noStrace)('a fault of a real disk under the leader of three', () => {
-  test('it leaves the quorum, the others go on, and it catches up after a restart', { timeout: 180_000 }, async () => {
+  test('stops the leader; the others continue, and it catches up after a restart', { timeout: 180_000 }, async () => {
     await using cluster = await (await PeerCluster.of(['a', 'b', 'c'])).startReady();
     const ledger = new WriteLedger();
     ledger.start(cluster, 2, 10);

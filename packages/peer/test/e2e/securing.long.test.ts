@@ -47,7 +47,7 @@ class Writer {
   }
 }
 
-test('a running cluster is secured, and changes its secret and its authority, without a failed write', async () => {
+test('a running cluster enables security, and rotates its secret and its CA, without a failed write', async () => {
   await using cluster = await (await PeerCluster.of(names)).startReady();
   const writer = new Writer(cluster);
   const secure = (name: string) => cluster.options(name).cluster.peers![name]!.replace('ws:', 'wss:');

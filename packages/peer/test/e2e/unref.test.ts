@@ -31,9 +31,11 @@ const open = {
   store: (dir: string) => `await openStore({ dir: ${JSON.stringify(dir)} })`,
 };
 
-it.each(['peer', 'store'] as const)('a %s that does not hold the process does so for its calls', (kind) => {
-  const opened = open[kind](path.join(root, kind));
-  const calls = `
+it.each(['peer', 'store'] as const)(
+  'after unref(), a %s keeps the process alive for pending calls, but not for watches or leases',
+  (kind) => {
+    const opened = open[kind](path.join(root, kind));
+    const calls = `
     const kv = ${opened};
     const early = kv.put('early', '1');
     kv.unref();
@@ -41,8 +43,9 @@ it.each(['peer', 'store'] as const)('a %s that does not hold the process does so
     await kv.txn({ success: [kv.op.put('late', '2')] });
     for await (const { key } of kv.iterate({ all: true })) say(key);
     say((await kv.get('late')).value);`;
-  expect(run(`${calls} await kv.close(); say('closed');`)).toBe('early\nlate\n2\nclosed\n');
-  // Nothing else does: neither watches nor leases that are kept alive.
-  const others = `kv.watch('k').next(); await kv.lease({ ttlMs: 1000 }); say('end');`;
-  expect(run(`${calls} ${others}`)).toBe('early\nlate\n2\nend\n');
-});
+    expect(run(`${calls} await kv.close(); say('closed');`)).toBe('early\nlate\n2\nclosed\n');
+    // Nothing else does: neither watches nor leases that are kept alive.
+    const others = `kv.watch('k').next(); await kv.lease({ ttlMs: 1000 }); say('end');`;
+    expect(run(`${calls} ${others}`)).toBe('early\nlate\n2\nend\n');
+  },
+);

@@ -54,7 +54,7 @@ test.each(['c', 'a'])('a wiped disk joins as a new member: %s', async (name) => 
 test.each([
   ['b', 'c'],
   ['a', 'b'],
-])('a wiped majority bootstraps nothing: %s and %s', async (...wiped) => {
+])('a wiped majority does not bootstrap a new cluster: %s and %s', async (...wiped) => {
   await using cluster = await readyWithData();
   const survivor = names.find((name) => !wiped.includes(name))!;
   const { uid } = identityOf(cluster, survivor);

@@ -57,7 +57,7 @@ async function err(errors: Readonly<Record<string, { versions: number }>>, wrong
 const counted = async (name: string): Promise<number | undefined> =>
   (await cluster.engine(name).get({ key: 'counted', consistency: 'serializable' }, {})).entry?.version;
 
-test('a member that applied another state is found by its hash, serves no more, rebuilds itself and is equal again', async () => {
+test('a member whose state has diverged is detected by its hash, and rebuilds to match the others', async () => {
   const errors = await erringCluster();
   const states: string[] = [];
   const stream = cluster.engine('b').statuses(null);
@@ -79,7 +79,7 @@ test('a member that applied another state is found by its hash, serves no more, 
   expect(states.filter((state) => state.startsWith('failed'))).toEqual([]);
 });
 
-test('where all members differ nobody is right: writes are refused, and the status says why', async () => {
+test("if all members' states differ, none rebuilds, writes are refused, and status.doubt says why", async () => {
   const errors = await erringCluster();
   await err(errors, { b: 5, c: 9 });
   for (const name of ['a', 'b', 'c']) {
@@ -95,7 +95,7 @@ test('where all members differ nobody is right: writes are refused, and the stat
   }
 });
 
-test('a member that differs before anybody has a checkpoint rebuilds itself from one that the others then make', async () => {
+test('a member that diverges before any checkpoint exists rebuilds from one that the others then create', async () => {
   const names = ['a', 'b', 'c'];
   cluster = new SmallCluster(names, { integrity });
   const wrong = { versions: 0 };

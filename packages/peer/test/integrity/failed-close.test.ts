@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { expect, test } from 'vitest';
 import { codeOf, SmallCluster, until } from './small-cluster.js';
 
-test('a peer alone whose store is damaged lets go of everything when it is closed', async () => {
+test('a solo peer that failed with a damaged store can be closed and opened again', async () => {
   const cluster = new SmallCluster(['a']);
   await cluster.openAll();
   await cluster.fill('a', 40);
@@ -16,7 +16,7 @@ test('a peer alone whose store is damaged lets go of everything when it is close
   await cluster.close();
 });
 
-test('a close during a rebuild ends it with the reading under way, and throws nothing away', async () => {
+test('closing during a rebuild stops after the current attempt to read the store, and discards nothing', async () => {
   const cluster = new SmallCluster(['a', 'b']);
   await cluster.openAll();
   const name = cluster.followers[0]!;

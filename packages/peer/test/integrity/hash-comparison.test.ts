@@ -13,7 +13,7 @@ function compared(own: number, others: Readonly<Record<number, number>>, voters:
   return comparison.verdict([at(1024, own)], voters).kind;
 }
 
-test('who differs from a majority of all voters is wrong; who agrees with one is not', () => {
+test("a hash that differs from a majority of the voters is 'minority', and one that matches it is 'agree'", () => {
   expect(compared(5, { 2: 9, 3: 9 }, conf(1, 2, 3))).toBe('minority');
   expect(compared(9, { 2: 9, 3: 5 }, conf(1, 2, 3))).toBe('agree');
   // A learner is judged, and judges nobody.
@@ -21,7 +21,7 @@ test('who differs from a majority of all voters is wrong; who agrees with one is
   expect(compared(5, { 2: 5, 3: 9 }, conf(1, 2))).toBe('agree');
 });
 
-test('without a majority a difference is a split, and silence is nothing', () => {
+test("differing hashes without a majority are a 'split', and missing reports are not a difference", () => {
   expect(compared(5, { 2: 9 }, conf(1, 2))).toBe('split');
   expect(compared(5, { 2: 9 }, conf(1, 2, 3))).toBe('split');
   expect(compared(5, { 2: 9, 3: 9 }, conf(1, 2, 3, 4, 5))).toBe('split');

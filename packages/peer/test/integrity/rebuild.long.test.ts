@@ -39,7 +39,7 @@ async function rebuilt(name: string, value = 'v3'): Promise<void> {
 }
 
 test.each(['follower', 'leader'] as const)(
-  'a damaged record on a %s is never served; the member heals',
+  'a damaged record on a %s is never served, and the member rebuilds its store',
   async (who) => {
     await threeFilled();
     const name = who === 'leader' ? cluster.leader : cluster.followers[0]!;
@@ -62,7 +62,7 @@ test.each(['follower', 'leader'] as const)(
   },
 );
 
-test('while it rebuilds every call says so, and the next ones go through', async () => {
+test('calls reject with ERR_CORRUPT during a rebuild, and succeed after it', async () => {
   await threeFilled();
   const [name = ''] = cluster.followers;
   await cluster.damage(name, 'key-3');
@@ -75,7 +75,7 @@ test('while it rebuilds every call says so, and the next ones go through', async
   await rebuilt(name);
 });
 
-test('damaged history and a damaged checkpoint are found at a start, and are healed by it', async () => {
+test('missing history or a damaged checkpoint is detected at startup, and the store is rebuilt', async () => {
   await threeFilled();
   const [name = ''] = cluster.followers;
   const machine = cluster.machines[name]!;
@@ -97,7 +97,7 @@ test('damaged history and a damaged checkpoint are found at a start, and are hea
   }
 });
 
-test('files of the state that the disk cannot read are found at a start, and are healed by it', async () => {
+test('an unreadable store file is detected at startup, and the store is rebuilt', async () => {
   await threeFilled();
   const [name = ''] = cluster.followers;
   const machine = cluster.machines[name]!;
@@ -115,7 +115,7 @@ test('files of the state that the disk cannot read are found at a start, and are
   await rebuilt(name);
 });
 
-test('history that the disk cannot read is as damaged as one that is wrong', async () => {
+test('a read error in a history file counts as corruption, and starts a rebuild', async () => {
   await threeFilled();
   const [name = ''] = cluster.followers;
   const machine = cluster.machines[name]!;
@@ -133,7 +133,7 @@ test('history that the disk cannot read is as damaged as one that is wrong', asy
   await rebuilt(name);
 });
 
-test('a process that dies in a rebuild goes on with it at the next start', async () => {
+test('an interrupted rebuild continues at the next start', async () => {
   await threeFilled();
   const [name = ''] = cluster.followers;
   const machine = cluster.machines[name]!;
@@ -149,7 +149,7 @@ test('a process that dies in a rebuild goes on with it at the next start', async
   await rebuilt(name);
 });
 
-test('a state that was received and not marked in the log does not pass for the own one', async () => {
+test('a rebuild that fails to record the received snapshot in the log completes after a restart', async () => {
   await threeFilled();
   const [name = ''] = cluster.followers;
   const machine = cluster.machines[name]!;
@@ -171,7 +171,7 @@ test('a state that was received and not marked in the log does not pass for the 
   await rebuilt(name, 'w3');
 });
 
-test('a peer alone says that nobody can help, and stays as it is', async () => {
+test('a solo peer with a damaged store fails with ERR_CORRUPT, and does not mark the store for a rebuild', async () => {
   cluster = new SmallCluster(['a']);
   await cluster.openAll();
   await cluster.fill('a', 30);
@@ -184,7 +184,7 @@ test('a peer alone says that nobody can help, and stays as it is', async () => {
   expect(machine.storage().condemned()).toBeUndefined();
 });
 
-test('a damaged log is no reason to rebuild the state: the member refuses to start', async () => {
+test('a member with a damaged log refuses to start, and does not rebuild its store', async () => {
   await threeFilled();
   const [name = ''] = cluster.followers;
   const machine = cluster.machines[name]!;

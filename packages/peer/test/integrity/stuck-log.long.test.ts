@@ -63,7 +63,7 @@ async function renouncing(): Promise<{ name: string; disk: StuckDisk }> {
   return { name, disk };
 }
 
-test('a close while the state is rebuilt gives up a log that does not close', async () => {
+test('closing during a rebuild releases the directory, even if closing the log hangs', async () => {
   const name = await begin();
   await cluster.engine(name).close();
   const disk = new StuckDisk(cluster.machines[name]!);
@@ -77,13 +77,13 @@ test('a close while the state is rebuilt gives up a log that does not close', as
   await until('the directory is let go of', () => disk.released, 5000);
 });
 
-test('a close while the id is given up gives up a log that does not close', async () => {
+test('closing while the member renounces its id releases the directory, even if closing the log hangs', async () => {
   const { name, disk } = await renouncing();
   await cluster.engine(name).close();
   await until('the directory is let go of', () => disk.released, 5000);
 });
 
-test('ready() keeps its limits while the id is given up', async () => {
+test('ready() obeys its timeout and its signal while the member renounces its id', async () => {
   const { name } = await renouncing();
   const engine = cluster.engine(name);
   const aborting = new AbortController();

@@ -42,7 +42,7 @@ async function start(name: Name, featureLevelMax?: number): Promise<Peer> {
 const levels = (): number[] => [...running.values()].map((peer) => peer.status().featureLevel);
 const quota = { prefix: 'a', bytes: 1 << 20 };
 
-test('a cluster stands at the lowest hold, says whose it is, and rises when the last one is gone', async () => {
+test('a cluster stays at the lowest featureLevelMax, names its member, and rises once it is removed', async () => {
   const [a, , c] = await Promise.all([start('a'), start('b'), start('c', 1)]);
   await Promise.all([...running.values()].map((peer) => peer.ready()));
   await a.put('k', 'v');
@@ -66,7 +66,7 @@ test('a cluster stands at the lowest hold, says whose it is, and rises when the 
   await vi.waitFor(() => expect(levels()).toEqual(levels().map(() => newestFeatureLevel)), { timeout: 20_000 });
 });
 
-test('an add with a TTL is refused below its level, and keeps its order in a new cluster', async () => {
+test('an add with a TTL is refused below feature level 7, and keeps its call order in a new cluster', async () => {
   const [a, , c] = await Promise.all([start('a'), start('b'), start('c', 6)]);
   await vi.waitFor(() => expect(levels()).toEqual([6, 6, 6]), { timeout: 20_000 });
   const refused = { code: 'ERR_FEATURE_LEVEL', level: 7, supported: 6, outcome: 'not-applied' };
@@ -82,7 +82,7 @@ test('an add with a TTL is refused below its level, and keeps its order in a new
   expect(sums).toMatchObject([{ value: 1, remainingMs: 60_000 }, { value: 2 }]);
 });
 
-test('a hold below the level in force refuses nothing: not its own data, and no newcomer', async () => {
+test('a member with featureLevelMax below the active level still restarts, rejoins and uses that level', async () => {
   await Promise.all([start('a'), start('b'), start('c')]);
   await running.get('a')!.quotas.set(quota, { timeoutMs: 30_000 });
 

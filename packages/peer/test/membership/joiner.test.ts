@@ -149,18 +149,18 @@ describe('joining', () => {
     return peer.problems;
   }
 
-  test('believes of the members the one that is furthest: one that is behind names disks that were replaced', () => {
+  test('judges whether the quorum is lost by the member with the highest applied index', () => {
     expect(problemsWith({ members: before, appliedIndex: 5 }, { members: now, appliedIndex: 20 })).toEqual([]);
     expect(problemsWith({ members: before, appliedIndex: 20 }, { members: now, appliedIndex: 5 }).join()).toContain(
       'lost its quorum',
     );
   });
 
-  test('does not advise a recovery when a peer was restored, even before that leads', () => {
+  test('does not advise a recovery when a peer was restored, even before that peer leads', () => {
     expect(problemsWith({ members: now, appliedIndex: 1, uid: 8 }, { members: before, appliedIndex: 5 })).toEqual([]);
   });
 
-  test('counts the disk of a founder that has yet to hear of the bootstrap', () => {
+  test('counts a founder toward the quorum even if it has not yet learned of the bootstrap', () => {
     const members = [member(1, 'a', 'a0'), member(2, 'b', 'b1'), member(3, 'c', 'c0')];
     expect(problemsWith({ members, appliedIndex: 5 }, { state: 'promised' })).toEqual([]);
   });
@@ -173,15 +173,15 @@ describe('joining', () => {
     expect(problemsWith(current, (ms: number) => (ms === 0 ? late : undefined))).toEqual([]);
   });
 
-  test('does not take a quorum for lost that has a leader', () => {
+  test('does not report a lost quorum while a member reports a leader', () => {
     const behind = { members: before, appliedIndex: 5 };
     expect(problemsWith(behind, behind).join()).toContain('lost its quorum');
     expect(problemsWith(behind, { ...behind, leader: 'c' })).toEqual([]);
   });
 });
 
-describe('founding by a static list', () => {
-  test('the first name founds once all are there, and all become members of the one cluster', () => {
+describe('bootstrap from a static list', () => {
+  test('waits until all peers are up, and makes them members of one cluster', () => {
     const world = new World();
     const a = world.open('a');
     const b = world.open('b');
@@ -198,7 +198,7 @@ describe('founding by a static list', () => {
     ]);
   });
 
-  test('not before every one of them has promised, and kept that', () => {
+  test('waits until every peer has stored its promise', () => {
     const world = new World();
     const [a, , c] = (['a', 'b', 'c'] as const).map((name) => world.open(name));
     world.loses = (to, type) => to === 3 && type === 'promise';
@@ -209,7 +209,7 @@ describe('founding by a static list', () => {
     expect([a?.joined?.memberId, c?.joined?.memberId]).toEqual([1, 3]);
   });
 
-  test('a founder that starts again in the middle founds the same cluster, not another', () => {
+  test('keeps the same cluster uid if the first peer restarts midway', () => {
     const world = new World();
     const a = world.open('a');
     const b = world.open('b');
@@ -224,7 +224,7 @@ describe('founding by a static list', () => {
     expect(new Set([a, b, c].map((peer) => peer.joined?.uid)).size).toBe(1);
   });
 
-  test('the first name with an empty disk founds nothing where the others are members', () => {
+  test('is not repeated by a wiped first peer if the others are members', () => {
     const world = new World();
     for (const name of ['a', 'b', 'c'] as const) world.open(name);
     world.rounds(5);
@@ -237,7 +237,7 @@ describe('founding by a static list', () => {
     expect(['b', 'c'].map((name) => world.peers.get(name as Name)?.joined?.uid)).toEqual([uid, uid]);
   });
 
-  test('nor where one of them has not answered yet whether it is one', () => {
+  test('is not repeated by a wiped majority while the remaining member is down, or after it returns', () => {
     const world = new World();
     for (const name of ['a', 'b', 'c'] as const) world.open(name);
     world.rounds(5);

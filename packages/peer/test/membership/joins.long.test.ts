@@ -75,7 +75,7 @@ describe('joins', { timeout: 90_000 }, () => {
     expect(roster(x)).toBe('a b x');
   });
 
-  test('a member that slept while all others were replaced catches up, and so does its rolled-back disk', async () => {
+  test('a member that was down while all others were replaced catches up, also from a rolled-back disk', async () => {
     await using cluster = new GrowingCluster({ limits: { trailingEntries: 1, checkpointBytes: 4096 } });
     const [a] = await cluster.found(['a']);
     await (await cluster.join('x', ['a'], { learner: true })).close();

@@ -210,7 +210,7 @@ test('after 129 removals, dropped members rejoin and a removed one does not', as
 });
 
 describe('below feature level 5', () => {
-  test('lost members can be removed, for good, and the level then rises', async () => {
+  test('lost members can be removed permanently, and the level then rises', async () => {
     await using peers = new Peers();
     const held = await peers.ready('abcde', { ...listOf('abcde'), featureLevelMax: 4 });
     await until('the level is 4', () => held.every((peer) => peer.status().featureLevel === 4));

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { isSameUrl } from '../../src/membership/member-url.js';
 
-test('a host name beyond ASCII stays valid once the check is optimized', () => {
+test('a non-ASCII host name stays valid after V8 optimizes the URL check', () => {
   let refused = 0;
   for (let n = 0; n < 100_000; n++) if (!isSameUrl('ws://münchen:7001', 'ws://münchen:7001/')) refused++;
   expect(refused).toBe(0);

@@ -54,7 +54,7 @@ function managerOf(
   return { manager, removals: () => removed, replaced, problems };
 }
 
-test('what does not fit in the others is told: a wiped disk that nobody can let in, another founding, another list', () => {
+test('a peer is reported if it is wiped while there is no leader, or has another cluster uid or peer list', () => {
   const members = ['a', 'b'].map((name, i) => ({ id: i + 1, name, url: '', incarnation: `${name}1` }));
   const said = (message: object, status: object = {}): readonly string[] => {
     const { manager, problems } = managerOf(status, members);
@@ -101,13 +101,13 @@ test('a removed member keeps voting while only a learner knows of its removal', 
   expect(removals()).toBe(0);
 });
 
-test("a learner takes another learner's word that it was dropped", () => {
+test("a learner accepts another learner's report that it was dropped", () => {
   const { manager, removals } = managerOf({ applied: 58, conf: { ...nobody, voters: [2], learners: [1, 57] } });
   manager.onControl(1, description({ members: [{ ...voter(1, 'a'), voter: false }, voter(2, 'b')], appliedIndex: 60 }));
   expect(removals()).toBe(1);
 });
 
-test('a disk from before its name had another id begins anew; a member that was removed, or replaced while it ran, ends', () => {
+test('a member whose name has a newer id rejoins, but stops if it was removed, or replaced while running', () => {
   const told = (listed: readonly (readonly [number, string])[], leader = 0, level = 3): readonly [number, number] => {
     const { manager, removals, replaced } = managerOf({ leader }, [], level);
     manager.tick();
@@ -126,7 +126,7 @@ test('a disk from before its name had another id begins anew; a member that was 
   expect(told([[80, 'c']], 0, 2)).toEqual([0, 1]);
 });
 
-test('a member that has just joined is not told it was removed by one that has not applied its joining yet', () => {
+test('a new member is not treated as removed by a member that has not applied its join yet', () => {
   const { manager, removals } = managerOf({});
   manager.tick();
   manager.onControl(1, description({ members: [voter(1, 'a'), voter(2, 'b'), voter(3, 'c')], appliedIndex: 50 }));

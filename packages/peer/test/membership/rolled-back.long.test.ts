@@ -37,7 +37,7 @@ const read = (name: string, key: string): Promise<string> =>
     .then(({ entry }) => Buffer.from(entry?.value ?? '').toString());
 
 test.each(['follower', 'leader'])(
-  'the disk of a %s that went back in time is a new member of its name',
+  'a %s whose disk was rolled back rejoins under its name with a new id',
   async (role) => {
     await three();
     const name = role === 'leader' ? cluster.leader : cluster.followers[0]!;
@@ -65,7 +65,7 @@ test.each(['follower', 'leader'])(
 );
 
 test.each(['whole', 'damaged'])(
-  'the same old copy is put back again and again: a new member each time (%s)',
+  'restoring the same old disk repeatedly gives the member a new id each time (%s)',
   async (state) => {
     await three();
     const name = cluster.followers[0]!;
@@ -93,7 +93,7 @@ test.each(['whole', 'damaged'])(
   },
 );
 
-test('a process whose disk went back shows nothing earlier than it has shown, while it begins anew', async () => {
+test('a member whose disk was rolled back never serves a lower revision while it rejoins', async () => {
   await three();
   const name = cluster.followers[0]!;
   await cluster.fill(name, 40, 'old');
@@ -127,7 +127,7 @@ test('a process whose disk went back shows nothing earlier than it has shown, wh
   expect(await read(name, 'k')).toBe('new');
 });
 
-test('two go back, one after the other is ready', async () => {
+test('two followers that are rolled back one after the other both rejoin, and no write is lost', async () => {
   await three();
   const names = cluster.followers;
   const before = names.map(idOf);
@@ -143,7 +143,7 @@ test('two go back, one after the other is ready', async () => {
   for (const name of ['a', 'b', 'c']) expect(await read(name, 'k')).toBe('new');
 });
 
-test('one goes back while all are away, and one of the others lacks what was written: it is not lost', async () => {
+test('a write survives if one member missed it and another is rolled back while the cluster is down', async () => {
   await three();
   const [behind, old] = cluster.followers as [string, string];
   await cluster.put(old, 'k', 'old');
@@ -178,7 +178,7 @@ test('a member that was killed or closed keeps its id, and so does a cluster res
   expect(await read('b', 'k')).toBe('v');
 });
 
-test('one that holds what a majority has lost stops and says so, instead of giving another answer', async () => {
+test('a member with a committed write that the majority has lost fails instead of serving it', async () => {
   await three();
   await cluster.put('a', 'k', 'old');
   await read('c', 'k');
@@ -203,7 +203,7 @@ test('one that holds what a majority has lost stops and says so, instead of givi
 test.each([
   { who: 'the majority', lost: 5, since: 30 },
   { who: 'the one that was away', lost: 30, since: 5 },
-])('two histories are told apart by an entry that $who holds on the disk alone', async ({ lost, since }) => {
+])('diverged logs are detected by an entry that $who has only on disk', async ({ lost, since }) => {
   const options = completeNodeOptions({ electionTimeoutMs: 1000, heartbeatMs: 50, logMemoryBytes: 0 });
   cluster = new SmallCluster(['a', 'b', 'c'], { featureLevel: newestFeatureLevel, options });
   await cluster.openAll();

@@ -76,8 +76,8 @@ async function readySays(peer: Peer, name: string, reason: string): Promise<stri
   return message;
 }
 
-describe('ready() says why it waits', () => {
-  test('a peer that was not started: at which address, and once in the log', async () => {
+describe('the reason that ready() and status() give for waiting', () => {
+  test('names a peer that was not started, and is logged once', async () => {
     const trio = await Trio.make();
     const [a] = [await trio.open('a'), await trio.open('b')];
     expect(await readySays(a, 'c', 'refused')).toMatch(/nothing listens there.*start 'c'/);
@@ -90,14 +90,14 @@ describe('ready() says why it waits', () => {
     await expect.poll(() => a.status().problems, { timeout: 20_000 }).toBeUndefined();
   });
 
-  test('another cluster id: both ids, on both sides', async () => {
+  test('names both cluster ids if they differ, on both sides', async () => {
     const trio = await Trio.make();
     const [a, , c] = [await trio.open('a'), await trio.open('b'), await trio.open('c', {}, { id: 'two' })];
     expect(await readySays(a, 'c', 'other-cluster')).toMatch(/'two'.*'one'.*cluster\.id/);
     expect(await readySays(c, 'a', 'other-cluster')).toMatch(/'one'.*'two'.*cluster\.id/);
   });
 
-  test('another address: where it is looked for, and that it lives; the other side says where it should be', async () => {
+  test('names the wrong address of a running peer, and on that peer the correct one', async () => {
     const trio = await Trio.make();
     const [wrong = 0] = await freePorts(1);
     const peers = { ...trio.peers, a: `ws://127.0.0.1:${wrong}` };
@@ -107,7 +107,7 @@ describe('ready() says why it waits', () => {
     expect(await readySays(a, 'c', 'one-way')).toContain(trio.peers.a);
   });
 
-  test('a longer list: both lists, at once', async () => {
+  test('shows both peer lists if one is longer, and calls are refused', async () => {
     const trio = await Trio.make();
     const [nobody = 0] = await freePorts(1);
     const peers = { ...trio.peers, d: `ws://127.0.0.1:${nobody}` };
@@ -122,7 +122,7 @@ describe('ready() says why it waits', () => {
     }
   });
 
-  test('a list in which a peer has another number: how it begins', async () => {
+  test('shows the known part of a peer list in which a peer has another position', async () => {
     const trio = await Trio.make();
     const peers = { a: trio.peers.a, c: trio.peers.c };
     const [a, , c] = [await trio.open('a'), await trio.open('b'), await trio.open('c', {}, { peers })];
@@ -132,7 +132,7 @@ describe('ready() says why it waits', () => {
     );
   });
 
-  test('names swapped: whom it looked for, and where', async () => {
+  test('names the dialed peer and its address if two addresses are swapped', async () => {
     const trio = await Trio.make();
     const { a: atA, b: atB, c: atC } = trio.peers;
     const peers = { a: atA, b: atC, c: atB };
@@ -141,7 +141,7 @@ describe('ready() says why it waits', () => {
     expect(await readySays(b, 'a', 'misdirected')).toContain(`dialed 'c' at '${atB.slice(5)}'`);
   });
 
-  test('an application that does not listen yet, or on another path', async () => {
+  test('points out an application server that does not listen yet, or uses another path', async () => {
     const trio = await Trio.make();
     const server = http.createServer();
     const attached = { listen: { server, path: '/coterie' }, advertise: `${trio.peers.c}/coterie` };
@@ -153,7 +153,7 @@ describe('ready() says why it waits', () => {
     await sees(c, 'c', undefined);
   });
 
-  test('two processes with one name', async () => {
+  test('points out two processes with the same name', async () => {
     const trio = await Trio.make();
     const [a, , c] = [await trio.open('a'), await trio.open('b'), await trio.open('c')];
     await Promise.all([a.ready(), c.ready()]);
@@ -163,7 +163,7 @@ describe('ready() says why it waits', () => {
   });
 });
 
-test('a majority that comes without its data: the survivor says who, and the others whose disks are gone', async () => {
+test('names the wiped members if a majority has lost its data', async () => {
   const trio = await Trio.make();
   const dataDir = await mkdtemp(path.join(tmpdir(), 'coterie-survivor-'));
   const first = [await trio.open('a', { dataDir }), await trio.open('b'), await trio.open('c')];
@@ -176,7 +176,7 @@ test('a majority that comes without its data: the survivor says who, and the oth
   await rm(dataDir, { recursive: true });
 });
 
-describe('one cause has one code', () => {
+describe('calls that need a leader reject with ERR_NO_LEADER', () => {
   const calls: readonly [string, (peer: Peer) => Promise<unknown>][] = [
     ['ready', (peer) => peer.ready({ timeoutMs: 200 })],
     ['get', (peer) => peer.get('k', { timeoutMs: 200 })],
@@ -190,7 +190,7 @@ describe('one cause has one code', () => {
     ['quotas.set', (peer) => peer.quotas.set({ bytes: 1 << 20 }, { timeoutMs: 200 })],
   ];
 
-  test('no leader yet: whatever was called', async () => {
+  test('before the first election', async () => {
     const trio = await Trio.make();
     const a = await trio.open('a');
     await sees(a, 'c', 'refused');
@@ -198,7 +198,7 @@ describe('one cause has one code', () => {
       expect(await failure(call(a)), name).toMatchObject({ code: 'ERR_NO_LEADER', retryable: true });
   });
 
-  test('no leader any more: the same, and it says who is missing', async () => {
+  test('after the quorum is lost, and name the missing peer', async () => {
     const trio = await Trio.make();
     const [a, b, c] = await Promise.all(names.map((name) => trio.open(name)));
     await Promise.all([a!.ready(), b!.ready(), c!.ready()]);
@@ -214,7 +214,7 @@ describe('one cause has one code', () => {
   });
 });
 
-test('members that were never heard of are not healthy, and have the addresses of the present list', async () => {
+test('members that have never responded are unhealthy, and have the addresses of the current peer list', async () => {
   const trio = await Trio.make();
   const dir = await mkdtemp(path.join(tmpdir(), 'coterie-moved-'));
   const first = await Promise.all(names.map((name) => trio.open(name, { dataDir: `${dir}/${name}` })));

@@ -15,7 +15,7 @@ const leading = (term: number, match: number): CoreStatus =>
     ],
   }) as unknown as CoreStatus;
 
-test('what a member acknowledged or voted counts in its term, and no length of a log in a later one', () => {
+test('a member counts as rolled back if it lost an acknowledged entry or a vote, unless it is in a later term', () => {
   const acks = new AckTracker();
   expect(acks.of(2)).toBeUndefined();
   acks.observeProgress(leading(3, 10));
@@ -35,7 +35,7 @@ test('what a member acknowledged or voted counts in its term, and no length of a
   expect(acks.of(2)).toEqual({ term: 4, index: 0, vote: 0 });
 });
 
-test('nobody is elected without what is committed, or by a vote of a term that was there before', () => {
+test('the vote floor blocks candidates that lack committed entries, and votes in a term already reached', () => {
   const floor = new VoteFloor();
   const vote = (type: 'vote' | 'preVote', term: number, lastTerm: number, lastIndex: number): Message => ({
     ...{ ...head, type, term, lastTerm, lastIndex },

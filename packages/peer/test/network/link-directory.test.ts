@@ -37,7 +37,7 @@ test('a founder keeps its link id under a list with other names', () => {
   expect(directoryOf({ members: [entry(1, 'a')] }, { '0': 'ws://0', a: 'ws://a' }).self.id).toBe(1);
 });
 
-test('an older book is ignored, and the link of a removed member is kept only briefly', () => {
+test('an older address book is ignored, and the link of a removed member is kept only briefly', () => {
   const directory = directoryOf({ members: [entry(1, 'a'), entry(9, 'd')], retired: ['b', 'c'] });
   const alone = { members: [entry(1, 'a')], retired: ['b', 'c'] };
   expect([directory.learn({ ...alone, version: 20 }), directory.learn({ ...alone, version: 31 })]).toEqual([

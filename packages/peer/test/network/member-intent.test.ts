@@ -6,10 +6,13 @@ test.each([
   ['an older release', undefined, 'learner', undefined],
   ['the option', true, undefined, undefined],
   ['a call', false, 'learner', 'learner'],
-])('the role of a learner from %s, after a lost disk and after a drop', (_, byOption, afterLoss, afterDrop) => {
-  const { assigned, remembered, isKept } = intentOf({ wanted: 'learner', byOption });
-  expect([assigned.wanted, remembered.wanted, isKept]).toEqual([afterLoss, afterDrop, false]);
-});
+])(
+  'whether a learner role set by %s survives a lost disk, and a removal by autopilot',
+  (_, byOption, afterLoss, afterDrop) => {
+    const { assigned, remembered, isKept } = intentOf({ wanted: 'learner', byOption });
+    expect([assigned.wanted, remembered.wanted, isKept]).toEqual([afterLoss, afterDrop, false]);
+  },
+);
 
 test('the last 128 dropped names keep their roles, and so do all founders', () => {
   let removals: Removals = { names: [], horizon: 0 };

@@ -16,8 +16,8 @@ function desk(peers: Record<string, string> = { a: 'ws://h:1', b: 'ws://h:2', c:
 const refused: LinkFault = { reason: 'refused', detail: 'nothing listens there' };
 const silent: LinkFault = { reason: 'no-answer', detail: 'no answer' };
 
-describe('the log', () => {
-  test('has each reason once, also when it comes and goes, and again after it had long been in order', () => {
+describe('the log of peer problems', () => {
+  test('has each reason once while a link flaps, and again after a long healthy period', () => {
     const { world, problems } = desk();
     for (let i = 0; i < 20; i++) {
       problems.link(2, i % 2 === 0 ? refused : silent);
@@ -30,7 +30,7 @@ describe('the log', () => {
     expect(world.warned).toHaveLength(3);
   });
 
-  test('is not filled by a stranger who says something else each time under the name of a peer', () => {
+  test('limits the warnings about one peer, even if their details differ each time', () => {
     const { world, problems } = desk();
     for (let i = 0; i < 1000; i++) problems.link(2, { reason: 'other-cluster', detail: `of the cluster ${i}` });
     expect(world.warned).toHaveLength(8);
@@ -90,7 +90,7 @@ describe('a new member that has not learned of its admission', () => {
   });
 });
 
-test('a certificate that is to be renewed keeps nobody out, and the log does not say so', () => {
+test('an expiring certificate is logged as due for renewal, not as a connection failure', () => {
   const texts: (string | undefined)[] = [];
   const none = (): void => undefined;
   const logger = { debug: none, info: none, warn: (_: object, text?: string) => void texts.push(text), error: none };
@@ -100,7 +100,7 @@ test('a certificate that is to be renewed keeps nobody out, and the log does not
   expect(texts).toEqual(['a certificate must be renewed']);
 });
 
-test('what a peer said itself counts more than its link, for as long as it says so', () => {
+test("a problem found in a peer's messages is listed despite a healthy link, and expires unless it is repeated", () => {
   const { world, problems } = desk();
   problems.link(2, undefined);
   const error = new CoterieError('ERR_NO_LEADER', { message: 'it was founded anew' });
@@ -114,7 +114,7 @@ test('what a peer said itself counts more than its link, for as long as it says 
   expect([problems.list(), problems.version > before]).toEqual([[], true]);
 });
 
-test('a transport that does not tell of its links: by what comes, and by what does not', () => {
+test('without link states from the transport, reachability follows received messages and lost connections', () => {
   const { problems } = desk();
   expect([problems.reached(2), problems.list()]).toEqual([false, []]);
   problems.heard(2);
@@ -127,7 +127,7 @@ test('a transport that does not tell of its links: by what comes, and by what do
   expect([problems.reached(2), problems.list()]).toEqual([true, []]);
 });
 
-describe('a sentence names the cure', () => {
+describe('the message of a problem', () => {
   const cures: readonly [LinkFaultReason, RegExp, Partial<LinkFault>?][] = [
     ['refused', /start 'b'.*cluster\.peers.*listen\.host/],
     ['refused', /'b' is up and connects from 10\.0\.0\.7: correct its address/, { callsFrom: '10.0.0.7' }],
@@ -149,13 +149,13 @@ describe('a sentence names the cure', () => {
     ['not-listening', /listen\(\)/],
     ['dropped', /log of 'b'/],
   ];
-  test.each(cures)('%s: %s', (reason, cure, more) => {
+  test.each(cures)('names the remedy for %s: %s', (reason, cure, more) => {
     const { problems } = desk();
     problems.link(2, { reason, detail: 'it is so', ...more });
     expect(problems.list()[0]?.message).toMatch(cure);
   });
 
-  test('and where the peer was when it joined, once that is known', () => {
+  test('names the address at which the peer joined, if its host differs', () => {
     const { world, problems } = desk();
     problems.link(2, refused);
     world.recorded = 'ws://old:2';

@@ -17,7 +17,7 @@ async function solo(): Promise<Peer> {
   return peer;
 }
 
-test('a quota is set, refuses before the log, is seen, and heals by a delete', async () => {
+test('a quota is listed, refuses writes before they reach the log, and admits them again after a delete', async () => {
   const peer = await solo();
   await peer.put('a', '12345');
   await peer.quotas.set({ bytes: 70 });
@@ -45,7 +45,7 @@ test('a quota is set, refuses before the log, is seen, and heals by a delete', a
   expect((await status(peer)).quotas).toMatchObject([{ prefix: '', bytes: 2 ** 31 }]);
 });
 
-test('keys that were there are counted in the background', async () => {
+test('a new quota counts the existing keys in the background', async () => {
   const peer = await solo();
   await Promise.all(Array.from({ length: 2_100 }, (_, at) => peer.put(`k${at}`, 'v')));
   await peer.quotas.set({ prefix: 'k', bytes: 1 });
@@ -63,7 +63,7 @@ test.each([
   ['quota.prefx', { prefx: 'a', bytes: 5 }],
   ['quota', null],
   ['prefix', { prefix: 7, bytes: 5 }],
-])('bad input: %s of %j', async (argument, quota) => {
+])('quotas.set refuses an invalid %s in %j', async (argument, quota) => {
   const peer = await solo();
   await expect(peer.quotas.set(quota as never)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument });
 });

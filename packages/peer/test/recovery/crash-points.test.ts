@@ -125,7 +125,7 @@ test('a crash at any disk call leaves the old member or the recovered one', asyn
   expect(recovered).toBeGreaterThan(0);
 }, 60_000);
 
-test('every entry of the log is committed, and the old log is kept', async () => {
+test('a recovery commits every entry of the log, and keeps the old log', async () => {
   const machine = await new Machine().prepare(tail);
   await machine.done(machine.recover());
   const storage = machine.storage();
@@ -139,7 +139,7 @@ test('every entry of the log is committed, and the old log is kept', async () =>
   await machine.done(former.close());
 });
 
-test('a log that begins behind a checkpoint is recovered with it', async () => {
+test('a recovery works from a checkpoint and the log that follows it', async () => {
   const machine = await new Machine().prepare([]);
   const storage = machine.storage();
   await machine.done(storage.open());
@@ -168,7 +168,7 @@ test('a log that begins behind a checkpoint is recovered with it', async () => {
   expect((await machine.done(inspectStorage(machine.storage()))).members.map(({ name }) => name)).toEqual(['a']);
 });
 
-test('a joint configuration in the middle of its change is left behind', async () => {
+test('a recovery during a joint configuration leaves the member as the only voter', async () => {
   const machine = await new Machine().prepare([
     change(4, {
       transition: 'explicit',
@@ -183,13 +183,13 @@ test('a joint configuration in the middle of its change is left behind', async (
   expect(members.map(({ name, voter }) => [name, voter])).toEqual([['a', true]]);
 });
 
-test('one that the cluster removed is refused', async () => {
+test('the recovery of a removed member is refused with ERR_REMOVED', async () => {
   const machine = await new Machine().prepare([change(4, { transition: 'auto', steps: [{ op: 'remove', id: 1 }] })]);
   const work = machine.done(machine.recover({ allowLearner: true }));
   await expect(work).rejects.toMatchObject({ code: 'ERR_REMOVED' });
 });
 
-test('a learner is recovered only when that is allowed', async () => {
+test('a learner is recovered only with allowLearner', async () => {
   const machine = await new Machine().prepare([
     change(4, { transition: 'auto', steps: [{ op: 'addLearner', id: 1 }] }),
   ]);

@@ -53,7 +53,7 @@ test('a survivor of a lost quorum becomes a cluster of its own, and emptied peer
   expect(await cluster.at('a').call('put', 'two', 'of three')).toMatchObject({ ok: true });
 });
 
-test('no revision is given twice: tokens that the survivor never saw stay the highest of their time', async () => {
+test('bumpRevisions puts new revisions above those that the survivor never received', async () => {
   await using cluster = await (await PeerCluster.of(names)).startReady();
   await cluster.at('a').call('putMany', 'k', 20, 10);
   await raisesRevisions(cluster);
@@ -75,7 +75,7 @@ test('no revision is given twice: tokens that the survivor never saw stay the hi
   expect(await cluster.at('a').call<unknown[]>('entries', 'k')).toHaveLength(20);
 });
 
-test('a member of the old cluster that was not emptied is told so, and changes nothing', async () => {
+test('a member of the old cluster is told to empty its directory, and does not disturb the recovered one', async () => {
   await using cluster = await (await PeerCluster.of(names)).startReady();
   await cluster.at('a').call('putMany', 'k', 20, 10);
   for (const name of names) await cluster.kill(name);
@@ -121,6 +121,6 @@ test.each([
   ['a path with a zero', { dataDir: 'a\0b' }],
   ['a directory that is not there', { dataDir: 'not/there' }],
   ['a flag that is none', { dataDir: 'not/there', allowLearner: 1 }],
-])('refuses %s', async (_, options) => {
+])('a forced recovery refuses %s', async (_, options) => {
   await expect(recoverCluster(options as never)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' });
 });

@@ -12,13 +12,13 @@ test.each([
   ['is the minimum if the clock is behind', -60_000, undefined, 1_000_000_000],
   ['is exact if it is given', 60_000, 7, 7],
   ['may reach the highest revision', 0, revisionMax - survivorRevision - 1, revisionMax - survivorRevision - 1],
-])('the jump of a recovery %s', async (_, ageMs, bumpRevisions, jump) => {
+])('the revision jump of a recovery %s', async (_, ageMs, bumpRevisions, jump) => {
   const machine = await new OfflineMachine().survivor(keys);
   machine.wallMs = writtenAtMs + ageMs;
   expect((await machine.done(machine.recover({ bumpRevisions }))).revision).toBe(survivorRevision + jump);
 });
 
-test('a recovery jumps below the feature level that has a log entry for it', async () => {
+test('a recovery raises the revision even below the feature level that has a log entry for that', async () => {
   const machine = await new OfflineMachine().survivor(keys, 2);
   await machine.done(machine.recover({ bumpRevisions: 100 }));
   const revision = survivorRevision + 100;

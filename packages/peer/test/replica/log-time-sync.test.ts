@@ -22,8 +22,8 @@ function follower() {
   return { node, reads, did, tick };
 }
 
-describe('a member that knows of more log time than the leader has stamped', () => {
-  it('does not ask to lead while the stamp may be among what it has missed', () => {
+describe("a follower whose log time is ahead of the leader's", () => {
+  it('does not request leadership before it has caught up with the log', () => {
     const { node, reads, did, tick } = follower();
     tick(100);
     expect([did, reads.length]).toEqual([[], 1]);
@@ -34,14 +34,14 @@ describe('a member that knows of more log time than the leader has stamped', () 
     expect([did, reads.length]).toEqual([[], 1]);
   });
 
-  it('leads for a moment if the leader has stamped nothing', () => {
+  it('requests leadership if it is still ahead after catching up', () => {
     const { reads, did, tick } = follower();
     tick(100);
     reads[0]!.settle(undefined, 7);
     expect(did).toEqual(['claim', 'lead 1']);
   });
 
-  it('gives in when that helps nothing again and again', () => {
+  it('gives up after five requests for leadership', () => {
     const { reads, did, tick } = follower();
     for (let n = 0; n < 6; n++) {
       tick(5);

@@ -53,33 +53,29 @@ const targets: readonly FuzzTarget[] = [
 ];
 
 test.each(fuzzSuite(targets, inputs, seed))(
-  '$name: whatever the bytes, a message or a refusal',
+  '$name: fuzzed bytes either decode or are rejected cleanly',
   { timeout: 3_600_000 },
   async ({ run }) => console.info(await run()),
 );
 
-test(
-  'whatever somebody says who connects, he is hung up on, and the others go on',
-  { timeout: 3_600_000 },
-  async () => {
-    const [a, b] = await openPair({ secrets: ['known to both of them'], limits: { helloTimeoutMs: 2_000 } });
-    const random = new SeededRandom(seed);
-    const count = Math.ceil(inputs / 100);
-    const outcomes = new Map<string, number>();
-    for (let i = 0; i < count; i++) {
-      const how = i % 2 === 0 ? await badUpgrade(a.port, random) : await badHello(a, random);
-      outcomes.set(how, (outcomes.get(how) ?? 0) + 1);
-    }
-    const heap = `${Math.round(process.memoryUsage().heapUsed / 2 ** 20)} MiB of heap behind it`;
-    console.info(`${count} handshakes from seed ${seed}, ${heap}: ${JSON.stringify(Object.fromEntries(outcomes))}`);
-    expect([...outcomes.values()].reduce((sum, each) => sum + each)).toBe(count);
-    expect(outcomes.has('welcome')).toBe(false);
-    b.beat(a, 7);
-    await expect.poll(() => a.beats, { timeout: 20_000 }).toContain(7);
-    expect(a.unreachable).toEqual([]);
-    await open(3);
-  },
-);
+test('fuzzed handshakes are never accepted, and connected peers keep working', { timeout: 3_600_000 }, async () => {
+  const [a, b] = await openPair({ secrets: ['known to both of them'], limits: { helloTimeoutMs: 2_000 } });
+  const random = new SeededRandom(seed);
+  const count = Math.ceil(inputs / 100);
+  const outcomes = new Map<string, number>();
+  for (let i = 0; i < count; i++) {
+    const how = i % 2 === 0 ? await badUpgrade(a.port, random) : await badHello(a, random);
+    outcomes.set(how, (outcomes.get(how) ?? 0) + 1);
+  }
+  const heap = `${Math.round(process.memoryUsage().heapUsed / 2 ** 20)} MiB of heap behind it`;
+  console.info(`${count} handshakes from seed ${seed}, ${heap}: ${JSON.stringify(Object.fromEntries(outcomes))}`);
+  expect([...outcomes.values()].reduce((sum, each) => sum + each)).toBe(count);
+  expect(outcomes.has('welcome')).toBe(false);
+  b.beat(a, 7);
+  await expect.poll(() => a.beats, { timeout: 20_000 }).toContain(7);
+  expect(a.unreachable).toEqual([]);
+  await open(3);
+});
 
 /** A request for an upgrade with some bytes changed, over TCP. @returns how it ended */
 async function badUpgrade(port: number, random: SeededRandom): Promise<string> {
