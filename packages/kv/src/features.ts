@@ -2,18 +2,18 @@ import { CoterieError, invalid } from '@coterie/errors';
 import type { Operation, WriteRequest } from './command/operation.js';
 
 /**
- * What apply knows how to do grows in levels. A level is for ever: what a log says at it, it says on every build that
- * knows it. The level in force is replicated state and rises only when every member knows the next one, so a build
- * never meets what it does not know, and a rolling deploy may stop half-way.
+ * Feature levels version the behavior of apply. A level never changes: a log written at it has the same meaning on
+ * every build that supports it. The active level is replicated state, and rises only when every member supports the
+ * next one. So a build never meets an unknown command, and a rolling deploy can stop halfway.
  */
 export const featureLevels = {
   /** Keys, transactions, sessions, compaction. */
   base: 1,
-  /** Quotas refuse, and can be set. */
+  /** Quotas are enforced, and can be set. */
   quotas: 2,
-  /** A session ends with the process that had it, and a full table makes room. */
+  /** A session ends when its process closes, and a full session table evicts idle sessions. */
   endings: 3,
-  /** A lease ends only if all its keys are where its ender may write. */
+  /** A lease is revoked only if the caller may write all its keys. */
   reach: 4,
   /** Members are added and removed at run time. Their records store a link id, a wanted role, a zone and removals. */
   membership: 5,
@@ -33,10 +33,10 @@ export const featureLevels = {
 /** The level that a new cluster begins at. */
 export const firstFeatureLevel: number = featureLevels.base;
 
-/** The highest level that this build knows. */
+/** The highest level that this build supports. */
 export const newestFeatureLevel: number = featureLevels.leasePages;
 
-/** The level from which on a request means something. Below it, it is bytes that nobody can read. */
+/** The lowest feature level that supports a request. Below it, the request counts as undecodable. */
 export function levelOf(request: WriteRequest | Operation): number {
   switch (request.kind) {
     case 'setQuota':
@@ -61,10 +61,10 @@ export function levelOf(request: WriteRequest | Operation): number {
 const higherLevel = (level: number, operation: Operation): number => Math.max(level, levelOf(operation));
 
 /**
- * Checks the option `featureLevelMax`. A level that this build does not know is refused: one that is mistyped must not
- * be a hold that is off.
+ * Validates the option `featureLevelMax`. A level that this build does not support is refused, so that a typo cannot
+ * silently disable the cap.
  *
- * @returns the level up to which a store or a peer takes part
+ * @returns the highest level that the store or peer accepts
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
 export function heldLevel(given: unknown): number {
@@ -76,7 +76,7 @@ export function heldLevel(given: unknown): number {
 }
 
 /**
- * Checks up to which level a state machine takes part.
+ * Validates the highest feature level that a state machine accepts.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */

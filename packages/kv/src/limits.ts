@@ -8,20 +8,20 @@ const GiB = 1024 * MiB;
 export const revisionMax = 2 ** 52;
 
 /**
- * Limits that apply itself decides by. They are part of the replicated state machine, equal on every member by
+ * Limits that apply enforces. They are part of the replicated state machine, equal on every member by
  * construction, and never configuration: two members with different ones would diverge. `docs/reference/limits.md`
  * explains each.
  */
 export const replicatedLimits = {
   /** Bytes of one key. */
   keyBytes: 4 * KiB,
-  /** Bytes of one value: 1 MiB less the room that key, command and entry need around it. */
+  /** Bytes of one value: 1 MiB minus the space for the key and the headers of the command and the entry. */
   valueBytes: 1 * MiB - 16 * KiB,
   /** Bytes of one encoded command; an entry of 1 MiB always holds one. */
   commandBytes: 1 * MiB - 4 * KiB,
-  /** Compares, operations of one branch of a txn; a nested txn has what its parent leaves of it. */
+  /** Compares of a txn, and operations of each branch. A nested txn gets what its parent has not used. */
   txnOps: 128,
-  /** Txns inside a txn, the outermost counted. */
+  /** The nesting depth of txns, including the outermost. */
   txnDepth: 8,
   /** Keys that one revision changes. */
   changesPerRevision: 10_000,
@@ -29,7 +29,7 @@ export const replicatedLimits = {
   revisionBytes: 64 * MiB,
   /** Keys that one compare, delete or range of a txn reads. */
   txnRangeEntries: 10_000,
-  /** Bytes of entries that one command gives back. */
+  /** Bytes of entries that one command returns. */
   resultBytes: 16 * MiB,
   /** Bytes in the ranges of one command, and of one log entry, from feature level 7. Most values count an eighth. */
   scanBytes: 16 * MiB,
@@ -39,7 +39,7 @@ export const replicatedLimits = {
   deletesPerEntry: 10_000,
   /** Sessions of the cluster. */
   sessions: 16_384,
-  /** Results that one session keeps, and so operations that it may have open. */
+  /** Results that one session stores, which also limits its pending operations. */
   openOperations: 4_096,
   /** Bytes of results that one session keeps. */
   sessionResultBytes: 1 * MiB,
@@ -49,11 +49,11 @@ export const replicatedLimits = {
   ttlKeys: 1_500_000,
   /** Bytes of all keys with a lease or a TTL, without their values. Every checkpoint lists these keys. */
   ttlKeyBytes: 256 * MiB,
-  /** Keys of one lease: they all go in one revision. Their bytes are bounded by `revisionBytes` for the same reason. */
+  /** Keys of one lease, which are deleted in one revision. `revisionBytes` limits their size for the same reason. */
   leaseKeys: 10_000,
   /** Jobs that one operation claims. A lease with jobs may have only half of `leaseKeys` and `revisionBytes`. */
   claimedJobs: 1_000,
-  /** Ranges that the keys of a lease may have to be in for it to end. */
+  /** Ranges that a revocation may list as those in which the lease's keys must be. */
   leaseRanges: 1_000,
   /** The shortest and the longest time to live. */
   leaseTtlMsMin: 100,
@@ -62,11 +62,11 @@ export const replicatedLimits = {
   renewalsPerCommand: 2_048,
   /** Leases that one expiry command ends. */
   expiriesPerEntry: 128,
-  /** Keys that the ends of leases delete in one entry, beyond which the later ones come with a later entry. */
+  /** Keys that ending leases delete in one entry. Further leases end in a later entry. */
   leaseDeletesPerEntry: 1_000,
   /** Log time without contact after which a session may be ended. */
   sessionTtlMs: 600_000,
-  /** Log time without contact after which a session makes room for a new one when there are too many. */
+  /** Log time without contact after which a session may be evicted from a full session table. */
   sessionSilentMs: 300_000,
   /** Live bytes of the whole store while no quota of it is set. */
   quotaBytes: 2 * GiB,
@@ -140,10 +140,9 @@ export const defaultLimits: MvccLimits = {
 const capped: ReadonlySet<string> = new Set(Object.keys(replicatedLimits));
 
 /**
- * The defaults with what the caller sets.
+ * Merges the caller's limits with the defaults.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT for a value that is no positive integer or lies above what the cluster
- *   allows
+ * @throws CoterieError ERR_INVALID_ARGUMENT for a value that is not a positive integer or exceeds the cluster's limit
  */
 export function resolveLimits(overrides: { readonly [K in keyof MvccLimits]?: number | undefined } = {}): MvccLimits {
   const limits: Record<string, number> = { ...defaultLimits };

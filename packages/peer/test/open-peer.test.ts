@@ -23,7 +23,7 @@ afterEach(() => fs.rmSync(root, { recursive: true, force: true, maxRetries: 5 })
 const solo = { name: 'a', cluster: { id: 'x', solo: true } } as const;
 const inRoot = (name: string): string => path.join(root, name);
 
-/** Every file, with a hash of its content: equal before and after is "nothing was written". */
+/** Every file with a hash of its content, to check that nothing was written. */
 function files(): [string, string][] {
   const found = fs.readdirSync(root, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
   const names = found.map((entry) => path.join(entry.parentPath, entry.name)).sort();
@@ -80,7 +80,7 @@ describe('openPeer refuses a data directory with a clear message', () => {
       () => restoreBackup(Readable.from([]), { ...solo, dataDir: inRoot(name) }),
     ];
     for (const call of offline) await expect(call()).rejects.toThrow(expected.slice(expected.indexOf('cannot')));
-    // Below a file there is nothing.
+    // A path below a file does not exist.
     const looked = { code: name === 'file' ? 'ERR_STORAGE' : 'ERR_INVALID_ARGUMENT' };
     await expect(inspectDataDir({ dataDir: inRoot(name) })).rejects.toMatchObject(looked);
     await expect(recoverCluster({ dataDir: inRoot(name) })).rejects.toMatchObject(looked);
@@ -103,7 +103,7 @@ it('without a LevelDB binary, a peer on disk fails with a clear error, and one i
     await peer.close();
     await openPeer({ name: 'a', dataDir: ${JSON.stringify(inRoot('level'))}, cluster: { id: 'x', solo: true } });
   `;
-  // What looks for the prebuilt library believes this variable more than the system.
+  // The loader of prebuilt binaries prefers this variable to the real platform.
   const env = { ...process.env, npm_config_platform: 'plan9' };
   const args = ['--input-type=module', '--eval', program];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { env, encoding: 'utf8' });

@@ -12,7 +12,7 @@ afterAll(() => fs.rmSync(root, { recursive: true, force: true }));
 const solo = { name: 'a', cluster: { id: 'x', solo: true } } as const;
 const peers = { a: 'ws://127.0.0.1:7001', b: 'ws://127.0.0.1:7002' };
 const list = { name: 'a', listen: { port: 7001 }, cluster: { id: 'x', peers } };
-/** The list with something else in its cluster. */
+/** The options with a static list, with some fields of `cluster` overridden. */
 const listWith = (more: object) => ({ ...list, cluster: { ...list.cluster, ...more } });
 
 describe('invalid options', () => {

@@ -16,6 +16,6 @@ it('a peer keeps its log short over many short runs', async () => {
   }
   const folder = path.join(dataDir, 'wal');
   const log = fs.readdirSync(folder).map((name) => fs.statSync(path.join(folder, name)).size);
-  // It has the last two lives, and a segment more that is prepared.
+  // The log holds the last two runs, plus one preallocated segment.
   expect(log.reduce((sum, bytes) => sum + bytes, 0)).toBeLessThan(70_000_000);
 }, 180_000);

@@ -163,9 +163,9 @@ export interface CompleteOptions {
   readonly tls: TlsClientOptions & CertificateFiles;
   readonly secrets: readonly string[];
   readonly lenient: boolean;
-  /** Whoever dials has to show a certificate that is trusted here and names him. */
+  /** A dialing peer must present a trusted certificate for its name. */
   readonly mutual: boolean;
-  /** Over TLS, both ends know whom they talk to. */
+  /** Whether connections over TLS are mutually authenticated. */
   readonly proves: boolean;
   readonly insecure: boolean;
   readonly origins: readonly string[];
@@ -268,8 +268,8 @@ function checkSecrets(secrets: readonly string[]): void {
 function asksForCertificates({ listen, secrets = [], tls, checkNames }: GivenOptions): boolean {
   if (checkNames !== true) return false;
   if (!('server' in listen)) return listen.tls !== 'secret' && listen.tls?.requestCert === true;
-  // An application asks its own users for certificates, perhaps of another authority: on its server they count only
-  // where nothing else proves who a peer is. Its types leave out what the server was made with.
+  // An application's server may request certificates from its own users, perhaps from another CA. So they count there
+  // only if nothing else authenticates a peer. The server's type does not declare the options that it was created with.
   return (listen.server as { requestCert?: boolean }).requestCert === true && secrets.length === 0 && showsOne(tls);
 }
 

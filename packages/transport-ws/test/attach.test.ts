@@ -20,7 +20,7 @@ async function link(a: End, b: End): Promise<void> {
   await until('both hear', () => a.beats.includes(2) && b.beats.includes(1));
 }
 
-/** What an upgrade on this path comes to: the first message, or the status of the refusal. */
+/** Tries an upgrade on this path. Returns the first message, or the HTTP status of the refusal. */
 function knock(port: number, path: string): Promise<string> {
   return new Promise((resolve) => {
     const ws = new WebSocket(`ws://127.0.0.1:${port}${path}`);
@@ -162,7 +162,7 @@ describe('a transport attached to the application’s server', () => {
   ])('answers an upgrade from %s, with the options %j, with the text: %s', async (remoteAddress, options, answer) => {
     const { server } = await application();
     await open(1, { listen: { server, path: '/coterie' }, ...options });
-    // As Node hands an upgrade over, from a machine that the test does not have.
+    // Emits the upgrade as Node would, to simulate a caller on another machine.
     const socket = Object.assign(new PassThrough(), { remoteAddress });
     const headers = { upgrade: 'websocket' };
     server.emit('upgrade', { method: 'GET', url: '/coterie', headers, socket }, socket, Buffer.alloc(0));

@@ -80,7 +80,7 @@ it('a renewal is logged once, although the certificate is used for both listenin
   const renewals = (): number => end.journal.lines.filter((line) => line.includes('was renewed')).length;
   show('n2-renewed');
   await until('taken up', () => renewals() > 0);
-  // Both are read again on the same beat.
+  // Both are reloaded on the same keepalive tick.
   expect(renewals()).toBe(1);
 });
 

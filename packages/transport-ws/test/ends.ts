@@ -27,7 +27,7 @@ export function closeAfterwards<T extends Closable>(thing: T): T {
   return thing;
 }
 
-/** What a transport logged, as text, to find a cause in. */
+/** Records a transport's log lines as text, for assertions. */
 export class Journal implements Logger {
   readonly lines: string[] = [];
   debug = (obj: object, msg?: string): void => this.#write('debug', obj, msg);
@@ -172,7 +172,7 @@ export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => void setTimeout(resolve, ms));
 }
 
-/** A socket under the test's control that knocks at a transport's door. */
+/** A raw WebSocket that the test connects to a transport. */
 export class Caller {
   readonly ws: WebSocket;
   readonly closed: Promise<{ code: number; reason: string }>;

@@ -15,7 +15,7 @@ const limits = { ...quick, connectTimeoutMs: 200 };
 const faultOf = (end: End, id: number): LinkFault | undefined =>
   end.transport.status().find((link) => link.id === id)?.fault;
 
-/** What a transport says of a peer that should live at this address. */
+/** The fault that a transport reports for a peer listed at this address. */
 async function faultAt(address: string): Promise<LinkFault> {
   // Long enough for a peer on a busy machine to answer: silence would be another fault.
   const a = await open(1, { limits: { ...limits, connectTimeoutMs: 1_000 } });
@@ -24,7 +24,7 @@ async function faultAt(address: string): Promise<LinkFault> {
   return faultOf(a, 2)!;
 }
 
-/** Where nobody listens: a port of this test's own that it has just given back. */
+/** An address without a listener: a port that this test has just released. */
 async function goneAddress(): Promise<string> {
   const gone = await open(9);
   const { address } = gone.peer;
@@ -96,9 +96,9 @@ describe('a fault found in an incoming hello', () => {
     caller.ws.send(hello(friend, end, change));
     const { reason: said } = await caller.closed;
     expect(faultOf(end, 7)).toMatchObject({ reason, detail: expect.stringContaining(detail) });
-    // What goes over the wire names nothing of ours.
+    // The close reason reveals no local names.
     expect(said).not.toContain("'");
-    // The friend has mended his ways.
+    // The peer now sends a valid hello.
     await new Caller(end.transport.address ?? '').enter(friend, end);
     expect(faultOf(end, 7)).toMatchObject({ reason: 'refused' });
   });
@@ -159,7 +159,7 @@ describe('the link status of two peers', () => {
     await new Caller(end.transport.address ?? '').enter(friend, end);
     await pause(2 * limits.closeGraceMs);
     expect(faultOf(end, 7)).toMatchObject({ reason: 'refused' });
-    // The same with one that lives.
+    // Replacing a live connection does count as a second process.
     await new Caller(end.transport.address ?? '').enter(friend, end);
     await until('seen', () => faultOf(end, 7)?.reason === 'name-taken');
   });

@@ -85,7 +85,7 @@ describe('encodeMessages and decodeMessages', () => {
   });
 });
 
-/** What came of decoding hostile bytes: messages, or the one error allowed. */
+/** The result of decoding malformed bytes: messages, or the only allowed error. */
 function decodeHostile(bytes: Uint8Array): 'messages' | 'refused' {
   try {
     for (const decoded of decodeMessages(bytes)) expect(typeof decoded.type).toBe('string');

@@ -16,7 +16,7 @@ it('libraries are found beside a bundle in CommonJS, which has no import.meta.ur
   const bundle = await rolldown({
     input: fileURLToPath(new URL('../src/libraries/at-first-use.ts', import.meta.url)),
     platform: 'node',
-    // What esbuild makes of it.
+    // The form to which esbuild converts it.
     transform: { define: { 'import.meta': '{}' } },
   });
   await bundle.write({ file, format: 'cjs' });

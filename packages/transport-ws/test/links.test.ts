@@ -7,7 +7,7 @@ import { TcpProxy } from './tcp-proxy.js';
 
 const limits = quick;
 
-/** A listener that greets and then leaves everything to the test. */
+/** A listener that sends the welcome, and leaves the rest to the test. */
 async function greeter(name: string, id: number, welcomed: (ws: WebSocket) => void = () => undefined) {
   const server = new WebSocketServer({ port: 0, host: '127.0.0.1', perMessageDeflate: false });
   await new Promise((resolve) => server.once('listening', resolve));
@@ -31,7 +31,7 @@ async function greeter(name: string, id: number, welcomed: (ws: WebSocket) => vo
   return { address: `ws://127.0.0.1:${(server.address() as AddressInfo).port}`, sockets, frames };
 }
 
-/** Always the largest, and a record of what it was drawn from. */
+/** A random source that always returns the largest value, and records the bounds. */
 function drawing(drawn: number[]): { nextInt(n: number): number } {
   return {
     nextInt: (n) => {
@@ -164,7 +164,7 @@ describe('a link', () => {
       await open(2, { limits, listen: { port: ports[0]! } }),
       await open(3, { listen: { port: ports[1]! } }),
     ];
-    // It knows who calls, and cannot call itself.
+    // It accepts the caller, but cannot dial it.
     c.transport.setPeers([{ ...a.peer, address: `ws://127.0.0.1:${await portOfNobody()}` }]);
     b.transport.setPeers([a.peer]);
     await until('both are reached', () => a.state(b) === 'connected' && a.state(c) === 'connected');

@@ -13,7 +13,7 @@ import { encodeBegin, encodeChunk, encodeEnd, encodeReceiverMessage } from '../s
 
 const page = readFileSync(new URL('../../../docs/reference/protocol.md', import.meta.url), 'utf8');
 
-/** The bytes of a block of the page, ```` ```hex NAME ````; what stands behind a `#` is for people. */
+/** The bytes of a block of the page, ```` ```hex NAME ````; a `#` starts a comment. */
 function shown(name: string): string {
   const block = new RegExp(`^\`\`\`hex ${name}\n([^]*?)^\`\`\``, 'm').exec(page)?.[1] ?? `the page has no ${name}`;
   return block.replace(/#.*$/gm, '').replace(/\s+/g, '');
@@ -62,7 +62,7 @@ it('the protocol page describes how an authentication proof is computed', () => 
       .digest('hex');
   const hello = Buffer.from(shown('hello-2'), 'hex');
   const welcome = Buffer.from(shown('welcome-2'), 'hex');
-  /** A message with an empty field in the place of its proof, which is its last. */
+  /** A message with its last field, the proof, left empty. */
   const bare = (message: Buffer): Buffer => Buffer.concat([message.subarray(0, -34), Buffer.from([0xc4, 0])]);
   const headers = offers.map(formatOffer);
   expect(hex(decodeHello(hello).proof)).toBe(prove('dialler', ...headers, channel, bare(hello)));

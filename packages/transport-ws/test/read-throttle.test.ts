@@ -20,7 +20,7 @@ test('large messages that use up the read budget pause reading until the next ev
     handle(100_000, 1);
     expect(calls).toEqual([]);
     handle(100_000, 1);
-    // What was read already is still handed on.
+    // Data that was already read is still delivered.
     handle(100, 1);
     expect(calls).toEqual(['pause']);
     await nextTurn();

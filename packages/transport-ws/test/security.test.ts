@@ -18,7 +18,7 @@ const text = (name: string): string => readFileSync(file(name), 'utf8');
 
 type Options = Partial<WsTransportOptions>;
 
-/** The options of an end with this certificate, which trusts one authority and shows itself to whoever it dials. */
+/** The options of an end that trusts one CA, and presents this certificate also when it dials. */
 function certified(name: string, more: Options = {}): Options {
   const tls = { certFile: file(`${name}.crt`), keyFile: file(`${name}.key`), caFile: file('ca.crt') };
   return { listen: { port: 0, tls: { ...tls, requestCert: true } }, tls, checkNames: true, limits: quick, ...more };
@@ -38,7 +38,7 @@ async function talk([a, b]: readonly [End, End]): Promise<void> {
   await until('both hear', () => a.beats.length + b.beats.length === 2);
 }
 
-/** Neither end ever gets through to the other, and both say why. */
+/** Checks that neither end connects to the other, and that both report why. */
 async function refuse([a, b]: readonly [End, End], why: RegExp): Promise<void> {
   await until('both are told', () => a.unreachable.length > 2 && b.unreachable.length > 2);
   a.beat(b, 1);
@@ -96,7 +96,7 @@ describe('a cluster secret', () => {
     await until('a is through', () => a.state(b) === 'connected');
     const said = Buffer.concat(tap.heard);
     expect(said.includes(secret)).toBe(false);
-    // The same bytes once more: the listener has drawn another nonce.
+    // Replays the same bytes. The listener has chosen another nonce.
     const again = connect(b.port, '127.0.0.1');
     again.on('error', () => undefined).resume();
     again.write(said);
@@ -160,7 +160,7 @@ describe('certificates', () => {
       await talk([a, b]);
     };
     const lenient = certified('n1', { lenient: true });
-    // One that has not been started again yet; one that has; one that takes nothing but TLS by now.
+    // The other peer has not restarted yet, has restarted in lenient mode, or already requires TLS.
     await meet(await open(1, lenient), await open(2, { limits: quick }));
     await meet(await open(1, lenient), await open(2, certified('n2', { lenient: true })));
     await meet(await open(1, lenient), await open(2, certified('n2')), ({ peer }) => peer);
@@ -190,7 +190,7 @@ describe('certificates', () => {
     renew('crt', 'n2-renewed');
     await until('it is told', () => end.journal.lines.some((line) => line.includes('keeping the old one')));
     expect(await shown()).toBe(before);
-    // As a full disk leaves it.
+    // A full disk leaves the file empty.
     writeFileSync(certFile, '');
     await pause(200);
     expect(await shown()).toBe(before);
@@ -249,7 +249,7 @@ describe('on an https server of the application', () => {
     'a non-loopback caller gets a response containing %s, with server options %j and transport options %j',
     async (answer, asks, more) => {
       const { server } = await attached(asks, more);
-      // As Node hands an upgrade over, from a machine that the test does not have.
+      // Emits the upgrade as Node would, to simulate a caller on another machine.
       const socket = Object.assign(new PassThrough(), { remoteAddress: '10.0.0.9', encrypted: true });
       server.emit(
         'upgrade',
@@ -274,7 +274,7 @@ describe('on an https server of the application', () => {
     const [a, b] = await meet({}, 'n2-foreign');
     await until('b is refused', () => b.unreachable.length > 2);
     expect(a.journal.lines.join('\n')).toContain('a certificate that is trusted here is missing');
-    // With a secret, those that the application asks its users for need not be of the peers' authority.
+    // With a secret, the application's server may request certificates from another CA than the peers'.
     const [c, d] = await meet({ secrets: [secret] }, 'n2-foreign');
     await until('d is through', () => d.state(c) === 'connected');
   });
@@ -371,7 +371,7 @@ function temporaryFolder(): string {
   return folder;
 }
 
-/** Hands everything on to a port, and keeps what the first caller said. */
+/** Forwards connections to a port, and records what the first caller sent. */
 async function wiretap(port: number): Promise<{ readonly port: number; readonly heard: Buffer[] }> {
   const heard: Buffer[] = [];
   const server = createServer((near) => {
@@ -383,7 +383,7 @@ async function wiretap(port: number): Promise<{ readonly port: number; readonly 
   return { port: await listen(server), heard };
 }
 
-/** Somebody in the middle who has got hold of a certificate and its key, and reads along. */
+/** A man in the middle that has a valid certificate and its key, and decrypts the traffic. */
 async function relayWith(port: number): Promise<number> {
   const { createServer: createTlsServer } = await import('node:tls');
   const stolen = { cert: text('n2.crt'), key: text('n2.key'), ca: text('ca.crt') };

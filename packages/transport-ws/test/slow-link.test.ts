@@ -2,7 +2,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it, vi } from 'vitest';
 import { openWired, quick, until } from './ends.js';
 
-/** The hearts of all ends, which beat when the test says so: how busy the machine is makes no difference. */
+/** The keepalive ticks of all ends. The test triggers them, so the machine's load has no effect. */
 const hearts = vi.hoisted((): (() => void)[] => []);
 vi.mock('@coterie/system', async (importOriginal) => {
   const system = await importOriginal<typeof import('@coterie/system')>();
@@ -18,7 +18,7 @@ it('neither end mistakes a slow link for a dead peer', async () => {
   await until('connected', () => a.state(b) === 'connected' && b.state(a) === 'connected');
   let goOn: (() => void) | undefined;
   wire.afterChunk = () => new Promise((resolve) => (goOn = resolve));
-  // Each of these takes more beats than may be missed, and the answer to a ping waits behind all of them.
+  // Each frame takes more ticks than `missedPings` allows, and a pong waits behind all of them.
   for (let i = 0; i < 3; i++) a.transport.sendBytes(2, new Uint8Array(2 << 20));
   const beatsOfFrames: number[] = [];
   for (let beats = 1; b.bytes.length < 3; beats++) {

@@ -19,7 +19,7 @@ function source(bytes: Uint8Array = content, onRead: (offset: number) => void = 
   };
 }
 
-/** Keeps what it got over several transfers, as a store does that can resume. */
+/** Keeps its data across transfers, like a store that can resume. */
 class Store {
   readonly chunks: Uint8Array[] = [];
   length = 0;
@@ -44,7 +44,7 @@ class Store {
   }
 }
 
-/** Where a test holds a disk up until it opens. */
+/** Blocks a disk operation until the test opens the gate. */
 class Gate {
   #open: (() => void) | undefined;
   readonly #opened = new Promise<void>((resolve) => (this.#open = resolve));
@@ -90,7 +90,7 @@ describe('a snapshot transfer', () => {
     expect([outcome, cuts]).toEqual(['ok', 3]);
     expect(Buffer.concat(store.chunks).equals(content)).toBe(true);
     expect(store.ends).toEqual(['abort', 'abort', 'abort', 'commit']);
-    // What the sink had was not read again: less than the whole and one window a cut.
+    // The sink's data was not read again: each cut repeats at most one window.
     expect(read.length * 10_000).toBeLessThanOrEqual(content.length + cuts * (limits.snapshotWindowBytes + 10_000));
   });
 
@@ -293,7 +293,7 @@ describe('a receiver of snapshots', () => {
       const next = await new Caller(b.transport.address ?? '').enter({ id: 1, name: 'n1' }, b, 'snapshot');
       next.ws.send(encodeBegin(meta, 2000));
       later.push(next);
-      // The second gives up by itself; those behind it must not take that for a free sink.
+      // The second sender disconnects. Later ones must not conclude that the sink is free.
       if (i === 0) {
         next.ws.terminate();
         await pause(30);

@@ -1,6 +1,6 @@
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 
-/** A wire between two ends that a test can freeze (open, but nothing passes, as with a pulled cable) or cut (reset). */
+/** A proxy between two ends. A test can freeze it (connections stay open, but no data passes) or cut it (reset). */
 export class TcpProxy {
   readonly #server: Server;
   readonly #pairs = new Set<readonly [Socket, Socket]>();
@@ -11,7 +11,7 @@ export class TcpProxy {
   forwarded = 0;
   /** Bytes passed back. */
   returned = 0;
-  /** Waited for after each chunk before the next is read from the dialler: a slow way. */
+  /** Awaited after each chunk from the dialler, to simulate a slow link. */
   afterChunk: (() => Promise<void>) | undefined;
   /** Called with the running total. */
   onForward: ((total: number) => void) | undefined;
@@ -54,7 +54,7 @@ export class TcpProxy {
 
   #pass(from: Socket, to: Socket, counted: boolean): void {
     from.on('error', () => undefined);
-    // A wire holds nothing back. With Nagle's algorithm a ping may wait 40 ms for a delayed acknowledgement.
+    // The proxy must add no delay. With Nagle's algorithm a ping may wait 40 ms for a delayed acknowledgement.
     to.setNoDelay(true);
     if (this.#frozen) from.pause();
     from.on('data', (chunk: Buffer) => {

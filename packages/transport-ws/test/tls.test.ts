@@ -21,7 +21,7 @@ describe('over TLS', () => {
     a.beat(b, 1);
     b.beat(a, 2);
     await until('both hear', () => a.beats.length + b.beats.length === 2);
-    // Signs of life are seen through the encryption, too.
+    // The keepalive also detects incoming data over TLS.
     await pause(10 * quick.pingIntervalMs);
     expect([a.unreachable, b.unreachable]).toEqual([[], []]);
     await Promise.all([a.transport.close(), b.transport.close()]);

@@ -90,9 +90,9 @@ class RootView extends KvView {
 }
 
 /**
- * The view of a whole store with texts for keys and values, as a class, so that what is more than a `Kv` can extend it.
+ * A view of a whole store, with string keys and values. It is a class so that handles such as a peer can extend it.
  *
- * The methods are those of `Kv`; its overloads and type parameters exist for the compiler alone, hence the cast.
+ * It has the methods of `Kv`. Their overloads and type parameters exist only for the compiler, hence the cast.
  */
 export const KvRoot = RootView as unknown as new (engine: KvEngine, options?: CreateKvOptions) => CoterieKv;
 

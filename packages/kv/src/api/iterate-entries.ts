@@ -17,17 +17,17 @@ export interface IterateContext {
   readonly codec: ViewCodec;
 }
 
-/** How an iteration that has begun is ended; nothing before it begins and after its end. */
+/** Ends a running iteration. Unset before the iteration starts and after it ends. */
 interface Running {
   end?: (() => void) | undefined;
 }
 
 /**
- * Entries page by page, decoded one by one as they are asked for.
+ * Reads entries in pages, and decodes each one on demand.
  *
- * Unlike a watch it does not end normally when it is stopped from outside: an end means that the last key was reached.
+ * Unlike a watch, it throws when it is stopped from outside, so a normal end means that the last key was reached.
  *
- * @param request made when the iteration was asked for; a fault in it is thrown by the first `next`
+ * @param request built when the iteration was created; the first `next` throws its validation error
  * @param limit counted here, so that it also works with members of older releases
  */
 export function iterateEntries(

@@ -8,20 +8,20 @@ import { systemClock } from './runtime/system-time.js';
 /** What a handle needs besides its engine. */
 export interface KvHandleParts extends Omit<CreateKvOptions, 'lifecycle'> {
   readonly limits: Partial<KvLimits>;
-  /** Within this `close` resolves, in ms. */
+  /** `close` resolves within this time, in ms. */
   readonly closeTimeoutMs: number;
   /** A handler that `onClose` registered has failed. */
   readonly onHandlerError: (error: unknown) => void;
-  /** Holds the process, or lets it go. */
+  /** Sets whether the handle keeps the process alive. */
   keepAlive(on: boolean): void;
   /** Stops the engine; called once, when the handlers have run. */
   closeEngine(): Promise<unknown>;
 }
 
-/** What an application holds of something that is open: the `Kv` of its engine, its end, its hold on the process. */
+/** The application's handle of an open engine: its `Kv`, `close`, and whether it keeps the process alive. */
 export class KvHandle extends KvRoot implements AsyncDisposable {
   protected readonly lifecycle: KvLifecycle;
-  /** For calls that go past the `Kv`. */
+  /** For calls that bypass the `Kv`. */
   protected readonly hold: ProcessHold;
   readonly #parts: KvHandleParts;
   #closing: Promise<void> | undefined;
@@ -57,7 +57,7 @@ export class KvHandle extends KvRoot implements AsyncDisposable {
     return this;
   }
 
-  /** Handlers first, while everything still serves; half of the time is theirs at the most. */
+  /** The handlers run first, while calls are still served. They get at most half of the time. */
   async #close(): Promise<void> {
     const [clock, timeout] = [this.#parts.clock?.forCalls ?? systemClock, new AbortController()];
     this.lifecycle.timeoutMs = Math.ceil(this.#parts.closeTimeoutMs / 2);

@@ -12,10 +12,9 @@ export interface KvLimits extends MvccLimits {
 export const defaultKvLimits: KvLimits = { ...defaultLimits, updateAttempts: 32 };
 
 /**
- * The defaults with what the caller sets.
+ * Merges the caller's limits with the defaults.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT for a value that is no positive integer or lies above what the cluster
- *   allows
+ * @throws CoterieError ERR_INVALID_ARGUMENT for a value that is not a positive integer or exceeds the cluster's limit
  */
 export function resolveKvLimits(overrides: { readonly [P in keyof KvLimits]?: number | undefined } = {}): KvLimits {
   const updateAttempts = overrides.updateAttempts ?? defaultKvLimits.updateAttempts;

@@ -1,4 +1,4 @@
-/** A logger with pino's call signature. Without one, what needs a person becomes a process warning. */
+/** A logger with pino's call signature. Without one, problems for an operator become process warnings. */
 export interface Logger {
   debug(obj: object, msg?: string): void;
   info(obj: object, msg?: string): void;
@@ -14,7 +14,7 @@ const ignore = (): void => undefined;
 /** Stands for `logger: false`. */
 export const silentLogger: Logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 
-/** A logger that throws is the application's fault, and must not become one of ours: what it throws is dropped. */
+/** Drops the exceptions of the application's logger, so that they cannot break the store. */
 export function guardedLogger(logger: Logger | undefined): Logger {
   if (logger === undefined || logger === silentLogger) return silentLogger;
   if (emitsWarnings(logger)) return logger;
@@ -25,7 +25,7 @@ export function guardedLogger(logger: Logger | undefined): Logger {
       try {
         logger[level](fields, message);
       } catch {
-        // There is nobody left to tell.
+        // The logger itself has failed, so the error cannot be reported.
       }
     };
   return { debug: guarded('debug'), info: guarded('info'), warn: guarded('warn'), error: guarded('error') };

@@ -3,14 +3,14 @@ import type { Logger } from './logger.js';
 import type { KvLifecycle } from './runtime/lifecycle.js';
 import type { KvClock, KvScheduler } from './runtime/system-time.js';
 
-/** The symbol under which a view keeps its place. Views of another copy of this package are views, too. */
+/** The symbol of a view's {@link Place}. Registered, so that views from another copy of this package work too. */
 export const placeSymbol: unique symbol = Symbol.for('coterie.place');
 
 /** Where a view reads and writes. */
 export interface Place {
   /** The same object for all views of one store. */
   readonly store: object;
-  /** What stands before the keys of the view. */
+  /** The prefix of the view's keys. */
   readonly namespace: string;
   /** The name of the peer, where the store is one. */
   readonly member?: string | undefined;
@@ -29,14 +29,14 @@ export interface Place {
   readonly answeredWrites?: (() => number) | undefined;
 }
 
-/** Something that knows its place: every view of this package does. */
+/** An object that reports its place, as every view of this package does. */
 export interface Placed {
   readonly [placeSymbol]: Place;
 }
 
 /**
- * Where a view reads and writes: what is shared within a process (a session, what somebody holds) is shared by views of
- * one place. A `Kv` that does not tell is a store of its own.
+ * Returns where a view reads and writes. Views with the same place share per-process state, such as a session or held
+ * locks. A `Kv` that reports no place counts as a separate store.
  */
 export function placeOf(kv: AnyKv): Place {
   return (kv as Partial<Placed>)[placeSymbol] ?? { store: kv, namespace: '' };

@@ -1,4 +1,4 @@
-// A bound of type `K | undefined` fits, so that a loop over pages needs no two forms of its call.
+// Accepts a bound of type `K | undefined`, so that a paging loop can use the same call for every page.
 type Bounds<K> = { gte?: K | undefined; gt?: undefined } | { gt?: K | undefined; gte?: undefined };
 type Ends<K> = { lt?: K | undefined; lte?: undefined } | { lte?: K | undefined; lt?: undefined };
 type AtLeastOneBound<K> = { gte: K } | { gt: K } | { lt: K } | { lte: K };

@@ -11,9 +11,7 @@ import { leaseChoice, type NewLeaseOptions } from './lease/lease.js';
 import { tooLarge, type ViewCodec } from './encoding/view-codec.js';
 import type { WatchOptions } from './watch/watch.js';
 
-/**
- * Checked and encoded: what goes to the engine. All of these throw CoterieError ERR_INVALID_ARGUMENT or ERR_TOO_LARGE.
- */
+/** These functions build validated, encoded requests. They throw CoterieError ERR_INVALID_ARGUMENT or ERR_TOO_LARGE. */
 
 const latest: ReadRequest = Object.freeze({ consistency: 'linearizable' });
 
@@ -35,7 +33,7 @@ export function putRequest(
     : { kind: 'put', key: binary, value: bytes, prev, ifRevision, ...lease };
 }
 
-/** How a lease is to be made. */
+/** The validated options of a new lease. */
 export function grantOf(codec: ViewCodec, given: NewLeaseOptions): { id: number; ttlMs: number; keepAlive: boolean } {
   const opts = options(given, 'lease', codec.logger);
   const ttlMs = integer(opts?.ttlMs, 'ttlMs', 1);
@@ -154,7 +152,7 @@ export function watchRequest(codec: ViewCodec, what: unknown, given: WatchOption
   const only = choice(opts?.only, ['put', 'delete'], 'only');
   return {
     ranges,
-    // There is no revision 0 to hand out; "everything after nothing" begins at 1.
+    // Revision 0 does not exist, so a watch from 0 starts at 1.
     ...(from === undefined ? {} : { fromRevision: Math.max(from, 1) }),
     prev: flag(opts?.prev, 'prev'),
     ...(only === undefined ? {} : { only }),

@@ -8,7 +8,7 @@ import type { ViewCodec } from './encoding/view-codec.js';
 
 type ResultOf<Kind> = Extract<WriteResult, { kind: Kind }>;
 
-/** Past this many entries a result is decoded in steps that give way. */
+/** A result with more entries is decoded in steps that yield to the event loop. */
 const atOnce = 64;
 
 function assertKind<Kind extends WriteResult['kind']>(
@@ -31,7 +31,7 @@ export function putResult(
   result: WriteResult,
 ): PutDone<unknown, unknown> | Refused<unknown, unknown> {
   assertKind(result, 'put');
-  // A refusal that cannot be read changed nothing.
+  // A refused write has changed nothing, even if its result cannot be decoded.
   if (!result.ok) return refused(codec, result);
   if (result.prev === undefined) return { ok: true, revision: result.revision };
   try {

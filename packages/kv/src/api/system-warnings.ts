@@ -26,7 +26,7 @@ const repeatMs = 300_000;
 const warningsMax = 20;
 const textMax = 4_000;
 
-/** Turns the log records that need a person into process warnings. */
+/** Turns the log records that need an operator's attention into process warnings. */
 function warningLogger(): Logger {
   const shown = new Map<string, Map<string, number>>();
   const emit = (record: object, message = ''): void => {
@@ -48,7 +48,7 @@ function warningLogger(): Logger {
     const text = `${what}${cause}. ${fields['remedy'] ?? remedies[code]} (docs/troubleshooting.md)`;
     process.emitWarning(text, { type: 'CoterieWarning', code: `COTERIE_${code}`, ...(detail && { detail }) });
   };
-  // An engine also warns of what passes by itself, such as a member that restarts.
+  // An engine also warns of transient conditions, such as a member that restarts.
   const warn: Logger['warn'] = (fields, message) => {
     if ('warning' in fields) emit(fields, message);
   };

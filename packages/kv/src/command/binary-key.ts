@@ -1,12 +1,12 @@
 /**
- * A key as it is held inside: one character a byte (the latin1 reading of its UTF-8 bytes).
+ * The internal form of a key: one character per byte (its UTF-8 bytes read as latin1).
  *
- * JavaScript compares strings by UTF-16 unit, which differs from byte order for astral characters; with one byte a
- * character `<` is byte order, and the string is a cheap Map key.
+ * JavaScript compares strings by UTF-16 unit, which differs from byte order for astral characters. With one byte per
+ * character, `<` is byte order, and the string is a cheap Map key.
  */
 export type BinaryKey = string;
 
-/** Keys from `start` on and before `end`; no `end`: to the last key. */
+/** The keys from `start` (inclusive) to `end` (exclusive). Without `end`, there is no upper bound. */
 export interface KeyRange {
   readonly start: BinaryKey;
   readonly end?: BinaryKey;

@@ -3,13 +3,13 @@ import { CoterieError } from '@coterie/errors';
 /**
  * Reads what a `ByteWriter` wrote.
  *
- * The bytes may be anything: every read is checked against the end, every number against the safe integers, and
- * whatever is wrong is ERR_CORRUPT. So is what a `ByteWriter` would have written otherwise: one meaning has one form,
- * and damage has the fewest ways to look like something else. Values are views into the bytes.
+ * The input is untrusted: a read past the end, or a number that is not a safe integer, throws ERR_CORRUPT. So does a
+ * non-canonical encoding: with one form per value, corruption is less likely to look like valid data. Returned values
+ * are views of the input.
  */
 export class ByteReader {
   readonly #bytes: Buffer;
-  /** Of the bytes: asking a view for it is a call into the engine each time. */
+  /** Cached, because each read of it from a typed array calls into V8. */
   readonly #buffer: ArrayBufferLike;
   #at = 0;
 
@@ -83,7 +83,7 @@ export class ByteReader {
     return this.#bytes.toString('latin1', start, this.#at);
   }
 
-  /** A view into what is read. */
+  /** Returns a view of the input, without a copy. */
   bytes(maxLength: number): Uint8Array {
     const length = this.uint(maxLength);
     this.#need(length);
@@ -92,7 +92,7 @@ export class ByteReader {
     return new Uint8Array(this.#buffer, this.#bytes.byteOffset + start, length);
   }
 
-  /** A view into everything that is left. */
+  /** Returns a view of the remaining input. */
   rest(): Uint8Array {
     const start = this.#at;
     this.#at += this.left;
@@ -109,7 +109,7 @@ export class ByteReader {
   }
 }
 
-/** The one way in which decoding fails. */
+/** The only error that decoding throws. */
 export function corrupt(what: string): CoterieError {
   return new CoterieError('ERR_CORRUPT', { message: `the bytes are damaged or of an unknown format: ${what}` });
 }

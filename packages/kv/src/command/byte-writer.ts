@@ -14,7 +14,7 @@ export function uintSize(value: number): number {
 /**
  * Writes numbers, keys and bytes one after the other into one buffer.
  *
- * A writer of a known size allocates once; one that grows doubles.
+ * If the size is known, it allocates once. Otherwise the buffer doubles as needed.
  */
 export class ByteWriter {
   #bytes: Buffer;
@@ -46,7 +46,7 @@ export class ByteWriter {
     this.#at += 8;
   }
 
-  /** A safe, not negative integer as a varint. */
+  /** A safe, non-negative integer as a varint. */
   uint(value: number): void {
     this.#reserve(uintSize(value));
     const bytes = this.#bytes;
@@ -65,7 +65,7 @@ export class ByteWriter {
     this.#at = at;
   }
 
-  /** A safe integer: its sign in a byte of its own is dear in no hot path. */
+  /** A signed safe integer. The sign takes a whole byte, which is acceptable because no hot path uses it. */
   int(value: number): void {
     this.u8(value < 0 ? 1 : 0);
     this.uint(Math.abs(value));
@@ -98,7 +98,7 @@ export class ByteWriter {
     this.raw(value);
   }
 
-  /** What another writer wrote: without a length. */
+  /** Appends encoded bytes, without a length prefix. */
   raw(value: Uint8Array): void {
     this.#reserve(value.length);
     this.#bytes.set(value, this.#at);

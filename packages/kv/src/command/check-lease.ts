@@ -16,7 +16,7 @@ export function checkLeaseRequest(request: LeaseRequest): void {
     }
     return;
   }
-  // A grant names no id where one is to be picked.
+  // A grant has no id if the store is to choose one.
   checkId(request.id, 'id', request.kind === 'grantLease' ? 0 : 1);
   if (request.kind === 'grantLease') checkTtl(request.ttlMs);
   else if (request.kind === 'revokeLease') {

@@ -7,17 +7,19 @@ import type { AddOperation, Comparison, JobClaim, Operation, TxnOperation, Write
 import { checkLeaseOfPut, checkLeaseRequest, checkTtl } from './check-lease.js';
 import { nestingMax } from './request-codec.js';
 
-/** What the numbers of an operation, and of the head of a command, take at the most, besides keys and values. */
+/** An upper bound of the encoded size of an operation or a command header, excluding keys and values. */
 const overheadBytes = 64;
 
 /**
- * Checks a write before anything is sent.
+ * Validates a write before anything is sent.
  *
- * What passes can be encoded, fits one log entry and is refused by apply for reasons of state only. The duplicate-key
- * rule is etcd's: within one branch no key is put twice, and no put meets a delete, nested transactions included; the
- * two branches of one nested transaction exclude each other and may put the same key. Operations are counted as etcd
- * does: a nested transaction has what its parent's longest list leaves. A transaction that only wraps another one
- * behind compares (a fence) is not charged to it.
+ * A valid write can be encoded and fits one log entry, so apply refuses it only because of the store's state.
+ *
+ * The duplicate-key rule is etcd's: one branch, with its nested transactions, must not put a key twice, or both put and
+ * delete it. The two branches of one nested transaction exclude each other, so they may put the same key.
+ *
+ * Operations are counted as in etcd: a nested transaction gets its parent's budget minus the parent's longest list. A
+ * transaction that only wraps another one in compares (a fence) does not count against it.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_TOO_LARGE, ERR_TOO_MANY_OPS, ERR_DUPLICATE_KEY; all with outcome
  *   'not-applied'
@@ -69,7 +71,9 @@ type Effect = BinaryKey | KeyRange;
 class RequestCheck {
   readonly #limits: MvccLimits;
   #bytes = 0;
-  /** Of all operations so far, in order. Those of one branch, or of one nested transaction, are adjacent. */
+  /**
+   * The effects of all operations so far, in order. Those of one branch, or of one nested transaction, are adjacent.
+   */
   readonly #effects: Effect[] = [];
 
   constructor(limits: MvccLimits) {
@@ -127,8 +131,8 @@ class RequestCheck {
 
   /**
    * @param budget operations that this txn may have
-   * @param depth how deep it lies as far as its author is charged
-   * @param level how deep it really lies
+   * @param depth the nesting depth that counts against the limit, without fences
+   * @param level the actual nesting depth
    */
   txn(txn: TxnOperation, budget: number, depth: number, level: number): void {
     const { compare, success, failure } = txn;
@@ -183,7 +187,7 @@ class RequestCheck {
   }
 
   #bound(bound: BinaryKey): void {
-    // The bound behind the longest key is that key and a zero byte.
+    // The exclusive bound after the longest key is that key plus a zero byte.
     const limit = this.#limits.keyBytes + 1;
     if (bound.length > limit) throw tooLarge(`a bound of a range has ${bound.length} bytes`, limit);
     this.#bytes += bound.length;
@@ -201,7 +205,7 @@ class Written {
   readonly #puts = new Set<BinaryKey>();
   readonly #deletes: KeyRange[] = [];
 
-  /** A put meets a put or a delete of its key. Deletes may overlap. */
+  /** A put conflicts with a put or a delete of its key. Deletes may overlap. */
   meets(effect: Effect): boolean {
     if (typeof effect === 'string')
       return this.#puts.has(effect) || this.#deletes.some((range) => inRange(effect, range));

@@ -1,10 +1,10 @@
 import type { LeaseHandle, WriteRequest } from './operation.js';
 
 /**
- * What a log entry carries: one of these a command.
+ * One command of a log entry.
  *
- * `session` is the id of an open session, `sequence` the number of the command in it (from 1), `ackedBelow` the lowest
- * sequence whose outcome the proposer still wants to know: what lies below need not be kept.
+ * `session` is the id of an open session, and `sequence` the command's number in it, from 1. `ackedBelow` is the lowest
+ * sequence whose outcome the proposer still needs, so earlier outcomes can be discarded.
  */
 export type Command =
   | { readonly kind: 'openSession'; readonly nonce: string }
@@ -18,7 +18,7 @@ export type Command =
   | { readonly kind: 'skip'; readonly session: number; readonly sequence: number; readonly ackedBelow: number }
   | { readonly kind: 'touch'; readonly session: number; readonly ackedBelow: number }
   | { readonly kind: 'endSession'; readonly session: number }
-  /** The process of the session closes: it ends behind everything before it. From the level `endings` on. */
+  /** Ends the session of a closing process, after all its earlier commands. Needs the feature level `endings`. */
   | {
       readonly kind: 'closeSession';
       readonly session: number;
@@ -26,18 +26,18 @@ export type Command =
       readonly ackedBelow: number;
     }
   | { readonly kind: 'expireLeases'; readonly leases: readonly LeaseHandle[] }
-  /** Revisions go on so much higher, above all that a lost majority may have given out. From the level `endings` on. */
+  /** Advances the revision beyond any that a lost majority may have issued. Needs the feature level `endings`. */
   | { readonly kind: 'raiseRevision'; readonly by: number };
 
 /** The version of the encoding, the first byte of each command. */
 export const commandFormat = 1;
 
-/** One character a byte, drawn by the process that opens a session: two that draw the same would share it. */
+/** The length of a session's random nonce, at one byte per character. Equal nonces would share one session. */
 export const nonceLength = 16;
 
 /**
- * The characters at the beginning of a nonce that name the data directory of the process: one process has a directory
- * at a time, so a second session of it is what a killed one has left.
+ * The leading characters of a nonce, which identify the process's data directory. Only one process uses a directory at
+ * a time, so another session with the same prefix was left by a killed process.
  */
 export const ownerLength = 8;
 
@@ -47,8 +47,5 @@ export const commandTag = {
   raiseRevision: 8,
 } as const;
 
-/**
- * Format and tag, then session, sequence and ackedBelow in six bytes each: fixed, so that they can be set again in
- * place.
- */
+/** Format and tag, then session, sequence and ackedBelow in six bytes each. The fixed size allows updates in place. */
 export const sequencedHeadBytes = 20;

@@ -5,9 +5,9 @@ import { readHandles } from './lease-codec.js';
 import { readRequest } from './request-codec.js';
 
 /**
- * The command in these bytes; its values are views into them.
+ * Decodes a command. Its values are views of the input.
  *
- * @throws CoterieError ERR_CORRUPT for any bytes that are no command; nothing else is ever thrown
+ * @throws CoterieError ERR_CORRUPT, the only error for any input
  */
 export function decodeCommand(bytes: Uint8Array): Command {
   const from = new ByteReader(bytes);
@@ -54,10 +54,10 @@ function readBody(from: ByteReader, tag: number): Command {
 }
 
 /**
- * The place of a write whose request cannot be read, when at least its head can.
+ * Decodes only the header of a write, for one whose request is unreadable.
  *
- * Such a command (of a newer version, or of a fault in an encoder) must still take its sequence: were it a no-op, its
- * session would wait for that sequence for ever.
+ * Such a command, from a newer version or a faulty encoder, must still consume its sequence number. Otherwise its
+ * session would wait for that number forever.
  */
 export function decodeSequencedHead(
   bytes: Uint8Array,

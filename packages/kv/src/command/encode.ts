@@ -15,7 +15,7 @@ export function encodeOpenSession(nonce: string): Uint8Array {
   return out.finish();
 }
 
-/** One allocation for a put, the command that is nearly all of them. */
+/** A put, by far the most common command, takes one allocation. */
 export function encodeWrite(session: number, sequence: number, ackedBelow: number, request: WriteRequest): Uint8Array {
   const out = begin(commandTag.write, sequencedHeadBytes + bodySizeHint(request));
   out.u48(session);
@@ -37,7 +37,7 @@ export function encodeSkip(session: number, sequence: number, ackedBelow: number
   return encodeHead(commandTag.skip, session, sequence, ackedBelow);
 }
 
-/** Ends a session behind its last write. Below the level `endings` nobody can read it. */
+/** Ends a session after its last write. It is unreadable below the feature level `endings`. */
 export function encodeCloseSession(session: number, sequence: number, ackedBelow: number): Uint8Array {
   return encodeHead(commandTag.closeSession, session, sequence, ackedBelow);
 }
@@ -50,7 +50,7 @@ function encodeHead(tag: number, session: number, sequence: number, ackedBelow: 
   return out.finish();
 }
 
-/** Keeps a session alive and lets go of results below `ackedBelow`. */
+/** Keeps a session alive and releases the results below `ackedBelow`. */
 export function encodeTouch(session: number, ackedBelow: number): Uint8Array {
   const out = begin(commandTag.touch, 14);
   out.u48(session);
@@ -68,7 +68,7 @@ export function encodeEndSession(session: number): Uint8Array {
 /**
  * Sets session, sequence and ackedBelow of an encoded command that has them, in place.
  *
- * Only for a command that was never handed out: bytes on their way belong to whoever carries them.
+ * Use it only on a command that was never submitted, because the transport or the log may still hold those bytes.
  */
 export function readdress(command: Uint8Array, session: number, sequence: number, ackedBelow: number): void {
   putU48(command, 2, session);
@@ -87,14 +87,14 @@ export function encodeExpireLeases(leases: readonly LeaseHandle[]): Uint8Array {
   return out.finish();
 }
 
-/** For a recovery by force, in an entry of its own. */
+/** For a forced recovery, in an entry of its own. */
 export function encodeRaiseRevision(by: number): Uint8Array {
   const out = begin(commandTag.raiseRevision, 2 + uintSize(by));
   out.uint(by);
   return out.finish();
 }
 
-/** A command that does nothing, and that every build knows: what counts is the stamp of its entry. */
+/** A no-op that every build can decode. Only the timestamp of its entry matters. */
 export function encodeStamp(): Uint8Array {
   return encodeExpireLeases([]);
 }

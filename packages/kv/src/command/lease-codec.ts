@@ -5,7 +5,7 @@ import type { ByteWriter } from './byte-writer.js';
 import type { LeaseHandle, LeaseRequest } from './operation.js';
 import { readRange, writeRange } from './range-codec.js';
 
-/** Tags of lease requests: in one space with those of the other writes, and only ever added to. */
+/** Tags of lease requests. They share their numbering with the other writes, and existing ones must never change. */
 export const leaseTag = { grantLease: 8, revokeLease: 9, renewLeases: 10, attachLease: 11 } as const;
 /** A `revokeLease` that names ranges. */
 const revokeWithin = 16;
@@ -34,7 +34,7 @@ export function writeLeaseRequest(out: ByteWriter, request: LeaseRequest): void 
   }
 }
 
-/** @returns undefined when the tag is of no lease request. @throws CoterieError ERR_CORRUPT */
+/** @returns undefined if the tag is not that of a lease request. @throws CoterieError ERR_CORRUPT */
 export function readLeaseRequest(from: ByteReader, tag: number): LeaseRequest | undefined {
   switch (tag) {
     case leaseTag.grantLease: {

@@ -6,14 +6,14 @@ import type { LeaseRequest, WriteResult } from './operation.js';
 /** The result of a request on leases. */
 export type LeaseResult = Extract<WriteResult, { readonly kind: LeaseRequest['kind'] }>;
 
-/** Tags of their outcomes: in one space with those of the other writes, and only ever added to. */
+/** Tags of lease outcomes. They share their numbering with the other writes, and existing ones must never change. */
 export const leaseOutcomeTag = { grantLease: 10, revokeLease: 11, renewLeases: 12, attachLease: 13 } as const;
 
 export function isLeaseResult(result: WriteResult): result is LeaseResult {
   return result.kind in leaseOutcomeTag;
 }
 
-/** Behind the tag and the revision. */
+/** Writes the fields that follow the tag and the revision. */
 export function writeLeaseResult(out: ByteWriter, result: LeaseResult): void {
   switch (result.kind) {
     case 'revokeLease':
@@ -34,7 +34,7 @@ export function writeLeaseResult(out: ByteWriter, result: LeaseResult): void {
   out.uint(result.ttlMs);
 }
 
-/** @returns undefined when the tag is of no such result. @throws CoterieError ERR_CORRUPT */
+/** @returns undefined if the tag is not that of a lease result. @throws CoterieError ERR_CORRUPT */
 export function readLeaseResult(from: ByteReader, tag: number, revision: number): LeaseResult | undefined {
   switch (tag) {
     case leaseOutcomeTag.grantLease:

@@ -8,7 +8,7 @@ const keeping: ReadonlySet<WriteRequest['kind']> = new Set([
   ...(['setQuota', 'removeQuota', 'countQuota', 'raiseLevel'] as const),
 ]);
 
-/** Whether a command can show in a read of keys. One that nobody can read may. */
+/** Whether a command may affect a read of keys. True for one that cannot be decoded. */
 export function mayChangeKeys(command: Uint8Array): boolean {
   const [, tag] = command;
   if (tag !== commandTag.write && tag !== commandTag.expireLeases) return false;

@@ -21,9 +21,9 @@ export interface PutOperation {
   readonly key: BinaryKey;
   readonly value: Uint8Array;
   readonly prev: boolean;
-  /** The lease that the key is tied to; 'keep': the one that it has, if any. Left out: none, whatever it had. */
+  /** The lease to attach the key to. 'keep' keeps its current lease, if any. By default, the key is detached. */
   readonly lease?: number | 'keep';
-  /** A lease of the key's own, of this time to live. Not with `lease`. */
+  /** Creates a lease with this TTL for the key alone. Cannot be combined with `lease`. */
   readonly ttlMs?: number;
   /** The key is that of a job, and apply fills in its place in the queue. Only within a transaction. */
   readonly enqueue?: true;
@@ -78,13 +78,13 @@ export interface TxnOperation {
 /** Any operation of a txn. */
 export type Operation = PutOperation | DeleteOperation | GetOperation | RangeOperation | AddOperation | TxnOperation;
 
-/** One lease of one holder: an id may be given again, a generation never is. */
+/** Identifies one lease. An id can be reused, but a generation cannot. */
 export interface LeaseHandle {
   readonly id: number;
   readonly generation: number;
 }
 
-/** What is done to leases. All of it goes through the log, so that deadlines are state (see `LeaseTable`). */
+/** Lease requests. All go through the log, so that deadlines are replicated state (see `LeaseTable`). */
 export type LeaseRequest =
   /** `id` 0: one is picked. `urgent`, here and below, is not stored: it lets the request pass waiting writes. */
   | { readonly kind: 'grantLease'; readonly id: number; readonly ttlMs: number; readonly urgent?: boolean }
@@ -97,7 +97,7 @@ export type LeaseRequest =
       readonly urgent?: boolean;
     }
   | { readonly kind: 'renewLeases'; readonly leases: readonly LeaseHandle[] }
-  /** What there is of a lease, as of this place in the log; `renew` renews it too. */
+  /** Reads a lease at this position in the log. With `renew`, also renews it. */
   | { readonly kind: 'attachLease'; readonly id: number; readonly renew: boolean };
 
 /**
@@ -115,21 +115,21 @@ export type KeyRequest =
   | (DeleteOperation & { readonly ifRevision?: number })
   | AddOperation
   | TxnOperation
-  /** `physical`: the engine answers when the files are gone where it is; no part of the command. */
+  /** With `physical`, the engine answers once its own files are deleted. The flag is not encoded in the command. */
   | { readonly kind: 'compact'; readonly revision: number; readonly physical?: boolean }
   | LeaseRequest;
 
 /**
- * What a command does to the settings of the cluster. None of them makes a revision.
+ * Changes to the cluster's settings. None of them creates a revision.
  *
- * `prefix` empty: the quota of the whole store. `range`: the keys that the command counts for a new quota, from a key
- * of the prefix to its end; a bounded number of them, the rest is counted by later commands.
+ * An empty `prefix` selects the store-wide quota. `range` has the keys still to be counted for a new quota, up to the
+ * end of its prefix. Each command counts a bounded number of them, and later commands count the rest.
  */
 export type SettingRequest =
   | { readonly kind: 'setQuota'; readonly prefix: BinaryKey; readonly bytes: number; readonly range: KeyRange }
   | { readonly kind: 'removeQuota'; readonly prefix: BinaryKey }
   | { readonly kind: 'countQuota'; readonly prefix: BinaryKey; readonly range: KeyRange }
-  /** Raises the feature level, if every member of the moment is among these: they know the level. */
+  /** Raises the feature level, if every current member is among those listed as supporting it. */
   | { readonly kind: 'raiseLevel'; readonly level: number; readonly members: readonly number[] };
 
 /** A write as the engine takes it: one command, one revision at the most. */
@@ -198,9 +198,9 @@ export type WriteResult =
       readonly ttlMs: number;
     }
   | { readonly kind: 'revokeLease'; readonly revision: number; readonly deleted: number }
-  /** `lost`: positions in the request of those that are not there any more. */
+  /** `lost`: the positions in the request of the leases that do not exist. */
   | { readonly kind: 'renewLeases'; readonly revision: number; readonly lost: readonly number[] }
-  /** `remainingMs`: of log time, when the command was applied. */
+  /** `remainingMs`: the log time that was left when the command was applied. */
   | {
       readonly kind: 'attachLease';
       readonly revision: number;

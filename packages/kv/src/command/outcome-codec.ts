@@ -6,10 +6,10 @@ import type { CommandOutcome, Refusal } from './refusal.js';
 import { nestingMax } from './request-codec.js';
 
 /**
- * The outcomes that sessions keep, as bytes of checkpoints and snapshots.
+ * Encodes the outcomes that sessions store, for checkpoints and snapshots.
  *
- * Only kept forms are written (see `keptForm`): entries and previous values are not part of them. Tags and codes are
- * part of the format: they are only ever added to.
+ * Only the stored form is written (see `keptForm`), which has no entries or previous values. Tags and codes are part of
+ * the format, so existing ones must never change.
  */
 const outcomeTag = {
   put: 1,
@@ -42,7 +42,7 @@ const refusalCodes: readonly Refusal['code'][] = [
   'ERR_PERMISSION',
 ];
 
-/** Results of one txn that a decoder follows. */
+/** The most results of one txn that the decoder accepts. */
 const resultsMax = 1_000_000;
 
 export function writeOutcome(out: ByteWriter, outcome: CommandOutcome): void {

@@ -4,7 +4,7 @@ import { type ByteReader, corrupt } from './byte-reader.js';
 import type { ByteWriter } from './byte-writer.js';
 import { keyAlone, onlyKey } from './key-range.js';
 
-/** Part of the log format: only ever added to. */
+/** Part of the log format, so existing values must never change. */
 const rangeForm = { key: 0, bounded: 1, open: 2 } as const;
 
 export function writeRange(out: ByteWriter, range: KeyRange): void {
@@ -37,7 +37,7 @@ export function readRange(from: ByteReader): KeyRange {
 }
 
 /**
- * A bound may be one byte longer than a key: the successor of the longest key is one. It may be empty: before every
+ * A bound may be one byte longer than a key, as the successor of the longest key is. An empty bound sorts before every
  * key.
  */
 export function readBound(from: ByteReader): string {

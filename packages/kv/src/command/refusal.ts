@@ -3,8 +3,8 @@ import { replicatedLimits } from '../limits.js';
 import type { WriteResult } from './operation.js';
 
 /**
- * Why apply refused a command: nothing of it was applied. Data, because it is part of the replicated state: a duplicate
- * of the command gets the same answer.
+ * Why apply refused a command: nothing of it was applied. It is plain data because it is part of the replicated state:
+ * a duplicate of the command gets the same answer.
  */
 export type Refusal = { readonly kind: 'refused' } & (
   | { readonly code: 'ERR_COMPACTED'; readonly compactRevision: number }
@@ -17,7 +17,7 @@ export type Refusal = { readonly kind: 'refused' } & (
     }
 );
 
-/** What became of a command. */
+/** The result of a command, or its refusal. */
 export type CommandOutcome = WriteResult | Refusal;
 
 const texts: Readonly<Record<Refusal['code'], string>> = {
@@ -56,7 +56,7 @@ export function refusalError(refusal: Refusal): CoterieError {
   const name = refusal.code === 'ERR_TOO_LARGE' ? limitNames[refusal.limit] : undefined;
   const advice = name === undefined ? '' : `; this is ${name}: split the operation or narrow its ranges`;
   const message = texts[code] + figures.join('') + advice;
-  // Leases do not end because somebody tries again: whoever holds too many has to do something.
+  // A retry frees no leases: the application that holds too many has to release some.
   const lasting = code === 'ERR_OVERLOADED' ? { retryable: false } : {};
   return new CoterieError(code, { message, outcome: 'not-applied', ...lasting, ...fields });
 }

@@ -17,23 +17,23 @@ import type {
 } from './operation.js';
 
 /**
- * The body of a write command.
+ * Encodes the body of a write command.
  *
- * Tags and flag bits are part of the log format: they are only ever added to. A request is read within the limits that
- * are equal on all members, so what cannot be read is unreadable everywhere.
+ * Tags and flag bits are part of the log format, so existing ones must never change. Decoding uses only the limits that
+ * are equal on all members, so a request that one member cannot decode is unreadable on all.
  */
 export const operationTag = { put: 1, delete: 2, get: 3, range: 4, add: 5, txn: 6, compact: 7 } as const;
 
 /** Each is followed by the put or the delete that it changes. */
 const jobTag = { enqueue: 17, claim: 18 } as const;
 
-/** Tags of settings; as those of operations. */
+/** Tags of settings. The rules for the tags of operations apply. */
 const settingTag = { setQuota: 12, removeQuota: 13, countQuota: 14, raiseLevel: 15 } as const;
 
 const targets = ['value', 'version', 'modRevision', 'createRevision', 'lease'] as const;
 const signs: readonly CompareSign[] = ['==', '!=', '<', '<=', '>', '>='];
 
-/** Txns inside txns that a decoder follows: wrappers that are not charged to a caller's depth included. */
+/** The deepest nesting of txns that the decoder accepts. It includes fences, which the caller's limit excludes. */
 export const nestingMax = 32;
 
 export const flag = { prev: 1, ifRevision: 2, lease: 4, keepLease: 8, ttl: 16 } as const;
@@ -140,7 +140,7 @@ function writeLease(out: ByteWriter, { lease, ttlMs }: PutOperation): void {
   else if (typeof lease === 'number') out.uint(lease);
 }
 
-/** What a put says of a lease, behind its flags. */
+/** The lease fields of a put, which follow its flags. */
 function readLease(from: ByteReader, flags: number): { lease?: number | 'keep'; ttlMs?: number } | undefined {
   switch (flags & (flag.lease | flag.keepLease | flag.ttl)) {
     case 0:
@@ -224,7 +224,7 @@ function readConditional(from: ByteReader, tag: number): WriteRequest {
     const lease = readLease(from, flags);
     const key = readKey(from);
     const value = from.bytes(replicatedLimits.valueBytes);
-    // Two literals, because puts without anything more are nearly all of them and should share one shape.
+    // Two literals, so that plain puts, by far the most common, share one hidden class.
     return condition === undefined && lease === undefined
       ? { kind: 'put', key, value, prev }
       : { kind: 'put', key, value, prev, ...condition, ...lease };

@@ -1,12 +1,12 @@
 import { isUint8Array } from 'node:util/types';
 import type { RawEntry } from '../command/operation.js';
 
-/** One message carries about so much: packing and reading more of them at once would hold up both event loops. */
+/** The approximate size of one message. Packing and unpacking a larger one would block both event loops. */
 const partBytes = 256 << 10;
-/** What an entry takes besides its key and value, about. */
+/** The approximate size of an entry without its key and value. */
 const entryBytes = 64;
 
-/** An answer with entries, as of a range. */
+/** An answer with entries, such as that of a range read. */
 interface WithEntries {
   readonly entries: readonly RawEntry[];
 }

@@ -34,7 +34,7 @@ export interface EngineConnection<E> {
   readonly engine: E;
   /** Resolves when the port has closed, from either side. */
   readonly closed: Promise<void>;
-  /** Rejects what is open with `ERR_CLOSED` and closes the port. Idempotent. */
+  /** Rejects pending calls with `ERR_CLOSED` and closes the port. Idempotent. */
   close(): void;
   /** Rejects each waiting call for which `why` returns an error. The engine may still run it. */
   giveUp(why: (call: WaitingCall) => CoterieError | undefined): void;
@@ -45,7 +45,7 @@ export interface EngineConnection<E> {
 
 interface PendingCall extends WaitingCall {
   readonly unlisten: (() => void) | undefined;
-  /** Of a large answer, what has come. */
+  /** The parts of a large answer that have arrived so far. */
   readonly parts: SentEntries[];
   resolve(value: unknown): void;
   reject(error: unknown): void;
@@ -80,7 +80,7 @@ class Connection {
     this.#limits = limits;
     this.closed = new Promise((resolve) => (this.#settleClosed = resolve));
     port.on('message', (message) => this.#receive(message as FromEngine));
-    // Which answer it was cannot be told: none of what is open can be relied on.
+    // The lost message may have answered any pending call, so all of them must fail.
     port.on('messageerror', () => this.close());
     port.on('close', () => this.#release());
   }
@@ -111,7 +111,7 @@ class Connection {
     return answer;
   }
 
-  /** Where the port is closed it is lost, as what was on its way. */
+  /** On a closed port the message is lost, like those in flight. */
   notice(method: string, request: unknown): void {
     this.#post({ kind: 'notice', id: 0, method, request: forPort(this.#port, request) });
   }
@@ -265,7 +265,7 @@ function uncloneable(cause: unknown, write: boolean): CoterieError<'ERR_INVALID_
   });
 }
 
-/** The reason of a signal stays on this side; here it is put back. */
+/** A signal's reason does not cross the port, so it is restored here. */
 function revived(plain: PlainError, signal: AbortSignal | undefined): CoterieError {
   if (plain.code !== 'ERR_ABORTED' || signal?.aborted !== true) return fromPlainError(plain);
   const { message, retryable, outcome, fields } = plain;

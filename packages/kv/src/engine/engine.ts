@@ -2,18 +2,18 @@ import type { BinaryKey, KeyRange } from '../command/binary-key.js';
 import type { RawEntry, RawRange, WriteRequest, WriteResult } from '../command/operation.js';
 
 /**
- * The boundary between what an application holds and what does the work.
+ * The boundary between the application's handle and the engine that runs its calls.
  *
  * Only structured-cloneable data crosses it and no call answers synchronously, so that the engine can live in this
  * thread or in another one. The signal of a call does not cross: a port turns it into a cancel message.
  */
 export interface CallControl {
-  /** Left out: the engine's requestTimeoutMs. 0 is no limit of its own. */
+  /** Default: the engine's requestTimeoutMs. 0 means no timeout. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A sequence that the consumer pulls: at most what was asked for is on its way, so a slow consumer costs nothing. */
+/** A pull-based stream. Only requested items are in flight, so nothing piles up for a slow consumer. */
 export interface EngineStream<T> {
   /**
    * The next items in order, one or more. One call at a time.
@@ -43,7 +43,7 @@ export interface GetRequest extends ReadRequest {
   /** Also asks for the trace context that was handed over with the key. An engine may ignore this. */
   readonly handover?: boolean;
 }
-/** A read of a range, at once. */
+/** A read of a range in one response. */
 export interface RangeRequest extends ReadRequest {
   readonly range: KeyRange;
   /** 0: none given, so the limit `rangeEntries` applies and beyond it the range is ERR_TOO_LARGE. */
@@ -90,10 +90,10 @@ export interface IterateRequest {
   readonly revision?: number;
 }
 
-/** What a watch is told, from when on, and how. */
+/** The keys, start revision and options of a watch. */
 export interface WatchRequest {
   readonly ranges: readonly KeyRange[];
-  /** Left out: from the next revision on. */
+  /** Default: the next revision. */
   readonly fromRevision?: number;
   readonly prev: boolean;
   readonly only?: 'put' | 'delete';
@@ -120,7 +120,7 @@ export interface RawBatch {
   readonly events: readonly RawEvent[];
 }
 
-/** A lease as a replica sees it: what remains is exact within what it lags behind the leader. */
+/** A lease as a replica sees it. The remaining time is accurate to within the replica's lag behind the leader. */
 export interface RawLease {
   readonly id: number;
   readonly generation: number;
@@ -128,7 +128,7 @@ export interface RawLease {
   readonly remainingMs: number;
 }
 
-/** What a `Kv` stands on. */
+/** The engine that runs the calls of a `Kv`. */
 export interface KvEngine {
   write(request: WriteRequest, control: CallControl): Promise<WriteResult>;
   get(request: GetRequest, control: CallControl): Promise<{ readonly revision: number; readonly entry?: RawEntry }>;
@@ -136,7 +136,7 @@ export interface KvEngine {
   versions?(request: VersionsRequest, control: CallControl): Promise<VersionsPage>;
   iterate(request: IterateRequest): EngineStream<RawEntry>;
   watch(request: WatchRequest): EngineStream<RawBatch>;
-  /** One lease with its keys in order, linearizable; undefined: there is none. */
+  /** A linearizable read of one lease and its sorted keys. Undefined if the lease does not exist. */
   lease(
     request: { readonly id: number },
     control: CallControl,

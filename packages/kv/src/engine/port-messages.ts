@@ -3,9 +3,7 @@ import type { PlainError } from '@coterie/errors';
 import type { SentEntries } from './answer-parts.js';
 import type { EnginePort } from './surface.js';
 
-/**
- * From the side that holds the application to the side that has the engine. Ids are the caller's, and never used twice.
- */
+/** Messages from the application's side to the engine's. The caller chooses the ids, and never reuses one. */
 export type ToEngine =
   | {
       readonly kind: 'call';
@@ -20,33 +18,33 @@ export type ToEngine =
     }
   | { readonly kind: 'notice'; readonly id: 0; readonly method: string; readonly request: unknown }
   | { readonly kind: 'open'; readonly id: number; readonly method: string; readonly request: unknown }
-  /** Of a call: give up. */
+  /** Cancels a call. */
   | { readonly kind: 'cancel'; readonly id: number }
-  /** Of a stream: the next items. */
+  /** Requests a stream's next items. */
   | { readonly kind: 'pull'; readonly id: number }
-  /** Of a stream: no more. */
+  /** Closes a stream. */
   | { readonly kind: 'close'; readonly id: number };
 
 /** The answers. */
 export type FromEngine =
   | { readonly kind: 'result'; readonly id: number; readonly value: unknown }
-  /** Of a large result: its first entries, or the next ones. The result that ends them has the last. */
+  /** Some entries of a large result. The final result message has the last ones. */
   | { readonly kind: 'part'; readonly id: number; readonly entries: SentEntries }
-  /** To a pull; without items the stream has ended. */
+  /** Answers a pull. Without items, the stream has ended. */
   | { readonly kind: 'items'; readonly id: number; readonly items: readonly unknown[] | undefined }
-  /** Of a call, or of a stream at its next pull. */
+  /** The error of a call, or of a stream at its next pull. */
   | { readonly kind: 'error'; readonly id: number; readonly error: PlainError };
 
-/** The same data as a message to this port has it. */
+/** Prepares data for posting to this port. */
 export function forPort(port: EnginePort, data: unknown): unknown {
   return port.packs === true ? data : ownBytes(data);
 }
 
 /**
- * The same data with every view of bytes on memory of its own.
+ * Returns the same data, with each byte view in a buffer of its own.
  *
- * Structured clone copies the whole buffer behind a view: ten bytes out of Node's pool would cross as 8 KiB, a value
- * within a received frame as the frame.
+ * Structured clone copies the whole buffer behind a view. Ten bytes from Node's pool would cross as 8 KiB, and a value
+ * within a received frame as the whole frame.
  */
 export function ownBytes(data: unknown): unknown {
   if (typeof data !== 'object' || data === null) return data;

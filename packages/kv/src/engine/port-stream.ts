@@ -10,7 +10,7 @@ interface Waiting {
   reject(error: unknown): void;
 }
 
-/** The consumer's end of a stream whose items come through a port. Holds nothing: what arrives was asked for. */
+/** The consumer's end of a stream over a port. It needs no buffer, because items arrive only when they are pulled. */
 export class PortStream implements EngineStream<unknown> {
   readonly #upstream: Upstream;
   #waiting: Waiting | undefined;
@@ -42,14 +42,14 @@ export class PortStream implements EngineStream<unknown> {
     this.receive(undefined);
   }
 
-  /** What was asked for; undefined: ended. */
+  /** Delivers the pulled items. Undefined ends the stream. */
   receive(items: readonly unknown[] | undefined): void {
     if (this.#ended) return;
     if (items === undefined) this.#ended = true;
     this.#take()?.resolve(items);
   }
 
-  /** It broke; told by the pull that waits, or by the next one. */
+  /** Fails the stream. The pending pull rejects, or else the next one. */
   fail(error: unknown): void {
     if (this.#ended) return;
     this.#ended = true;

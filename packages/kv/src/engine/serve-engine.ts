@@ -25,11 +25,11 @@ export interface ServeOptions<E> {
   readonly hold?: ((message: unknown) => () => void) | undefined;
 }
 
-/** An engine at work on a port. */
+/** An engine that is being served on a port. */
 export interface EngineServer {
   /** Calls that were not answered yet; streams that are open. */
   readonly open: { readonly calls: number; readonly streams: number };
-  /** Gives up what is open and closes the port; the engine stays. Idempotent. */
+  /** Abandons pending calls and streams, and closes the port. The engine stays open. Idempotent. */
   close(): void;
 }
 
@@ -162,7 +162,7 @@ class Server implements EngineServer {
     }
   }
 
-  /** At most one in a turn of the event loop: the application has work of its own. */
+  /** At most one per event-loop iteration, so that the application's own work can run. */
   async #sendParts(call: CallMessage, parts: readonly (readonly RawEntry[])[], signal?: AbortSignal): Promise<void> {
     const { id } = call;
     for (const entries of parts) {
@@ -197,7 +197,7 @@ class Server implements EngineServer {
 
   async #pull(id: number): Promise<void> {
     const open = this.#streams.get(id);
-    // Its error or its end has been told already, or a pull is under way.
+    // Its error or its end has been sent already, or a pull is under way.
     if (open === undefined || open.pulled) return;
     open.pulled = true;
     try {
@@ -228,7 +228,7 @@ class Server implements EngineServer {
   }
 
   #fail(id: number, error: PlainError): void {
-    // The fields of an error are data like any other; what cannot be cloned must not cost the caller its answer.
+    // An error's fields may be uncloneable too. The caller must still get an answer.
     try {
       this.#post({ kind: 'error', id, error });
     } catch {

@@ -1,8 +1,8 @@
 import type { EngineStream, KvEngine } from './engine.js';
 
 /**
- * What a method of an engine is to a port. A write whose answer is lost has an unknown outcome; a read can be asked
- * again. A notice has no answer: what comes of it is told elsewhere.
+ * How a port treats an engine's method. A write whose answer is lost has an unknown outcome, but a read can be retried.
+ * A notice has no answer: its result is reported by other means.
  */
 export type MethodKind = 'read' | 'write' | 'stream' | 'notice';
 
@@ -13,14 +13,14 @@ type KindOf<M> = M extends (...args: never[]) => EngineStream<unknown>
     : 'notice';
 
 /**
- * The methods of an engine that a port serves, one line a method; the compiler asks for all of them.
+ * The methods of an engine that a port serves, each with its kind. The type requires all of them.
  *
  * A call is `(request, control) => Promise`, a stream `(request) => EngineStream`, a notice `(request) => void`;
  * requests, results and items are structured-cloneable.
  */
 export type Surface<E> = { readonly [M in keyof E]: KindOf<E[M]> };
 
-/** The methods of a {@link KvEngine}; an engine with more spreads it. */
+/** The methods of a {@link KvEngine}. An engine with more methods spreads this into its own surface. */
 export const kvSurface: Surface<KvEngine> = {
   write: 'write',
   get: 'read',
@@ -48,7 +48,7 @@ export interface EnginePort {
   unref(): void;
 }
 
-/** Bounds of one port; beyond them `ERR_OVERLOADED`, nothing sent. */
+/** The limits of one port. A call beyond them is not sent, and rejects with `ERR_OVERLOADED`. */
 export interface PortLimits {
   /** Calls without an answer. */
   readonly portCalls: number;
@@ -56,5 +56,5 @@ export interface PortLimits {
   readonly portStreams: number;
 }
 
-/** The bounds unless told: more than one session, and one store's watches, may have open. */
+/** The default limits. They exceed the pending calls of one session and the watches of one store. */
 export const defaultPortLimits: PortLimits = { portCalls: 16_384, portStreams: 131_072 };

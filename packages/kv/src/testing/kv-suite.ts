@@ -21,7 +21,7 @@ export interface Suite {
 export type Register = (name: string, run: () => Promise<void>) => void;
 
 /**
- * What every `Kv` must do, for any store that says it has one.
+ * The conformance tests for any implementation of `Kv`.
  *
  * All but the closing tests share one store, each in a namespace of its own; the last one closes it. They must run in
  * order and, since some look at the store's revision, with nobody else writing to it.

@@ -34,16 +34,15 @@ export interface ModelEngineOptions {
 }
 
 /**
- * A whole engine in memory without log, disk or network: for tests of what stands on a `Kv`, and the measure for real
- * engines.
+ * A complete in-memory engine without a log, disk or network. Use it to test code that needs a `Kv`, or as the
+ * reference for real engines.
  *
- * It gives out the memory that it keeps, as an engine in the same thread may: whoever changes what it was given shows
- * up.
+ * It returns its own buffers, as an engine in the same thread may. That exposes a caller that modifies them.
  */
 export class ModelEngine implements KvEngine {
   readonly state = new NaiveModel();
   readonly #options: Required<ModelEngineOptions>;
-  /** Told after every write and at the end. */
+  /** Notified after every write, and on close. */
   readonly #wakers = new Set<() => void>();
   /** Runs while there are leases. */
   #expiry: unknown;
@@ -53,7 +52,7 @@ export class ModelEngine implements KvEngine {
     this.#options = { rangeEntries: 10_000, pageItems: 64, lag: 1_000, clock: systemClock, ...options };
   }
 
-  /** Ends streams, rejects what waits. */
+  /** Ends streams, and rejects waiting calls. */
   close(): void {
     this.#closed = true;
     this.#stopExpiry();
@@ -208,7 +207,7 @@ interface WatchHost {
   subscribe(wake: () => void): () => void;
 }
 
-/** Reads the history as it is asked to: it holds nothing for a slow reader. */
+/** Reads the history on demand, so it buffers nothing for a slow reader. */
 class ModelWatch implements EngineStream<RawBatch> {
   readonly #state: NaiveModel;
   readonly #request: WatchRequest;
@@ -286,7 +285,7 @@ function assertReadable(state: NaiveModel, revision: number): void {
   if (refusal !== undefined) throw unreadable(refusal);
 }
 
-/** A refusal as a read has it: there is no write of which an outcome could be told. */
+/** Converts a refusal to the error of a read, which has no outcome. */
 function unreadable({ kind: _, code, ...figures }: Refusal): CoterieError {
   return new CoterieError(code, { message: 'the revision is compacted, or not there yet', ...figures });
 }

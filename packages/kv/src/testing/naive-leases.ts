@@ -1,7 +1,7 @@
 import type { LeaseHandle, LeaseRequest, RawEntry } from '../command/operation.js';
 import type { CommandOutcome, Refusal } from '../command/refusal.js';
 
-/** Ends a command wherever it stands. */
+/** Aborts a command at any point. */
 export class Stop extends Error {
   readonly refusal: Refusal;
 
@@ -11,14 +11,14 @@ export class Stop extends Error {
   }
 }
 
-/** A lease; which keys it has, the entries say. */
+/** A lease. Its keys are the entries that refer to it. */
 export interface NaiveLease extends LeaseHandle {
   readonly ttlMs: number;
   readonly own: boolean;
   readonly deadlineMs: number;
 }
 
-/** Leases as plainly as they can be said: a list, which a command copies before it changes it. */
+/** The simplest model of leases: a list, which a command copies before it changes it. */
 export class NaiveLeases {
   /** In the order of granting. */
   all: readonly NaiveLease[] = [];
@@ -35,7 +35,7 @@ export class NaiveLeases {
     return this.all.find((lease) => lease.id === id);
   }
 
-  /** One of a generation, or whichever has the id (0). */
+  /** Finds a lease by id and generation. Generation 0 matches any. */
   get(id: number, generation = 0): NaiveLease {
     const lease = this.find(id);
     if (lease !== undefined && (generation === 0 || lease.generation === generation)) return lease;
@@ -56,7 +56,7 @@ export class NaiveLeases {
     this.all = this.all.filter((lease) => lease.id !== id);
   }
 
-  /** Everything but a revocation, which is a matter of keys. */
+  /** Handles every lease request except a revocation, which also changes keys. */
   run(request: Exclude<LeaseRequest, { kind: 'revokeLease' }>, revision: number): CommandOutcome {
     switch (request.kind) {
       case 'grantLease': {

@@ -22,10 +22,10 @@ export interface NaiveEvent {
   readonly key: BinaryKey;
   readonly after: RawEntry | undefined;
   readonly before: RawEntry | undefined;
-  /** Of a delete by a lease that ended. */
+  /** Set if the key was deleted because its lease ended. */
   readonly reason?: DeleteReason;
 }
-/** What one revision changed, in the order in which it did. */
+/** The changes of one revision, in order. */
 export interface NaiveChange {
   readonly revision: number;
   readonly events: readonly NaiveEvent[];
@@ -38,8 +38,8 @@ interface Choice {
 }
 
 /**
- * The semantics of the store as plainly as they can be said: arrays that are looked through from one end to the other,
- * every change kept for ever. What a faster store must agree with.
+ * The semantics of the store in their simplest form: arrays that are scanned linearly, and a history that is never
+ * discarded. A real store must give the same results.
  *
  * It shares no code with the store, only the shapes of requests and results. It has no limits of size or number.
  */
@@ -52,7 +52,7 @@ export class NaiveModel {
   readonly history: NaiveChange[] = [];
   leases = new NaiveLeases();
 
-  /** One command: all of it, or a refusal and nothing. */
+  /** Applies one command atomically. A refused command changes nothing. */
   execute(request: KeyRequest): CommandOutcome {
     const work = new Work(this.live, this.revision, this.leases.copy());
     try {
@@ -68,7 +68,7 @@ export class NaiveModel {
   #take(work: Work): void {
     this.leases = work.leases;
     for (const { id, own } of this.leases.all) {
-      // One of a key's own goes with it.
+      // The lease that a key's TTL created ends with that key.
       if (own && work.now.every(({ lease }) => lease !== id)) this.leases.end(id);
     }
     if (work.events.length === 0) return;
@@ -108,14 +108,14 @@ export class NaiveModel {
     return { kind: 'compact', revision: this.revision };
   }
 
-  /** Why a state cannot be read: it is compacted, or not there yet. The compact revision itself can be. */
+  /** Why a revision cannot be read: it is compacted, or in the future. The compact revision itself is readable. */
   unreadable(revision: number): Refusal | undefined {
     const { compactRevision } = this;
     if (revision > this.revision) return { kind: 'refused', code: 'ERR_FUTURE_REVISION', revision: this.revision };
     return revision < compactRevision ? { kind: 'refused', code: 'ERR_COMPACTED', compactRevision } : undefined;
   }
 
-  /** The live entries as of a revision, in key order: everything up to it is done once more. */
+  /** The live entries at a revision, in key order. It replays the history up to that revision. */
   at(revision = this.revision): readonly RawEntry[] {
     if (revision === this.revision) return this.live;
     const entries = new Map<BinaryKey, RawEntry>();
@@ -137,14 +137,14 @@ export class NaiveModel {
     return rangeOf(this.at(revision), request);
   }
 
-  /** What a watch with `initial` is told first of the state of a revision: one batch, empty when there is nothing. */
+  /** The initial state that a watch with `initial` receives at a revision: one batch, which may be empty. */
   initialEvents({ ranges, only }: WatchRequest, revision: number): readonly RawEvent[] {
     if (only === 'delete') return [];
     const watched = this.at(revision).filter(({ key }) => ranges.some((range) => within(key, range)));
     return watched.map((entry) => ({ type: 'put', entry }));
   }
 
-  /** Every batch that a watch is told of the revisions from `from` on, one a revision, none that is empty. */
+  /** The batches that a watch receives from revision `from` on: one per revision with matching changes. */
   changes(request: WatchRequest, from: number): readonly RawBatch[] {
     return this.history
       .filter(({ revision }) => revision >= from)
@@ -188,7 +188,7 @@ function rangeOf(state: readonly RawEntry[], request: Omit<RangeOperation, 'kind
   return { entries, more: cut.length < all.length };
 }
 
-/** The number that a value spells in the one form in which it is written; a missing key is 0. */
+/** Parses a counter in its canonical decimal form. A missing key is 0. */
 function numberOf(entry: RawEntry | undefined): number {
   const text = entry === undefined ? '0' : String.fromCharCode(...entry.value);
   if (/^(0|-?[1-9][0-9]*)$/.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
@@ -202,14 +202,14 @@ function sumOf(entry: RawEntry | undefined, { delta, min, max }: AddOperation): 
   return max !== undefined && sum > max ? undefined : sum;
 }
 
-/** One command at work: the state before it, and as it is now. */
+/** A command that is being applied, with the state before it and the current state. */
 class Work {
   readonly before: readonly RawEntry[];
   readonly #revision: number;
   now: readonly RawEntry[];
   readonly events: NaiveEvent[] = [];
   readonly leases: NaiveLeases;
-  /** What puts may name: not one that the same command makes. */
+  /** The leases that puts may refer to. Those that the same command creates are excluded. */
   readonly #leasesBefore: NaiveLeases;
 
   constructor(before: readonly RawEntry[], revision: number, leases: NaiveLeases) {
@@ -269,7 +269,7 @@ class Work {
     if (entry.lease !== 0 && leasedJob.test(key)) this.leases.jobs.add(entry);
   }
 
-  /** @returns how many keys went with it */
+  /** @returns how many keys were deleted with it */
   endLease(id: number, reason: DeleteReason): number {
     const gone = this.now.filter(({ lease }) => lease === id);
     for (const entry of gone) this.events.push({ key: entry.key, before: entry, after: undefined, reason });
@@ -284,7 +284,7 @@ class Work {
     return gone.length;
   }
 
-  /** Before anything changes: txns within the branch that is taken are decided by the same state. */
+  /** Runs before any change, so that the compares of nested txns see the same state. */
   #choose({ compare, success, failure }: TxnOperation): Choice {
     const succeeded =
       compare.every((comparison) => this.#holds(comparison)) &&
@@ -326,7 +326,7 @@ class Work {
     }
   }
 
-  /** Every key of the range must do; where there is none, one that is missing must. A missing key has no value. */
+  /** Every key of the range must pass. An empty range is compared as a missing key, which has no value. */
   #holds({ target, sign, operand, range }: Comparison): boolean {
     const found: (RawEntry | undefined)[] = this.before.filter(({ key }) => within(key, range));
     if (found.length === 0) found.push(undefined);
@@ -405,7 +405,7 @@ class Work {
   }
 }
 
-/** Where in key order a key stands, or would. */
+/** The position of a key in key order, or its insertion point. */
 function place(state: readonly RawEntry[], key: BinaryKey): number {
   let [from, to] = [0, state.length];
   while (from < to) {
@@ -421,7 +421,7 @@ function find(state: readonly RawEntry[], key: BinaryKey): RawEntry | undefined 
   return entry?.key === key ? entry : undefined;
 }
 
-/** Byte by byte, without sign; of two that begin alike the shorter one comes first. */
+/** Compares unsigned bytes. A prefix sorts before the longer value. */
 function bytesOrder(a: Uint8Array, b: Uint8Array): number {
   for (let at = 0; at < a.length && at < b.length; at++) if (a[at] !== b[at]) return a[at]! - b[at]!;
   return a.length - b.length;

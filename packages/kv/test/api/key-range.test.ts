@@ -4,7 +4,7 @@ import { inRange, mergeRanges } from '../../src/command/key-range.js';
 import { parseRange } from '../../src/api/encoding/key-range.js';
 import type { KeyRange } from '../../src/command/binary-key.js';
 
-// Few different bytes, so that bounds, prefixes and keys meet; 0x00 and 0xff are where successors go wrong.
+// Few different bytes, so that bounds, prefixes and keys coincide. 0x00 and 0xff are where successors go wrong.
 const byte = fc.constantFrom('\0', 'a', 'b', '\xfe', '\xff');
 const key = fc.array(byte, { minLength: 1, maxLength: 4 }).map((bytes) => bytes.join(''));
 const namespace = fc.array(byte, { maxLength: 3 }).map((bytes) => bytes.join(''));

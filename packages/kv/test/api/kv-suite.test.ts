@@ -8,7 +8,7 @@ import { KvLifecycle } from '../../src/api/runtime/lifecycle.js';
 import { kvSuite, type KvUnderTest } from '../../src/testing/kv-suite.js';
 import { ModelEngine } from '../../src/testing/model-engine.js';
 
-/** Closes in the order of an owner: handlers, then views, then what is below. */
+/** Closes in the same order as a real store: handlers, then views, then the engine. */
 function owned(engine: KvEngine, closeBelow: () => void): KvUnderTest {
   const lifecycle = new KvLifecycle();
   return {

@@ -92,7 +92,7 @@ describe('update', () => {
     const kv = createKv(new Engine(), { clock, random: () => 0.5 });
     const error = await failure(kv.update('a', () => 'x', { maxAttempts: 12 }));
     expect([error.code, error.outcome]).toEqual(['ERR_CONFLICT', 'not-applied']);
-    // Eleven misses to go on from: the first at once.
+    // Eleven conflicts are retried, the first without a pause.
     expect(sleeps).toEqual([1, 2, 4, 8, 16, 32, 64, 100, 100, 100]);
   });
 

@@ -9,7 +9,7 @@ import { replicatedLimits } from '../../src/limits.js';
 import { ModelEngine } from '../../src/testing/model-engine.js';
 import { VirtualClock } from '../../../mvcc/test/machine/virtual-clock.js';
 
-/** A model that writes down the renewals it gets, and may answer them late or not at all. */
+/** A model that records its renewals, and may answer them late or not at all. */
 class Slow extends ModelEngine {
   readonly renewals: { readonly atMs: number; readonly leases: number }[] = [];
   renewing: (apply: () => Promise<WriteResult>, control: CallControl) => Promise<WriteResult> = (apply) => apply();

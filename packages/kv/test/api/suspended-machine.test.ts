@@ -2,7 +2,7 @@ import { createKv, type KvClock } from '@coterie/kv';
 import { ModelEngine } from '@coterie/mvcc/testing';
 import { describe, expect, test } from 'vitest';
 
-/** A process whose machine sleeps: the calendar goes on, the monotonic clock does not, and no timer fires. */
+/** A process on a suspended machine: the wall clock advances, the monotonic clock does not, and no timer fires. */
 function setUp() {
   let ms = 1000;
   let wallMs = 5_000_000;

@@ -1,6 +1,6 @@
 /* eslint-disable @typescript-eslint/no-unused-vars -- values are there for their types alone */
 /* eslint-disable @typescript-eslint/no-meaningless-void-operator -- the same */
-/** Never run: the compiler's view of the public types, which programs outside are written against. */
+/** Compiled but never run. It checks the public types, on which applications depend. */
 import {
   cmp,
   op,

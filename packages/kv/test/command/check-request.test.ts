@@ -133,7 +133,7 @@ describe('sizes and arguments', () => {
       fc.property(aRequest, (request) => {
         fc.pre(codeOf(request) === 'ok' && request.kind !== 'compact');
         const { length } = encodeWrite(2 ** 40, 2 ** 40, 2 ** 40, request);
-        // It counts at least the bytes that there will be, so one byte less than those is never enough.
+        // The check counts at least the encoded size, so a limit of one byte less must refuse the request.
         expect(codeOf(request, resolveLimits({ commandBytes: length - 1 }))).toBe('ERR_TOO_LARGE');
       }),
     );

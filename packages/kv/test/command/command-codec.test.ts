@@ -122,7 +122,7 @@ describe('the command encoding', () => {
     const header = encodeSkip(1, 1, 1);
     const put = [...header.subarray(0, 1), 2, ...header.subarray(2), 1, 0];
     expect(decodes(new Uint8Array([...put, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f]))).toBe(false);
-    // A txn of 128 txns of 128 txns …: each count is believable, the bytes are not there.
+    // A txn of 128 txns of 128 txns …: each count is valid, but the bytes are missing.
     expect(decodes(new Uint8Array([...put.slice(0, -2), ...new Array<number>(200).fill(6)]))).toBe(false);
   });
 

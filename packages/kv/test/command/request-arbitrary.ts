@@ -12,7 +12,7 @@ import type {
 } from '../../src/command/operation.js';
 import type { KeyRange } from '../../src/command/binary-key.js';
 
-/** Few keys, so that operations meet one another. */
+/** Few keys, so that operations often use the same one. */
 export const aKey = fc.constantFrom('a', 'a/1', 'a/2', 'a/2/x', 'b', 'b\0', 'c', 'n', 'm', '\xff');
 
 const aBound = fc.oneof(aKey, fc.constantFrom('', 'a/', 'a0', 'b0', '\xff\xff'));
@@ -176,7 +176,7 @@ export const aLeaseRequest: fc.Arbitrary<KeyRequest> = fc.oneof(
 
 const aPrefix = fc.constantFrom('', 'a', 'a/', 'b', '\xff');
 
-/** Settings of the cluster, some of which mean nothing. */
+/** Changes to the cluster's settings, some of them invalid. */
 export const aSetting: fc.Arbitrary<SettingRequest> = fc.oneof(
   fc
     .tuple(aPrefix, fc.integer({ min: 0, max: 2_000 }))

@@ -34,7 +34,7 @@ describe('a large answer', () => {
     }
   }
 
-  /** @param onMessage told of the bytes of each message to the caller */
+  /** @param onMessage receives the size of each message to the caller */
   function joinSmall(onMessage: (bytes: number) => void): EngineConnection<KvEngine> {
     const { port1, port2 } = new MessageChannel();
     const post = port1.postMessage.bind(port1);

@@ -53,7 +53,7 @@ const watchAll = {
   overflow: 'resume',
 } as const;
 
-/** Answers nothing until told to; keeps what it was asked. */
+/** Records its calls, and answers them only when the test does so. */
 class HeldEngine extends ModelEngine {
   readonly writes: { request: WriteRequest; control: CallControl; settle: (result: WriteResult | Error) => void }[] =
     [];

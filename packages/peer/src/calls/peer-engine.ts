@@ -245,7 +245,7 @@ export class PeerEngine implements Engine {
     return deferredStream((signal) => this.#watchLater(request, { timeoutMs: 0, signal }));
   }
 
-  /** A watch that names no revision starts from the replica's state, which must therefore be fit to show. */
+  /** A watch that names no revision starts from the replica's state, which must therefore be safe to serve. */
   #canWatch(replica: Replica, { initial, fromRevision }: WatchRequest): boolean {
     return initial ? this.#reads.isOpen(replica) : fromRevision !== undefined || this.#reads.hasJoined(replica);
   }

@@ -82,7 +82,7 @@ export class Search {
     const { committed, record } = this.#bootstrap;
     if (committed === undefined) return;
     const isRunning = others.some(({ memberOf }) => memberOf === committed.uid);
-    // A cluster that nobody has started yet gives way to one that exists, and needs the token for itself.
+    // A cluster that has not started yet yields to an existing one, and must own the token.
     if (!isRunning && (record.existing !== undefined || !poller.record(committed.uid))) return;
     this.#done = true;
     host.found(committed);

@@ -58,7 +58,8 @@ export function admit(join: Join, route: JoinRoute, context: AdmissionContext): 
   );
   const expected = named.length > 0 || (listed && !context.retired.includes(name));
   if ('link' in route && !(listed && route.link === position)) return undefined;
-  // The link of a removed founder gives no right to join. The sender also asks with a request, which shows what it has.
+  // The link of a removed founder gives no right to join. The sender also asks with a request, which carries its
+  // credentials.
   if ('link' in route && !expected && context.hasRequests) return undefined;
   if (!expected && !listed && unnamed.length === 0 && join.unlisted !== true) return undefined;
   if (incarnation === '' || (context.hasRequests && !mayJoin(route, named, expected)))

@@ -124,7 +124,10 @@ export class MemberChanges {
     return true;
   }
 
-  /** Sends the leader's health report if it has changed. Its version also makes removed members ask for their fate. */
+  /**
+   * Sends the leader's health report if it has changed. Its version also makes removed members ask whether they were
+   * removed.
+   */
   announce(status: CoreStatus, always = false): void {
     const { directory } = this.#host;
     if (status.role !== 'leader' || directory.version === 0) return;

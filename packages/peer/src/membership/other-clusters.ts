@@ -41,7 +41,8 @@ const rememberedMax = 64;
  * Tracks and reports peers that belong to another cluster with the same id.
  *
  * Restoring one backup on several members gives each of them a cluster of its own. A restored sole voter refuses writes
- * beside such a rival, because it cannot know which one the operator will keep. The cluster that it replaced is none.
+ * beside such a rival, because it cannot know which one the operator will keep. The cluster that it replaced is not a
+ * rival.
  */
 export class OtherClusters {
   /** Why this member refuses writes. Undefined if it has no rival. */

@@ -12,7 +12,7 @@ import type { SystemPorts } from '../replica/replica.js';
 import { readDataDir, systemPorts, whileLocked } from './read-data-dir.js';
 import { backupOf, EntryFailure, lastWriteWallMs, withReplayed, type ReplaySource } from './replay.js';
 
-/** What an offline backup has of the log. */
+/** The part of the log that an offline backup includes. */
 export interface OfflineBackupReport {
   /** The last entry that is included. */
   readonly index: number;
@@ -63,7 +63,7 @@ async function copyTo(copy: string, original: DataDirPorts, { signal }: OfflineB
     // The member's next start must still check its store after a crash.
     lock.keepCrashMark?.(true);
     const filter = (): boolean => signal?.aborted !== true;
-    // A link that stayed a link would let the repairs reach the original.
+    // A symbolic link in the copy would let the repairs modify the original.
     for (const name of new DataDir(original).dataNames!())
       await cp(join(original.dir, name), join(copy, name), { recursive: true, dereference: true, filter });
     throwIfAborted(signal);

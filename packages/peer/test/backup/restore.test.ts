@@ -29,7 +29,7 @@ const openOne = (name: string, dataDir: string, id: string, peers: Record<string
 const openSolo = (name: string, dataDir: string, id: string): Promise<Peer> =>
   openPeer({ name, dataDir, cluster: { id, solo: true } });
 
-/** A file with the backup of a solo peer of these keys. */
+/** Writes the backup of a solo peer with these keys to a file. */
 async function backupFile(keys: number): Promise<{ file: string; revision: number }> {
   await using peer = await openSolo('old', fresh(), 'before');
   for (let i = 0; i < keys; i++) await peer.put(`k${i}`, String(i));
@@ -56,7 +56,7 @@ it('one member is restored, and two others join it on empty directories', async 
     expect(next).toBeGreaterThan(revision + 900_000_000);
     const watch = a.watch({ all: true }, { fromRevision: revision });
     await expect(watch.next()).rejects.toMatchObject({ code: 'ERR_COMPACTED' });
-    // All three vote in the end: the restored one may go.
+    // All three become voters, so the restored one can stop.
     await expect
       .poll(async () => (await b.members.list()).filter(({ voter }) => voter).length, {
         timeout: 60_000,

@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all(peers.map((peer) => peer.close())));
 
-// Three times what one session may have open, from each peer.
+// Each peer writes three times the limit of pending operations of a session.
 it.each([true, false])(
   'a burst of 12,000 puts per writer succeeds without a refusal (written on the leader: %s)',
   async (led) => {

@@ -136,7 +136,7 @@ test('no checkpoint covers entries that are not yet durable in the log', async (
   const st = await p2;
   const { appliedIndex, appliedTerm } = st.recovered();
   expect(checkpoints).toEqual([]);
-  // What the store stands on is what the log holds there.
+  // The store's last applied entry must match the log at that index.
   const term = again.entries.find((entry) => entry.index === appliedIndex)?.term ?? again.start.term;
   expect(appliedIndex === 0 ? 0 : term).toBe(appliedTerm);
 });

@@ -19,7 +19,7 @@ test('a peer that is closed while it becomes a member leaves nothing running', a
   const a = await open('a');
   const b = await open('b');
   const identity = path.join(dir, 'a', 'IDENTITY');
-  // The moment when its identity says member: the replica is being opened now.
+  // Once the identity has a member id, the replica is being opened.
   while (!(fs.existsSync(identity) && fs.readFileSync(identity, 'utf8').includes('memberId')))
     await new Promise((r) => setImmediate(r));
   await a.engine.close();

@@ -20,7 +20,7 @@ test('a peer without disk space for a checkpoint reports it, and refuses writes 
   let refused: string | undefined;
   for (let at = 0; refused === undefined && at < 200; at++) {
     refused = await codeOf(cluster.put('a', `key-${at}`, 'x'.repeat(400)));
-    // It takes a turn or more until a checkpoint has found that there is no room.
+    // A checkpoint needs at least one event-loop iteration to detect the full disk.
     if (refused === 'ERR_OVERLOADED') refused = undefined;
   }
   expect(refused).toBe('ERR_NO_SPACE');

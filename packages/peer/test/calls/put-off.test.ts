@@ -13,8 +13,8 @@ test('range deletes that apply defers are retried in order under the same leader
       await peer.txn({ success: puts('a/') });
       await peer.txn({ success: puts('b/') });
     }
-    // All in one entry: the first two delete more than an entry may, so that the third waits for another one, and with
-    // it what stands behind.
+    // All share one entry. The first two exceed its limit on deletes, so the third and the put after it are deferred to
+    // a later entry.
     const deletes = ['a/', 'b/', 'c/'].map((prefix) => peer.delete({ prefix }));
     const put = peer.put('after', '');
     const deleted = await Promise.all(deletes);

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { expect, test } from 'vitest';
 import { openPeer, type ClusterOptions } from '../../src/index.js';
 
-// An election timeout far beyond the time of a request: whoever waited for it would fail.
+// The election timeout far exceeds the request timeout, so a call that waited for it would fail.
 const electionTimeoutMs = 600_000;
 const list = { id: 'alone', peers: { a: 'ws://127.0.0.1:1' } };
 

@@ -7,8 +7,8 @@ import { PortStorage } from '../../src/data-dir/port-storage.js';
 const fresh = { format: 1 as const, clusterId: 'x', name: 'b', incarnation: 'b' };
 const promised = { ...fresh, uid: 7 };
 
-// A process may die between the rename of its identity and the sync of the name. The next one reads the new identity
-// and speaks of it; a power loss must not take back what was said.
+// A process may die between renaming its identity file and syncing the directory. The next process reads the new
+// identity and announces it, so a power loss must not undo the rename.
 test('an unsynced identity file that is read at startup is made durable, and survives a power loss', async () => {
   for (let seed = 1; seed <= 20; seed++) {
     const random = new SeededRandom(seed);

@@ -42,10 +42,7 @@ function trace(mode: 'sequential' | 'concurrent'): readonly string[] {
   }
 }
 
-/**
- * A sync of a file of the write-ahead log, or a write to one that syncs by itself. One call counts once, though strace
- * may split it.
- */
+/** Matches a sync of the write-ahead log, or a write to an O_DSYNC file. A call that strace splits counts once. */
 function isSyncOfLog(line: string, synchronous: readonly string[]): boolean {
   const [, call, file] = /\b(fdatasync|fsync|pwrite64)\(\d+<([^>]+)>/.exec(line) ?? [];
   if (file === undefined || !/\/wal\//.test(file)) return false;

@@ -5,7 +5,7 @@ import { until } from '@coterie/test-support/until';
 
 afterEach(async () => expect(await endProcesses()).toEqual([]));
 
-/** The process ends by itself soon after its peer is closed, or something was left behind. */
+/** The process must exit by itself soon after its peer is closed. Otherwise a handle has leaked. */
 async function expectEndsByItself(exit: Promise<Exit>): Promise<void> {
   const limitMs = 5_000;
   const late = new Promise<string>((resolve) =>

@@ -10,10 +10,10 @@ import { WriteLedger, type Shown } from './processes/write-ledger.js';
 
 const kills = 20;
 const writersPerPeer = 4;
-/** Written between two kills at least: a kill of an idle leader proves little. */
+/** The minimum writes between two kills, because killing an idle leader proves little. */
 const writesBetween = 60;
 
-/** Every so many kills the leader has been left alone before. */
+/** Once in this many kills, the followers are killed before the leader. */
 const lonelyEvery = 5;
 const lonelyMs = 300;
 
@@ -25,15 +25,13 @@ async function killLeader(cluster: PeerCluster, random: SeededRandom): Promise<v
   // Sometimes it is back before the others have noticed, sometimes they have gone on without it.
   if (random.chance(0.7)) await cluster.leader();
   await cluster.start(leader);
-  // Sometimes the next leader dies while this one still catches up: then nobody serves for a while, and nothing may be
-  // lost.
+  // Sometimes the next leader dies while this one catches up. The outage that follows must lose no write.
   if (random.chance(0.7)) await cluster.ready([leader]);
 }
 
 /**
- * Both followers die first. What the leader acknowledged then would be lost, because the two go on without it: what a
- * dead process has sent still arrives, so the kill of a leader among living followers shows too little of a commit
- * without a quorum.
+ * Both followers die first, and later continue without the leader, so a write that it acknowledged alone would be lost.
+ * Killing only the leader rarely exposes a commit without a quorum, because the data that it has sent still arrives.
  */
 async function killLonelyLeader(cluster: PeerCluster, ledger: WriteLedger): Promise<void> {
   const leader = await cluster.leader();

@@ -21,7 +21,7 @@ test('members that were killed under load serve no older data after their restar
   await cluster.at('a').call('putMany', 'k', 2_000, 100);
   await Promise.all(names.map((name) => cluster.kill(name)));
   const started = names.map(async (name) => read(await cluster.start(name), 'k1999'));
-  // Only that of the caller had surely shown it; a quorum has it, and the others may be behind without an error.
+  // Only the writer's peer is sure to have served the value. A quorum stores it, but the others may lag.
   expect(await started[0]).toMatchObject({ value: 'value 1999' });
   await Promise.all(started);
 });

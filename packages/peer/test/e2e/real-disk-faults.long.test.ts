@@ -69,7 +69,7 @@ describe.skipIf(noStrace)('a fault of a real disk under a solo peer', () => {
     expect(error).toMatchObject({ code });
     expect(await peer.call('ending')).toEqual({ reason: 'failed', code });
     await injected.end();
-    // One failed sync is enough, also when the disk is well again.
+    // One failed sync stops the peer, even if later ones would succeed.
     await expect(peer.call('put', 'later', 'x')).rejects.toMatchObject({ code });
     await expect(peer.call('get', 'key 1')).rejects.toMatchObject({ code });
     expect((await peer.call<{ state: string }>('status')).state).not.toBe('open');

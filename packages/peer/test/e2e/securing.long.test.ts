@@ -79,7 +79,7 @@ test('a running cluster enables security, and rotates its secret and its CA, wit
 
   await roll('', { secret: first, lenient: true });
   await roll('', { secret: first });
-  // The secret, and who signs the certificates: at any time two of each count.
+  // Rotates the secret and the CA. Two of each are valid during the rotation.
   await roll('', { secret: [second, first] }, 'both');
   await roll('-foreign', { secret: second }, 'both');
   await roll('-foreign', { secret: second }, 'other-ca');
@@ -87,7 +87,7 @@ test('a running cluster enables security, and rotates its secret and its CA, wit
   await writer.stop();
   const hashes = [...(await cluster.equalIndex()).values()];
   expect(hashes).toEqual(hashes.map(() => hashes[0]));
-  // Who has none of it stays out.
+  // A peer without these credentials is refused.
   writer.leaving = 'n3';
   await cluster.close('n3');
   await cluster.start('n3');

@@ -12,7 +12,7 @@ afterAll(() => {
 const peer = JSON.stringify(pathToFileURL(path.resolve(import.meta.dirname, '../../dist/index.js')).href);
 const mvcc = JSON.stringify(pathToFileURL(path.resolve(import.meta.dirname, '../../../mvcc/dist/index.js')).href);
 
-/** What a program prints that does nothing but what is in `main`. */
+/** Runs a program that consists only of `main`, and returns its output. */
 function run(main: string): string {
   const program = `
     const { openPeer } = await import(${peer});
@@ -44,7 +44,7 @@ it.each(['peer', 'store'] as const)(
     for await (const { key } of kv.iterate({ all: true })) say(key);
     say((await kv.get('late')).value);`;
     expect(run(`${calls} await kv.close(); say('closed');`)).toBe('early\nlate\n2\nclosed\n');
-    // Nothing else does: neither watches nor leases that are kept alive.
+    // Watches and lease renewals do not keep the process alive.
     const others = `kv.watch('k').next(); await kv.lease({ ttlMs: 1000 }); say('end');`;
     expect(run(`${calls} ${others}`)).toBe('early\nlate\n2\nend\n');
   },

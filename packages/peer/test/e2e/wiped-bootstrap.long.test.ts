@@ -14,7 +14,7 @@ const random = seededRandom('wiped during bootstrap');
 
 afterEach(async () => expect(await endProcesses()).toEqual([]));
 
-/** Writes as soon as anybody can, so that a cluster that is founded twice would have something to lose. */
+/** Writes as early as possible, so that a second bootstrap would lose acknowledged data. */
 async function writeEarly(cluster: PeerCluster, name: string, acknowledged: Map<string, string>): Promise<void> {
   for (let i = 0; i < 5; i++) {
     const [key, value] = [`${name}${i}`, `${name} ${i} ${Math.round(performance.now())}`];
@@ -23,7 +23,7 @@ async function writeEarly(cluster: PeerCluster, name: string, acknowledged: Map<
       await process?.call('put', key, value, { timeoutMs: 4_000 });
       if (process !== undefined) acknowledged.set(key, value);
     } catch {
-      // Killed, or not served in time: then it may or may not be there, and nobody was told that it is.
+      // The peer was killed or the call timed out. The write was not acknowledged, so either outcome is valid.
     }
     await sleep(50);
   }
@@ -57,8 +57,7 @@ test.each(names.flatMap((victim) => Array.from({ length: roundsPerVictim }, (_, 
     for (const outcome of outcomes) {
       if (outcome !== 'ready') expect(outcome).toMatchObject({ code: 'ERR_NO_LEADER' });
     }
-    // The others had no word of the lost disk's promises that they could not give again: one cluster with all is what
-    // must come of it.
+    // Every promise of the lost disk can be given again, so all peers must end up in one cluster.
     expect(outcomes, `killed after ${delayMs} ms`).toEqual(names.map(() => 'ready'));
     expect(new Set(names.map((name) => identityOf(cluster, name).uid)).size).toBe(1);
     for (const name of names) {

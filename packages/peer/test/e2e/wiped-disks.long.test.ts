@@ -58,7 +58,7 @@ test.each([
   await using cluster = await readyWithData();
   const survivor = names.find((name) => !wiped.includes(name))!;
   const { uid } = identityOf(cluster, survivor);
-  // What was acknowledged stands on a majority, which need not be the survivor's.
+  // An acknowledged write is stored on a majority, which need not include the survivor.
   await until('the survivor has all of it', async () => {
     const held = await cluster.at(survivor).call<unknown[]>('entries', 'k', { consistency: 'serializable' });
     return held.length === written ? true : undefined;
@@ -80,10 +80,10 @@ test.each([
   await until('the survivor says so', async () =>
     (await cluster.status(survivor)).state === 'no-quorum' ? true : undefined,
   );
-  // What it has can still be read there; nothing can be written anywhere.
+  // The survivor still serves its data, but no peer accepts writes.
   const entries = await cluster.at(survivor).call<unknown[]>('entries', 'k', { consistency: 'serializable' });
   expect(entries).toHaveLength(written);
-  // Longer than any election: a second cluster would have had its time.
+  // Longer than any election, so a second cluster would have formed by now.
   await sleep(3_000);
   for (const name of names) {
     const error = await cluster

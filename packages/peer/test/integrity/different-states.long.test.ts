@@ -10,7 +10,7 @@ afterEach(() => cluster.close());
 const hashEvery = 4;
 const integrity = { scrub: { periodMs: 0, bytesPerSecond: 1 }, hashEvery };
 
-/** A machine on which apply takes one key for having so many versions more than it has. */
+/** A faulty machine, on which apply sees one key's version as too high by the given amount. */
 function erring(storage: PeerStorage, error: { versions: number }): PeerStorage {
   return through(storage, {
     openStore: async (minAppliedIndex) => {
@@ -26,7 +26,7 @@ function erring(storage: PeerStorage, error: { versions: number }): PeerStorage 
   });
 }
 
-/** @returns what is wrong with each machine: nothing yet */
+/** @returns each machine's injected error, initially none */
 async function erringCluster(): Promise<Readonly<Record<string, { versions: number }>>> {
   const names = ['a', 'b', 'c'];
   cluster = new SmallCluster(names, { integrity });
@@ -35,13 +35,13 @@ async function erringCluster(): Promise<Readonly<Record<string, { versions: numb
     names.map((name) => cluster.open(name, { storage: erring(cluster.machines[name]!.storage(), errors[name]!) })),
   );
   await Promise.all([...cluster.engines.values()].map((engine) => engine.ready(null, {})));
-  // So that there are checkpoints to give.
+  // Creates checkpoints that a rebuild can copy.
   await cluster.fill('a', 40);
   await cluster.put('a', 'counted', 'once');
   return errors;
 }
 
-/** Errs in one entry that all apply, and not again. */
+/** Injects the error into exactly one entry, which all members apply. */
 async function err(errors: Readonly<Record<string, { versions: number }>>, wrong: Readonly<Record<string, number>>) {
   for (const [name, versions] of Object.entries(wrong)) errors[name]!.versions = versions;
   await cluster.put('a', 'counted', 'twice');
@@ -50,7 +50,7 @@ async function err(errors: Readonly<Record<string, { versions: number }>>, wrong
     [...cluster.engines.values()].every(({ replica }) => (replica?.node.appliedIndex ?? 0) >= commitIndex),
   );
   for (const error of Object.values(errors)) error.versions = 0;
-  // The next hash is made behind it.
+  // The next state hash covers that entry.
   for (let more = 0; more < hashEvery; more++) await cluster.put('a', 'more', String(more));
 }
 

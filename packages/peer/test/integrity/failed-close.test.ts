@@ -11,7 +11,7 @@ test('a solo peer that failed with a damaged store can be closed and opened agai
   expect(await codeOf(cluster.get('a', 'key-3'))).toBe('ERR_CORRUPT');
   await until('it has failed', () => engine.status.state === 'failed');
   await engine.close();
-  // Whoever still held the store would keep the next one out.
+  // This open would fail if the store had not been released.
   await cluster.open('a');
   await cluster.close();
 });

@@ -16,7 +16,7 @@ function compared(own: number, others: Readonly<Record<number, number>>, voters:
 test("a hash that differs from a majority of the voters is 'minority', and one that matches it is 'agree'", () => {
   expect(compared(5, { 2: 9, 3: 9 }, conf(1, 2, 3))).toBe('minority');
   expect(compared(9, { 2: 9, 3: 5 }, conf(1, 2, 3))).toBe('agree');
-  // A learner is judged, and judges nobody.
+  // A learner is compared with the voters, but does not count toward a majority.
   expect(compared(5, { 2: 9, 3: 9 }, conf(2, 3))).toBe('minority');
   expect(compared(5, { 2: 5, 3: 9 }, conf(1, 2))).toBe('agree');
 });

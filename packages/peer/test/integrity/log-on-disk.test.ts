@@ -11,7 +11,7 @@ const collect = runInNewContext('gc') as () => void;
 let cluster: SmallCluster;
 afterEach(() => cluster.close());
 
-/** Members that leave every applied entry to the disk, and that write too little for a checkpoint. */
+/** Members that keep no applied entries in memory, and write too little for a checkpoint. */
 async function start(names: readonly string[]): Promise<void> {
   const options = completeNodeOptions({ electionTimeoutMs: 1000, heartbeatMs: 25, logMemoryBytes: 0 });
   cluster = new SmallCluster(names, { options, featureLevel: newestFeatureLevel });

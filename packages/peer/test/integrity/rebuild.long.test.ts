@@ -16,7 +16,7 @@ async function threeFilled(): Promise<SmallCluster> {
   return cluster;
 }
 
-/** Everything that a member's log has promised: it must be the same behind a rebuild. */
+/** The state of a member's log that other members rely on. A rebuild must not change it. */
 function promised(name: string): { readonly term: number; readonly lastIndex: number } {
   const { term, lastIndex } = cluster.engine(name).replica!.node.status();
   return { term, lastIndex };
@@ -110,7 +110,7 @@ test('an unreadable store file is detected at startup, and the store is rebuilt'
     state: 'rebuilding',
     rebuild: { reason: { code: 'ERR_CORRUPT' } },
   });
-  // What is written anew stands somewhere else.
+  // A rewritten file gets other disk blocks.
   machine.disk.saboteur = undefined;
   await rebuilt(name);
 });
@@ -138,7 +138,7 @@ test('an interrupted rebuild continues at the next start', async () => {
   const [name = ''] = cluster.followers;
   const machine = cluster.machines[name]!;
   await cluster.damage(name, 'key-3');
-  // Nobody can give it anything.
+  // No other member is up to send a snapshot.
   for (const other of [...cluster.engines.keys()].filter((each) => each !== name)) await cluster.engine(other).close();
   await codeOf(cluster.get(name, 'key-3'));
   await until('it asks', () => (cluster.engine(name).status.rebuild?.attempts ?? 0) > 0);
@@ -154,7 +154,7 @@ test('a rebuild that fails to record the received snapshot in the log completes 
   const [name = ''] = cluster.followers;
   const machine = cluster.machines[name]!;
   await cluster.engine(name).close();
-  // What the others have by now is beyond the end of its log.
+  // The others' state is now beyond the end of its log.
   await cluster.fill(cluster.leader, 20, 'w');
   const file = machine.disk.files.open('data/store/CURRENT', 'write');
   machine.disk.files.write(file, Buffer.from('garbage!'), 0);

@@ -12,7 +12,7 @@ import type { PeerParts } from '../../src/lifecycle/peer-parts.js';
 const silent = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 const later = (_ms: number, fn: () => void): void => systemTurns.defer(fn);
 
-/** A machine whose disk outlives the peers on it, and what it is asked to do wrong. */
+/** A machine with injectable faults, whose disk outlives the peers on it. */
 export class Machine {
   readonly disk = new MemoryDisk({ random: new SeededRandom(1), schedule: later });
   readonly ordered = new ModelOrderedStores((fn) => systemTurns.defer(fn));
@@ -35,7 +35,7 @@ export class Machine {
     };
   }
 
-  /** The directory of the ordered store that counts. */
+  /** The directory of the active ordered store. */
   get kv(): string {
     return `data/store/${Buffer.from(this.disk.files.readFile('data/store/CURRENT')).toString().trim()}/kv`;
   }
@@ -107,7 +107,7 @@ export class SmallCluster {
     return this.engines.get(name)!;
   }
 
-  /** Writes until every member has made checkpoints of all it was told at first. */
+  /** Writes until every member has a checkpoint that includes the first writes. */
   async fill(name: string, keys: number, value = 'v'): Promise<void> {
     for (let at = 0; at < keys; at++) await this.put(name, `key-${at}`, `${value}${at}`.padEnd(400, '.'));
   }
@@ -117,7 +117,7 @@ export class SmallCluster {
   }
 
   /**
-   * Flips a bit in a stored record, and makes a checkpoint so that it is seen: what is open reads what was there when
+   * Flips a bit in a stored record, then makes a checkpoint to expose it: an open view still reads the data from when
    * it was opened.
    */
   async damage(name: string, key: string): Promise<void> {
@@ -137,7 +137,7 @@ export class SmallCluster {
   }
 }
 
-/** Waits for something, for much longer than it takes. */
+/** Waits for a condition, with a generous timeout. */
 export async function until(what: string, condition: () => boolean | Promise<boolean>, ms = 30_000): Promise<void> {
   for (const end = Date.now() + ms; Date.now() < end;) {
     if (await condition()) return;

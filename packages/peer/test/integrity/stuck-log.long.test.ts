@@ -45,7 +45,7 @@ async function begin(): Promise<string> {
   return cluster.followers[0]!;
 }
 
-/** A member that gives up its id, because its disk went back in time, and whose old log does not close. */
+/** A member that gives up its id, because its disk was rolled back, and whose old log does not close. */
 async function renouncing(): Promise<{ name: string; disk: StuckDisk }> {
   const name = await begin();
   const machine = cluster.machines[name]!;
@@ -54,7 +54,7 @@ async function renouncing(): Promise<{ name: string; disk: StuckDisk }> {
   copy.disk.copyFrom(machine.disk);
   copy.ordered.copyFrom(machine.ordered);
   await cluster.put(name, 'k', 'new');
-  // Until a leader has told the others what its own disk holds.
+  // Waits until the leader has announced its own durable log position.
   await new Promise((resolve) => setTimeout(resolve, 100));
   await cluster.engine(name).close();
   const disk = new StuckDisk(copy);

@@ -26,7 +26,7 @@ afterEach(async () => {
   rmSync(directory, { recursive: true });
 });
 
-/** Starts a build that knows so much, on the disk that the name had. */
+/** Starts a peer that supports the given feature level, on its previous disk. */
 async function start(name: Name, featureLevel: number): Promise<PeerEngine> {
   const engine = new PeerEngine({
     name,
@@ -70,7 +70,7 @@ test('in a rolling upgrade, the feature level rises with the last member, then e
   await Promise.all([...running.values()].map((engine) => engine.ready(null, {})));
   for (const name of ['a', 'b'] as const) {
     const engine = await upgrade(name, 2);
-    // Builds of both levels work side by side, each of them may lead, and nothing of the new one is in force.
+    // Builds of both levels work side by side, and each can lead. The new level is not active yet.
     await engine.write(put(name), {});
     await engine.transferLeadership({ to: name }, {});
     const refused = { code: 'ERR_FEATURE_LEVEL', level: 2, supported: 1, outcome: 'not-applied' };
@@ -81,7 +81,7 @@ test('in a rolling upgrade, the feature level rises with the last member, then e
   await vi.waitFor(() => expect(levels()).toEqual([2, 2, 2]), { timeout: 20_000 });
   await last.write(quota, {});
   await expect(last.write(put('ax'), {})).rejects.toMatchObject({ code: 'ERR_NO_SPACE' });
-  // The status is looked at now and then only.
+  // The status is refreshed only periodically.
   await vi.waitFor(() => expect(last.status).toMatchObject({ featureLevel: 2 }), { timeout: 20_000 });
 
   // The level of this one is in its checkpoint, that of the others in their logs.

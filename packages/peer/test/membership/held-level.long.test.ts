@@ -24,7 +24,7 @@ afterEach(async () => {
   rmSync(directory, { recursive: true });
 });
 
-/** Starts a peer anew on the disk that its name had. */
+/** Restarts a peer on its previous disk. */
 async function start(name: Name, featureLevelMax?: number): Promise<Peer> {
   await running.get(name)?.close();
   const peer = await openPeer({
@@ -46,17 +46,17 @@ test('a cluster stays at the lowest featureLevelMax, names its member, and rises
   const [a, , c] = await Promise.all([start('a'), start('b'), start('c', 1)]);
   await Promise.all([...running.values()].map((peer) => peer.ready()));
   await a.put('k', 'v');
-  // Much longer than a cluster without a hold takes to rise.
+  // Much longer than an uncapped cluster takes to raise its level.
   await expect(a.quotas.set(quota, { timeoutMs: 3000 })).rejects.toMatchObject({
     ...{ code: 'ERR_FEATURE_LEVEL', level: 2, supported: 1, outcome: 'not-applied' },
     message: expect.stringContaining("held by 'c'"),
   });
-  // Where it is held there is nothing to wait for, also with all the time in the world.
+  // The member with the cap refuses at once, however long the timeout is.
   await expect(c.quotas.set(quota, { timeoutMs: 600_000 })).rejects.toMatchObject({
     ...{ code: 'ERR_FEATURE_LEVEL', level: 2, supported: 1, outcome: 'not-applied' },
     message: expect.stringContaining('featureLevelMax of this peer holds it'),
   });
-  // Whoever leads.
+  // The cap applies whichever member leads.
   await c.transferLeadership({ to: 'c' });
   await expect(a.quotas.set(quota, { timeoutMs: 2000 })).rejects.toMatchObject({ code: 'ERR_FEATURE_LEVEL' });
   expect(levels()).toEqual([1, 1, 1]);

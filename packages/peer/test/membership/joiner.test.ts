@@ -12,13 +12,13 @@ type Name = keyof typeof peers;
 
 const conf = { voters: [1, 2, 3], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
 
-/** The enrolments of three data directories, and the words between them in the order in which they were said. */
+/** The joiners of three data directories, and the queue of messages between them. */
 class World {
   readonly peers = new Map<Name, TestPeer>();
   readonly random = new SeededRandom(35);
   readonly said: { from: TestPeer; to: number; bytes: Uint8Array }[] = [];
   nowMs = 0;
-  /** Words that are lost on the way. */
+  /** Selects the messages to drop. */
   loses: (to: number, type: string | undefined) => boolean = () => false;
 
   open(name: Name, incarnation = `${name}1`): TestPeer {
@@ -27,7 +27,7 @@ class World {
     return peer;
   }
 
-  /** Everybody asks round and is answered, so many times. */
+  /** Runs this many rounds, in which every peer polls the others and gets their answers. */
   rounds(count: number): void {
     for (let i = 0; i < count; i++) {
       for (const peer of this.peers.values()) peer.tick();
@@ -45,7 +45,7 @@ class World {
   }
 }
 
-/** One data directory: enrolling, and once it is a member answering as one. */
+/** One data directory. It runs a joiner, and answers as a member once it has joined. */
 class TestPeer {
   readonly directory: LinkDirectory;
   readonly persisted: Identity[] = [];
@@ -249,7 +249,7 @@ describe('bootstrap from a static list', () => {
     expect(wiped.joined).toBeUndefined();
     world.peers.set('b', b);
     world.rounds(20);
-    // Two of three disks are gone: nobody may begin anew beside what is left, and it is said.
+    // Two of three disks are lost. No second cluster may be bootstrapped, and the lost quorum is reported.
     expect(wiped.joined).toBeUndefined();
     expect(wiped.problems.join()).toContain('lost its quorum');
   });

@@ -5,7 +5,7 @@ import type { ControlMessage } from '../../src/network/control-message.js';
 import { LinkDirectory } from '../../src/network/link-directory.js';
 import { encodeMember, type Member } from '../../src/network/member-record.js';
 
-/** What a peer knows that was given the list of a, b and c, and has applied a configuration of these members. */
+/** The state of a peer with the static list a, b, c that has applied a configuration with these members. */
 function directoryOf(name: string, members: readonly Member[]): LinkDirectory {
   const directory = new LinkDirectory(name, { a: 'm://a', b: 'm://b', c: 'm://c' });
   directory.apply(members.map((member) => ({ id: member.id, data: encodeMember(member) })));
@@ -14,7 +14,7 @@ function directoryOf(name: string, members: readonly Member[]): LinkDirectory {
 
 const nobody = { voters: [], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
 
-/** What a member named a says of itself. */
+/** The control message in which member 'a' describes itself. */
 function description(
   says: Pick<ControlMessage & { readonly type: 'iam' }, 'members' | 'appliedIndex'>,
 ): ControlMessage {
@@ -65,7 +65,7 @@ test('a peer is reported if it is wiped while there is no leader, or has another
   expect(said({})).toEqual([]);
   expect(said({ state: 'empty', incarnation: 'a2' })).toEqual(['a wiped']);
   expect(said({ state: 'empty', incarnation: 'a2' }, { leader: 2 })).toEqual([]);
-  // A founder that has not heard yet that it is one.
+  // A founder that has not learned of the bootstrap yet.
   expect(said({ state: 'promised' })).toEqual([]);
   expect(said({ uid: 8 })).toEqual(['a other-founding']);
   expect(said({ names: ['a', 'c'] })).toEqual(['a other-list']);
@@ -119,7 +119,7 @@ test('a member whose name has a newer id rejoins, but stops if it was removed, o
   expect(told([[57, 'c']])).toEqual([0, 0]);
   expect(told([])).toEqual([0, 1]);
   expect(told([[80, 'd']])).toEqual([0, 1]);
-  // Another history: what is on this disk may be all that is left of its own.
+  // The list is from another history, and this disk may be the last copy of its own.
   expect(told([[3, 'c']])).toEqual([0, 1]);
   // Another process of its name took its place.
   expect(told([[80, 'c']], 1)).toEqual([0, 1]);

@@ -45,7 +45,7 @@ test.each(['follower', 'leader'])(
     await cluster.put(name, 'k', 'old');
     const copy = copyOf(cluster.machines[name]!);
     await cluster.put(name, 'k', 'new');
-    // Until a leader has told the others what its own disk holds.
+    // Waits until the leader has announced its own durable log position.
     await new Promise((resolve) => setTimeout(resolve, 100));
     await cluster.engine(name).close();
     putBack(name, copy);
@@ -53,7 +53,7 @@ test.each(['follower', 'leader'])(
     const error = (fields: unknown): void => void logged.push(fields);
     const logger = { debug: () => undefined, info: () => undefined, warn: () => undefined, error };
     const engine = await cluster.open(name, { logger });
-    // Asked for while it is still the old one.
+    // Called while the peer still has its old id.
     const ready = engine.ready(null, { timeoutMs: 20_000 });
     await until('it says so', () => engine.status.problems?.some(({ reason }) => reason === 'rolled-back') === true);
     await ready;
@@ -76,7 +76,7 @@ test.each(['whole', 'damaged'])(
       await cluster.put(name, 'k', `new ${time}`);
       await cluster.engine(name).close();
       putBack(name, copyOf(copy));
-      // As a copy may be that was made while LevelDB was writing.
+      // A copy made while LevelDB was writing can be damaged like this.
       if (state === 'damaged' && time > 1)
         cluster.machines[name]!.storage().condemnStore({ reason: state, checkpoint: 0, differs: true });
       const engine = await cluster.open(name);
@@ -86,7 +86,7 @@ test.each(['whole', 'damaged'])(
       expect(await read(name, 'k')).toBe(`new ${time}`);
     }
     expect(ids).toEqual([...new Set(ids)].sort((a, b) => a - b));
-    // It stays the member that it became.
+    // It keeps its new id across a restart.
     await cluster.engine(name).close();
     await (await cluster.open(name)).ready(null, { timeoutMs: 20_000 });
     expect(idOf(name)).toBe(ids.at(-1));
@@ -112,7 +112,7 @@ test('a member whose disk was rolled back never serves a lower revision while it
   const id = idOf(name)!;
   const show = async (timeoutMs: number): Promise<number> =>
     (await engine.get({ key: 'k', consistency: 'serializable' }, { timeoutMs })).revision;
-  // Nobody can tell it yet that its disk is old.
+  // No member can report the rollback to it yet.
   const before = await show(10_000);
   expect(before).toBeGreaterThan(40);
   cluster.network.heal();
@@ -162,7 +162,7 @@ test('a member that was killed or closed keeps its id, and so does a cluster res
   await cluster.put('a', 'k', 'v');
   const ids = ['a', 'b', 'c'].map(idOf);
   for (const name of ['a', 'b', 'c']) {
-    // What a kill leaves: nothing comes after it.
+    // Simulates a kill: the node writes nothing more.
     if (name !== 'c') cluster.engine(name).replica!.node.stop();
     const copy = copyOf(cluster.machines[name]!);
     await cluster.engine(name).close();
@@ -190,7 +190,7 @@ test('a member with a committed write that the majority has lost fails instead o
   await stop('b', 'c');
   putBack('b', copy);
   await Promise.all(['a', 'b'].map((name) => cluster.open(name)));
-  // As long as the log of the one that is away, and longer.
+  // Makes the log longer than that of the stopped member.
   for (let i = 0; i < 5; i++) await cluster.put('a', 'other', 'x');
   const c = await cluster.open('c');
   expect(await codeOf(c.ready(null, { timeoutMs: 20_000 }))).toBe('ERR_CORRUPT');
@@ -199,7 +199,7 @@ test('a member with a committed write that the majority has lost fails instead o
   expect([await read('a', 'k'), await read('b', 'k')]).toEqual(['old', 'old']);
 });
 
-// Both histories begin from the disks of one moment, so that their leaders have one term as a rule.
+// Both histories start from the same disk copies, so their leaders usually have the same term.
 test.each([
   { who: 'the majority', lost: 5, since: 30 },
   { who: 'the one that was away', lost: 30, since: 5 },

@@ -55,14 +55,14 @@ async function failure(work: Promise<unknown>): Promise<CoterieError> {
   return error;
 }
 
-/** Until this peer sees the other one so. The transport's heart beats once a second. */
+/** Waits until this peer reports that reason for the other one. The transport's keepalive ticks once a second. */
 async function sees(peer: Peer, name: string, reason: string | undefined): Promise<string> {
   const seen = () => peer.status().problems?.find((problem) => problem.name === name);
   await expect.poll(() => seen()?.reason, { timeout: 20_000 }).toBe(reason);
   return seen()?.message ?? '';
 }
 
-/** What `ready` says of a peer, which is what its status says. */
+/** The message about a peer in the error of `ready`, which must match the status. */
 async function readySays(peer: Peer, name: string, reason: string): Promise<string> {
   const message = await sees(peer, name, reason);
   const error = await failure(peer.ready({ timeoutMs: 50 }));
@@ -84,7 +84,7 @@ describe('the reason that ready() and status() give for waiting', () => {
     expect(a.status()).toMatchObject({ members: [], state: 'starting' });
     await new Promise((resolve) => void setTimeout(resolve, 1500));
     expect(trio.warnings['a']!.filter((line) => line.includes('"peer":"c"'))).toHaveLength(1);
-    // Whatever was said is taken back when it is there.
+    // The problem is cleared once the peer is up.
     const c = await trio.open('c');
     await Promise.all([a.ready(), c.ready()]);
     await expect.poll(() => a.status().problems, { timeout: 20_000 }).toBeUndefined();
@@ -116,7 +116,7 @@ describe('the reason that ready() and status() give for waiting', () => {
       const error = await failure(peer.ready());
       expect(error).toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument: 'cluster.peers' });
       expect(error.message).toMatch(/a, b, c(;|, d;).*a, b, c(\.|, d\.)/);
-      // Reads and writes that wait for the same end with the same.
+      // Reads and writes wait for the same condition, so they fail with the same code.
       expect(await failure(peer.get('k'))).toMatchObject({ code: error.code });
       expect(await failure(peer.put('k', 'v'))).toMatchObject({ code: error.code, outcome: 'not-applied' });
     }

@@ -160,7 +160,7 @@ describe('the message of a problem', () => {
     problems.link(2, refused);
     world.recorded = 'ws://old:2';
     expect(problems.list()[0]?.message).toContain('ws://old:2');
-    // The same place, secured since.
+    // The same host and port, with TLS enabled since.
     world.recorded = 'wss://h:2';
     expect(problems.list()[0]?.message).not.toContain('wss:');
   });

@@ -33,7 +33,7 @@ test('a quota is listed, refuses writes before they reach the log, and admits th
   expect(after).toMatchObject({ revision, featureLevel: newestFeatureLevel });
   // None of them became an entry; the peer's own upkeep may have made one or two.
   expect(after.appliedIndex - appliedIndex).toBeLessThan(refusals / 2);
-  // Behind a write that may make room only apply can tell.
+  // After a pending write that may free space, only apply can decide whether the quota is exceeded.
   const both = await Promise.allSettled([peer.put('a', '54321'), peer.put('b', '')]);
   expect(both).toMatchObject([{ status: 'fulfilled' }, { status: 'rejected', reason: refused }]);
   const freed = await Promise.allSettled([peer.delete('a'), peer.put('b', '')]);

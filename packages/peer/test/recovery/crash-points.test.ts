@@ -46,7 +46,7 @@ class Machine {
     return recoverStorage(this.storage(), random, choices, { clock, turns, random, wall: { wallMs: () => 0 } });
   }
 
-  /** Runs the world until the promise settles; undefined when nothing more happens: the process died in it. */
+  /** Runs the simulation until the promise settles. Undefined if it never does, because the process has died. */
   async settle<T>(work: Promise<T>): Promise<{ readonly value: T } | { readonly error: unknown } | undefined> {
     let settled: { readonly value: T } | { readonly error: unknown } | undefined;
     work.then(
@@ -83,7 +83,7 @@ class Machine {
   }
 }
 
-/** More than one segment of entries that nobody knows to be committed. */
+/** More than one segment of entries that are not known to be committed. */
 const tail: readonly Entry[] = Array.from({ length: 40 }, (_, i) => {
   const data = encodeEntryBatch({ stampMs: 0, wallMs: 0, commands: [new Uint8Array(300).fill(i)] });
   return { term: 5, index: 4 + i, kind: 'normal', data };
@@ -117,7 +117,7 @@ test('a crash at any disk call leaves the old member or the recovered one', asyn
       expect(found).toMatchObject({ lastTerm: 6, lastIndex: 44, commitIndex: 44, checkpointIndex: 44 });
       expect(found.members.map(({ name, voter }) => [name, voter])).toEqual([['a', true]]);
     }
-    // Whatever was left behind does not stand in the way of the next attempt.
+    // Leftover files must not block the next attempt.
     const { index } = await machine.done(machine.recover());
     expect(index).toBe(found.lastIndex + 1);
   }

@@ -48,7 +48,7 @@ test('a survivor of a lost quorum becomes a cluster of its own, and emptied peer
   });
   expect(new Set(names.map((name) => identityOf(cluster, name).uid))).toEqual(new Set([report.uid]));
   for (const name of names) expect(await cluster.at(name).call<unknown[]>('entries', 'k')).toHaveLength(written);
-  // They count: without the survivor the two others are a majority.
+  // They are voters, so the two form a majority without the survivor.
   await cluster.kill('b');
   expect(await cluster.at('a').call('put', 'two', 'of three')).toMatchObject({ ok: true });
 });
@@ -88,7 +88,7 @@ test('a member of the old cluster is told to empty its directory, and does not d
     /another cluster.*Empty the data directory/,
   );
   expect((await cluster.status('a')).role).toBe('leader');
-  // Emptied, it is let in.
+  // With an empty directory, it can join.
   await cluster.kill('c');
   cluster.wipe('c');
   await cluster.start('c');
@@ -100,7 +100,7 @@ test('a recovered member can be recovered again', async () => {
   await using cluster = await (await PeerCluster.of(names)).startReady();
   await cluster.at('a').call('putMany', 'k', 20, 10);
   await raisesRevisions(cluster);
-  // The survivor has them too: two others were enough to acknowledge them.
+  // The survivor must have them too, although the two others were enough to acknowledge them.
   expect(await cluster.at('c').call<unknown[]>('entries', 'k')).toHaveLength(20);
   for (const name of names) await cluster.kill(name);
   const first = await recoverCluster({ dataDir: cluster.dataDir('c') });

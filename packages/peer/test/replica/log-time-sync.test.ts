@@ -4,7 +4,7 @@ import { LogTimeSync } from '../../src/replica/log-time-sync.js';
 
 const id = 1;
 
-/** A follower that heard a leader before this one, and has not seen a stamp of the present one. */
+/** A follower that has had an earlier leader, and has seen no timestamp from the current one. */
 function follower() {
   const reads: ReadWaiter[] = [];
   const did: string[] = [];

@@ -7,14 +7,14 @@ import type * as Ws from 'ws';
  * or ends at once, does not pay for them. Node takes this file, bundlers `bundled.ts` (`imports` of the package.json).
  */
 const { url } = import.meta as { readonly url?: string };
-// A bundler that does not ask for `module` takes this file all the same, and makes CommonJS of it without a URL.
+// A bundler without the `module` condition also uses this file, and converts it to CommonJS without `import.meta.url`.
 const require = createRequire(url ?? __filename);
 
 // Cached, because Jest refuses `require` once a test file has ended.
 const loaded: { ws?: typeof Ws; msgpackr?: typeof Msgpackr } = {};
 
 export const ws = (): typeof Ws => (loaded.ws ??= require('ws') as typeof Ws);
-// Its build without a native part: as fast for what is packed here, and loaded in half the time.
+// The build without the native addon. It is as fast for these messages, and loads in half the time.
 export const msgpackr = (): typeof Msgpackr =>
   (loaded.msgpackr ??= require('msgpackr/index-no-eval') as typeof Msgpackr);
 

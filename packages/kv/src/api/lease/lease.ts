@@ -83,7 +83,7 @@ export interface AttachLeaseOptions extends CallOptions {
   keepAlive?: boolean | undefined;
 }
 
-/** What a put says of leases, as data. @throws CoterieError ERR_INVALID_ARGUMENT */
+/** Converts the lease options of a put to plain data. @throws CoterieError ERR_INVALID_ARGUMENT */
 export function leaseChoice(opts: LeaseOptions | undefined): { lease?: number | 'keep'; ttlMs?: number } | undefined {
   if (opts === undefined) return undefined;
   const { lease, ttlMs } = opts;
@@ -94,7 +94,7 @@ export function leaseChoice(opts: LeaseOptions | undefined): { lease?: number | 
   if (lease === undefined) return undefined;
   if (lease === 'keep') return { lease };
   if (typeof lease === 'number') return { lease: integer(lease, 'lease', 1) };
-  // By shape: a lease of another copy of the package is one, too.
+  // By shape, so that a lease from another copy of this package works too.
   if (typeof lease === 'object' && lease !== null && typeof lease.id === 'number') {
     return { lease: integer(lease.id, 'lease.id', 1) };
   }

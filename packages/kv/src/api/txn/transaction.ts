@@ -7,7 +7,7 @@ import type { Range } from '../range.js';
 
 export type { CompareSign };
 
-/** Marks what `op` and `cmp` make. Registered, so that two copies of the package know each other's. */
+/** Marks the results of `op` and `cmp`. Registered, so that other copies of this package recognize them. */
 export const brand: unique symbol = Symbol.for('coterie.operation') as never;
 
 /** A condition of a transaction, built by `cmp` or `view.cmp`. */

@@ -4,7 +4,7 @@ import type { Codec } from '../../api/encoding/encoding.js';
 import { cmp, op } from '../../api/txn/operations.js';
 import { collect, nextOf, rejection, utf8, type SuiteTests } from './suite-test.js';
 
-/** Whole numbers as eight bytes in order, so that ranges of numbers are ranges of keys. */
+/** Encodes integers as eight order-preserving bytes, so that a range of numbers is a range of keys. */
 const ordered: Codec<bigint> = {
   encode(value) {
     const bytes = new Uint8Array(8);
@@ -119,7 +119,7 @@ export const encodings: SuiteTests = {
         return { x: this.#x };
       }
     }
-    // What it says of itself, and what is inside, is JSON's affair.
+    // A value's `toJSON` and its nested values follow JSON's own rules.
     const whole = [new Point(), new Date(0), {}, new Plain(), Object.create(null) as unknown, new Float32Array(0)];
     for (const value of [...whole, { x: 1, tags: new Set([1]), at: NaN }, { toJSON: () => null }] as unknown[]) {
       await json.put('a', value);
@@ -261,7 +261,7 @@ export const encodings: SuiteTests = {
     for (const key of ['a', 'b', 'bx', 'by', 'c']) await kv.put(key, key);
     const keys = async (range: Parameters<typeof kv.range>[0]) =>
       (await inner.range(range)).entries.map((entry) => entry.key).join(' ');
-    // The key that is the prefix itself has no name in it.
+    // A namespace cannot address the key that equals its prefix.
     assert.equal(await keys({ all: true }), 'x y');
     assert.equal(await keys({ gte: 'x' }), 'x y');
     assert.equal(await keys({ lt: 'y' }), 'x');

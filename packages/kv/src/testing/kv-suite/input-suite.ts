@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { nextOf, rejection, revisionOf, type SuiteTests } from './suite-test.js';
 
-/** A call with bad input, as somebody without types may make it, and the argument that its error names. */
+/** A call with invalid input, as untyped code may make it, and the argument that its error names. */
 type Row = readonly [title: string, call: (kv: any) => PromiseLike<unknown>, argument: string];
 
 const notKeys = [undefined, null, '', 7, true, {}, [], Symbol('s'), Uint8Array.of(1), 'lone \ud800', '\udfffx'];
@@ -65,7 +65,7 @@ function table(): Row[] {
   return rows;
 }
 
-/** Ranges that could mean more than was meant. */
+/** Ranges that could select more keys than intended. */
 const badRanges: readonly (readonly [unknown, string])[] = [
   [{}, 'range'],
   [{ gte: undefined, lt: undefined }, 'range'],
@@ -152,7 +152,7 @@ export const badInput: SuiteTests = {
       assert.equal((await rejection(watch.ready, 'ERR_INVALID_ARGUMENT'))['argument'], argument);
       assert.equal((await watch.next()).done, true);
       await watch.close();
-      make(); // nobody looks at this one: no unhandled rejection
+      make(); // never awaited, and must not cause an unhandled rejection
     }
     const many = Array.from({ length: 100_000 }, (_, i) => `k${i}`);
     await rejection(kv.watch({ anyOf: many }).ready, 'ERR_TOO_LARGE');

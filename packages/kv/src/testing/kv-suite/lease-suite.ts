@@ -4,9 +4,9 @@ import type { Lease } from '../../api/lease/lease.js';
 import type { Kv } from '../../api/kv.js';
 import { nextOf, rejection, type SuiteTests } from './suite-test.js';
 
-/** Long enough to be there whatever the machine does, and never waited for. */
+/** Long enough not to expire, even on a slow machine. No test waits for it. */
 const longMs = 120_000;
-/** A margin for what must come about: only a hang takes so long. */
+/** The timeout for expected events. Only a hang reaches it. */
 const hangMs = 20_000;
 
 /** Waits until a key is gone. */

@@ -96,7 +96,7 @@ export const reads: SuiteTests = {
     assert.equal(error.cause, reason);
   },
   'keys order by their UTF-8 bytes': async ({ kv }) => {
-    // UTF-16 order has the astral one (a surrogate pair from D800) before the private one.
+    // In UTF-16 order, the astral character (a surrogate pair from D800) precedes the private-use one.
     const keys = ['z', 'é', '\uE000', '😀'];
     for (const key of keys.toReversed()) await kv.put(key, key);
     assert.deepEqual(keysOf(await kv.range({ all: true })), keys);
@@ -152,7 +152,7 @@ export const reads: SuiteTests = {
     try {
       for await (const entry of kv.iterate({ all: true })) {
         assert.ok(entry.key.startsWith('k'));
-        // Half a millisecond of work for each: 150 ms without a turn if nobody gave way.
+        // Each entry takes 0.5 ms, so the event loop would be blocked for 150 ms without yielding.
         const since = performance.now();
         while (performance.now() - since < 0.5);
       }

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { CoterieError, type ErrorCode } from '@coterie/errors';
 import type { Kv } from '../../api/kv.js';
 
-/** A store to be tried. */
+/** The store under test. */
 export interface KvUnderTest {
   /** The root view, empty or not. */
   readonly kv: Kv;

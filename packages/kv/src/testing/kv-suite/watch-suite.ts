@@ -4,7 +4,7 @@ import { op } from '../../api/txn/operations.js';
 import type { Watch, WatchBatch } from '../../api/watch/watch.js';
 import { nextOf, rejection, type SuiteTests } from './suite-test.js';
 
-/** What a batch says, in one line. */
+/** Formats a batch as one line. */
 function line(batch: WatchBatch): string {
   const events = batch.events.map((event) =>
     event.type === 'put' ? `${event.entry.key}=${event.entry.value}` : `-${event.entry.key}`,
@@ -106,7 +106,7 @@ export const watches: SuiteTests = {
     for (; batch.kind === 'initial'; batch = await nextOf(watch)) {
       assert.deepEqual([batch.revision, watch.revision], [revision, 0], 'not handed out in full yet');
       seen.push(...batch.events.map((event) => event.entry.key));
-      // Comes after the state, whenever it is written.
+      // It is delivered after the initial state, whenever it is written.
       if (seen.length === batch.events.length) await kv.put('b', '2');
     }
     assert.deepEqual(

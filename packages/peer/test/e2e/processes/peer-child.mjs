@@ -1,6 +1,6 @@
-// A process with one peer in it, told over its IPC channel what to do. It runs what is built, as an application would:
-// `@coterie/peer`, or the package that its argument names. What goes wrong inside a call is its answer; anything else
-// ends the process with a code, and the test that started it fails.
+// Runs one peer, controlled over the IPC channel. Like an application, it uses the built package: `@coterie/peer`, or
+// the one that its argument names. A call's error is sent as its answer. Any other error ends the process with an exit
+// code, which fails the test.
 import { CoterieError } from '@coterie/errors';
 import { fileURLToPath } from 'node:url';
 
@@ -40,7 +40,7 @@ const calls = {
   },
   /** Which build this is. */
   build: async () => fileURLToPath(import.meta.resolve(from)),
-  /** How often this peer was seen to build its state anew. */
+  /** How many rebuilds of this peer were observed. */
   rebuilds: async () => rebuilds,
   ready: async (/** @type {import('@coterie/kv').CallOptions} */ opts) => (await peer().ready(opts), null),
   status: async () => peer().status(),
@@ -62,7 +62,7 @@ const calls = {
       gt = page.entries.at(-1)?.key;
     }
   },
-  /** Puts `prefix` + 0 … count - 1, so many at once; the revisions in the order of the keys. */
+  /** Puts `prefix` + 0 … count - 1 with limited concurrency. Returns the revisions in the order of the keys. */
   putMany: async (prefix, count, inFlight) => {
     const revisions = new Array(count).fill(0);
     let next = 0;
@@ -89,7 +89,7 @@ const calls = {
     const { reason, error } = await peer().closed;
     return { reason, code: error instanceof CoterieError ? error.code : String(error) };
   },
-  /** Closes the peer and lets go of the channel: from here on only something left behind keeps the process alive. */
+  /** Closes the peer and the IPC channel. After that, only a leaked handle can keep the process alive. */
   close: async () => {
     const begun = performance.now();
     await peer().close();
@@ -120,7 +120,7 @@ process.on('message', (/** @type {{ id: number, call: string, args: unknown[] }}
       (error) => answer({ error: plain(error) }),
     );
 });
-// The test is gone, however it went.
+// The test's process has ended, for whatever reason.
 process.on('disconnect', () => {
   if (!leaving) process.exit();
 });

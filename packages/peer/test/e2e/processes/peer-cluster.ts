@@ -8,16 +8,14 @@ import { until } from '@coterie/test-support/until';
 
 type Settings = Partial<Pick<PeerOptions, 'electionTimeoutMs' | 'requestTimeoutMs' | 'closeTimeoutMs'>>;
 
-/** What a peer is started as, where that is not today's build with the options of the cluster. */
+/** Overrides for starting a peer. By default, it runs the current build with the cluster's options. */
 export interface Build {
-  /** Of Node: a program and its arguments. */
+  /** The arguments for Node: a program and its own arguments. */
   readonly command?: readonly string[];
   readonly options?: Partial<PeerOptions>;
 }
 
-/**
- * The peers of one static list, each in a process of its own, which comes and goes while its data and its port stay.
- */
+/** The peers of one static list, each in its own process. A peer keeps its data and its port across restarts. */
 export class PeerCluster implements AsyncDisposable {
   readonly names: readonly string[];
   readonly folder: string;
@@ -89,14 +87,14 @@ export class PeerCluster implements AsyncDisposable {
     await process.kill();
   }
 
-  /** An orderly close; the peer's process is given back. */
+  /** Closes the peer gracefully, and reports on its process. */
   async close(name: string): ReturnType<PeerProcess['close']> {
     const process = this.at(name);
     this.#processes.delete(name);
     return process.close();
   }
 
-  /** The data of a peer that does not run is gone, as from a new disk. */
+  /** Deletes the data of a stopped peer, as if its disk was replaced. */
   wipe(name: string): void {
     if (this.#processes.has(name)) throw new Error(`${name} still runs`);
     fs.rmSync(this.dataDir(name), { recursive: true, force: true });
@@ -118,7 +116,7 @@ export class PeerCluster implements AsyncDisposable {
     });
   }
 
-  /** The state hashes of all running peers, once they stand at one index. Nobody may be writing. */
+  /** The state hashes of all running peers, once they have applied the same index. No writes may be in progress. */
   equalIndex(): Promise<ReadonlyMap<string, PeerDiagnostics['stateHash']>> {
     return until('all peers at one index', async () => {
       const found = new Map<string, PeerDiagnostics['stateHash']>();

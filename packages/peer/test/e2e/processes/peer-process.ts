@@ -7,10 +7,7 @@ import { fileURLToPath } from 'node:url';
 /** The program with the peer. A copy of it beside another build runs that one. */
 export const childFile = fileURLToPath(new URL('./peer-child.mjs', import.meta.url));
 
-/**
- * What a call in the other process failed with. `code` is missing where it was no CoterieError: then the test must
- * fail.
- */
+/** The error of a call in the other process. Without `code` it was not a CoterieError, and the test must fail. */
 export class RemoteError extends Error {
   readonly code: ErrorCode | undefined;
   readonly retryable: boolean | undefined;
@@ -24,7 +21,7 @@ export class RemoteError extends Error {
   }
 }
 
-/** The process ended before it answered: what was asked may or may not have been done. */
+/** The process ended before it answered, so the call's outcome is unknown. */
 export class ProcessEnded extends Error {}
 
 /** How a process ended. */
@@ -36,7 +33,7 @@ export interface Exit {
 const running = new Set<PeerProcess>();
 const unexpected: string[] = [];
 
-/** Kills what is still there and tells what ended although nobody ended it. Called after each test. */
+/** Kills the remaining processes, and reports those that exited unexpectedly. Called after each test. */
 export async function endProcesses(): Promise<readonly string[]> {
   await Promise.all([...running].map((process) => process.kill()));
   return unexpected.splice(0);
@@ -91,7 +88,7 @@ export class PeerProcess {
     return new Promise((resolve, reject) => {
       const id = this.#nextId++;
       this.#calls.set(id, { resolve: resolve, reject });
-      // A channel that is gone is told by the exit as well, which rejects what is open.
+      // A closed channel is followed by the exit event, which rejects the pending calls.
       this.#child.send({ id, call, args }, (error) => {
         if (error === null) return;
         this.#calls.delete(id);

@@ -2,8 +2,8 @@ import { SeededRandom } from '@coterie/raft/testing';
 import { randomInt } from 'node:crypto';
 
 /**
- * Choices of a test, repeatable by `COTERIE_E2E_SEED`. Processes and disks are not: a seed gives the same plan, not the
- * same run.
+ * A test's random choices, repeatable with `COTERIE_E2E_SEED`. Processes and disks are not deterministic, so a seed
+ * repeats the plan but not the exact run.
  */
 export function seededRandom(what: string): SeededRandom {
   const given = Number(process.env['COTERIE_E2E_SEED']);

@@ -1,5 +1,5 @@
-// Puts on a solo peer between two marks that a trace of system calls shows: names that are opened and do not exist.
-// Arguments: data directory, 'sequential' or 'concurrent', number of puts.
+// Puts on a solo peer between two markers for strace, which are attempts to open files that do not exist. Arguments:
+// data directory, 'sequential' or 'concurrent', number of puts.
 import { openPeer } from '@coterie/peer';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -11,7 +11,7 @@ function mark(name) {
   try {
     fs.openSync(path.join(dataDir, name), 'r');
   } catch {
-    // It is not there, and the trace has seen that it was asked for.
+    // The file does not exist. Only the attempt matters, which appears in the trace.
   }
 }
 

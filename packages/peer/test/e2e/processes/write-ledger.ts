@@ -19,7 +19,7 @@ const keysPerWriter = 40;
 export class WriteLedger {
   readonly writes: Written[] = [];
   acknowledged = 0;
-  /** What no write may fail with. */
+  /** Unexpected errors of writes. */
   readonly faults: string[] = [];
   #stopping = false;
   #resting = false;
@@ -38,7 +38,7 @@ export class WriteLedger {
     this.#writers = [];
   }
 
-  /** Does something while nobody writes: every write that was begun has ended. */
+  /** Runs a function while the writers are paused and no write is pending. */
   async rest<T>(work: () => Promise<T>): Promise<T> {
     this.#resting = true;
     try {
@@ -72,7 +72,7 @@ export class WriteLedger {
   }
 
   #failed(write: Written, error: unknown): void {
-    // The process has started and its peer is not open yet: nothing was asked of it.
+    // The process has started and its peer is not open yet: the write was not attempted.
     const tooEarly = error instanceof RemoteError && error.message.includes('no peer is open');
     const known = error instanceof RemoteError && error.outcome === 'not-applied';
     write.state = known || tooEarly ? 'refused' : 'unknown';
