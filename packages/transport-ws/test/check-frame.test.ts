@@ -10,8 +10,21 @@ it('the frame check skips the payload of every MessagePack type', () => {
   const lengths = [0, 10, 100, 1_000, 100_000];
   const values = [
     ...lengths.flatMap((length) => ['\u0514'.repeat(length), Buffer.alloc(length, 0xd4), new Array(length).fill(1)]),
-    ...[0xd4, 0xd4d4, 0xd4d4d4d4, -44, -11_052, -724_249_388, 0xd4d4d4d4d4d4, 0xd4d4d4d4d4d4d4n, 0.5, NaN],
-    ...[null, undefined, true, false, { a: { b: undefined } }],
+    0xd4,
+    0xd4d4,
+    0xd4d4d4d4,
+    -44,
+    -11_052,
+    -724_249_388,
+    0xd4d4d4d4d4d4,
+    0xd4d4d4d4d4d4d4n,
+    0.5,
+    NaN,
+    null,
+    undefined,
+    true,
+    false,
+    { a: { b: undefined } },
   ];
   expect(check(values)).not.toThrow();
   for (const value of values) expect(check([value, new Date(0)])).toThrow('extension');

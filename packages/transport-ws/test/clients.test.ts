@@ -14,7 +14,11 @@ const ofPeer = { certFile: file('n1.crt'), keyFile: file('n1.key') };
 
 function dialFrom(end: Pick<End, 'peer'>, more: Partial<MemberDiallerOptions> = {}): () => Promise<unknown> {
   const dialler = new MemberDialler({
-    ...{ clusterId: 'c', secrets: [], insecure: false, dialTimeoutMs: 2_000, keepAliveMs: 1_000 },
+    clusterId: 'c',
+    secrets: [],
+    insecure: false,
+    dialTimeoutMs: 2_000,
+    keepAliveMs: 1_000,
     logger: new Journal(),
     ...more,
   });

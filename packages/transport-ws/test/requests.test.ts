@@ -14,7 +14,11 @@ async function open(name: string, options: Partial<WsTransportOptions> = {}, clu
   opened.push(transport);
   const none = (): undefined => undefined;
   const handler: TransportHandler = {
-    ...{ self: { id: 1, name, address: '' }, clusterId, onMessages: none, onBytes: none, onUnreachable: none },
+    self: { id: 1, name, address: '' },
+    clusterId,
+    onMessages: none,
+    onBytes: none,
+    onUnreachable: none,
     onSnapshot: () => Promise.reject(new Error('none')),
     onRequest: ({ credential }: TransportCaller) => Buffer.from(credential),
   };

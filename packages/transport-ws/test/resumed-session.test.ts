@@ -11,9 +11,13 @@ const read = (name: string): Buffer => readFileSync(new URL(`fixtures/${name}`, 
 const identity = (name: string) => ({ cert: read(`${name}.crt`), key: read(`${name}.key`) });
 const ca = read('ca.crt');
 const hello: Hello = {
-  ...{ version: 1, lane: 'control' as Hello['lane'], clusterId: 'x' },
-  ...{ from: { id: 2, name: 'n2' }, to: { id: 1, name: 'n1' } },
-  ...{ incarnation: new Uint8Array(16), proof: new Uint8Array() },
+  version: 1,
+  lane: 'control' as Hello['lane'],
+  clusterId: 'x',
+  from: { id: 2, name: 'n2' },
+  to: { id: 1, name: 'n1' },
+  incarnation: new Uint8Array(16),
+  proof: new Uint8Array(),
 };
 
 test.each([

@@ -43,7 +43,13 @@ export const ownerLength = 8;
 
 /** The second byte of a command. */
 export const commandTag = {
-  ...{ openSession: 1, write: 2, skip: 3, touch: 4, endSession: 5, expireLeases: 6, closeSession: 7 },
+  openSession: 1,
+  write: 2,
+  skip: 3,
+  touch: 4,
+  endSession: 5,
+  expireLeases: 6,
+  closeSession: 7,
   raiseRevision: 8,
 } as const;
 

@@ -21,7 +21,10 @@ const outcomeTag = {
   refused: 7,
   get: 8,
   range: 9,
-  ...{ setQuota: 14, removeQuota: 15, countQuota: 16, raiseLevel: 17 },
+  setQuota: 14,
+  removeQuota: 15,
+  countQuota: 16,
+  raiseLevel: 17,
   expiringAdd: 18,
 } as const;
 

@@ -87,11 +87,18 @@ const anOutcome: fc.Arbitrary<CommandOutcome> = fc.oneof(
   }),
   fc.record({
     kind: fc.constant('grantLease' as const),
-    ...{ revision: aNumber, id: aNumber, generation: aNumber, ttlMs: aNumber },
+    revision: aNumber,
+    id: aNumber,
+    generation: aNumber,
+    ttlMs: aNumber,
   }),
   fc.record({
     kind: fc.constant('attachLease' as const),
-    ...{ revision: aNumber, id: aNumber, generation: aNumber, ttlMs: aNumber, remainingMs: aNumber },
+    revision: aNumber,
+    id: aNumber,
+    generation: aNumber,
+    ttlMs: aNumber,
+    remainingMs: aNumber,
   }),
   fc.record({ kind: fc.constant('revokeLease' as const), revision: aNumber, deleted: aNumber }),
   fc.record({

@@ -16,8 +16,14 @@ export interface HostEngine extends Pick<
 }
 
 export const hostSurface: Surface<HostEngine> = {
-  ...{ ready: 'read', metrics: 'read', quotas: 'read', diagnostics: 'read' },
-  ...{ statuses: 'stream', writeQuota: 'write', backupChunks: 'stream', reportRecipes: 'write' },
+  ready: 'read',
+  metrics: 'read',
+  quotas: 'read',
+  diagnostics: 'read',
+  statuses: 'stream',
+  writeQuota: 'write',
+  backupChunks: 'stream',
+  reportRecipes: 'write',
 };
 
 export function hostCalls(engine: Required<Engine>, onReport: (report: RecipeReport) => void): HostEngine {

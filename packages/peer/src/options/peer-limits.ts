@@ -37,12 +37,25 @@ export interface PeerLimits {
 const choiceNames = ['electionTimeoutMs', 'heartbeatMs', 'leaseReads', 'leaseDriftPercent', 'leaderPriority'] as const;
 
 const nodeNames = [
-  ...['entryBytes', 'entryCommands', 'queueBytes', 'reads', 'snapshotTransferMs'],
-  ...['trailingEntries', 'trailingBytes', 'logMemoryBytes', 'heldLogBytes', 'lagBytes'],
+  'entryBytes',
+  'entryCommands',
+  'queueBytes',
+  'reads',
+  'snapshotTransferMs',
+  'trailingEntries',
+  'trailingBytes',
+  'logMemoryBytes',
+  'heldLogBytes',
+  'lagBytes',
 ] as const;
 const ownNames = [
-  ...['historyRevisions', 'historyMs', 'historyBytes', 'checkpointBytes'],
-  ...['scrubPeriodMs', 'scrubBytesPerSecond', 'joinTimeoutMs'],
+  'historyRevisions',
+  'historyMs',
+  'historyBytes',
+  'checkpointBytes',
+  'scrubPeriodMs',
+  'scrubBytesPerSecond',
+  'joinTimeoutMs',
 ] as const;
 
 /**

@@ -51,7 +51,9 @@ export class ThreadedPeer {
     const source = options.cluster.discovery && prepared.discovery?.parts.source;
     const host = new ApplicationHost(options.dataDir, source, held);
     const setup = {
-      ...{ options: { ...portableOptions(options), dataDir: host.dataDir }, limits, autopilot },
+      options: { ...portableOptions(options), dataDir: host.dataDir },
+      limits,
+      autopilot,
       logs: Boolean(options.logger),
       warns: prepared.warns === true,
       shared: held !== undefined,
@@ -78,7 +80,9 @@ export class ThreadedPeer {
   private constructor(prepared: PreparedPeer, host: ApplicationHost, worker: Worker) {
     const { options, logger, limits } = prepared;
     const thread = new EngineThread(worker, {
-      ...{ host, logger, requestTimeoutMs: options.requestTimeoutMs ?? defaultRequestTimeoutMs },
+      host,
+      logger,
+      requestTimeoutMs: options.requestTimeoutMs ?? defaultRequestTimeoutMs,
       onStatus: (status) => this.#setStatus(status),
       onDeath: (error) => this.#onDeath(error),
     });

@@ -30,7 +30,8 @@ test.each([
 ])('a join waits for a limited time at most, if a voter %s', (_, voter, waits) => {
   const autopilot = new Autopilot(settings, 1000, logger);
   const states = members().map((each) => ({
-    ...{ ...each, match: 5 },
+    ...each,
+    match: 5,
     ...(each.id === 2 ? voter : {}),
     ...(each.id === 5 ? { joining: true as const } : {}),
   }));

@@ -38,7 +38,11 @@ export class Replicas {
     const { source, expect, url = `ws://${name}:1`, aliases = [], mayFound = true } = options;
     const log = (_fields: object, text: string): void => void this.logged.push(`${name}: ${text}`);
     const discovery: Discovery = new Discovery({
-      ...{ source, expect, mayFound, random: this.random, clock: this.time.process(() => false).clock },
+      source,
+      expect,
+      mayFound,
+      random: this.random,
+      clock: this.time.process(() => false).clock,
       logger: guardedLogger({ debug() {}, info() {}, warn: log, error: log }),
       url: () => url,
       hasLeader: () => true,

@@ -3,7 +3,11 @@ import { expect, test } from 'vitest';
 import { HashComparison } from '../../src/integrity/hash-comparison.js';
 
 const conf = (...voters: number[]): ConfState => ({
-  ...{ voters, votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false },
+  voters,
+  votersOutgoing: [],
+  learners: [],
+  learnersNext: [],
+  autoLeave: false,
 });
 const at = (index: number, chain: number) => ({ index, revision: 1, chain, content: 7 });
 

@@ -64,19 +64,22 @@ export class SmallCluster {
   async open(name: string, more: Partial<PeerParts> = {}): Promise<PeerEngine> {
     const solo = Object.keys(this.peers).length === 1;
     const engine = new PeerEngine({
-      ...{ name, clusterId: 'x', url: this.peers[name]!, peers: this.peers },
+      name,
+      clusterId: 'x',
+      url: this.peers[name]!,
+      peers: this.peers,
       ports: { clock: new SystemClock(), turns: systemTurns, wall: systemWall, random: systemRandom },
       storage: this.machines[name]!.storage(),
       ...(solo ? {} : { transport: this.network.transport() }),
       options: completeNodeOptions({ electionTimeoutMs: 250, heartbeatMs: 25, trailingEntries: 0 }),
-      ...{
-        limits: {},
-        history: { revisions: 1e6, ms: 1e9, bytes: 1e9 },
-        featureLevel: 1,
-        requestTimeoutMs: 5000,
-        closeTimeoutMs: 2000,
-      },
-      ...{ logger: silent, ...this.more, ...more },
+      limits: {},
+      history: { revisions: 1e6, ms: 1e9, bytes: 1e9 },
+      featureLevel: 1,
+      requestTimeoutMs: 5000,
+      closeTimeoutMs: 2000,
+      logger: silent,
+      ...this.more,
+      ...more,
     });
     this.engines.set(name, engine);
     await engine.start();

@@ -22,8 +22,10 @@ async function open(
 /** A transport with only the methods that the port had before requests. */
 function basic(inner: Transport, onPeers: (peers: readonly TransportPeer[]) => void = () => undefined): Transport {
   return {
-    ...{ start: inner.start.bind(inner), close: inner.close.bind(inner) },
-    ...{ send: inner.send.bind(inner), sendBytes: inner.sendBytes.bind(inner) },
+    start: inner.start.bind(inner),
+    close: inner.close.bind(inner),
+    send: inner.send.bind(inner),
+    sendBytes: inner.sendBytes.bind(inner),
     sendSnapshot: inner.sendSnapshot.bind(inner),
     setPeers: (peers) => {
       onPeers(peers);

@@ -43,9 +43,13 @@ export class GrowingCluster implements AsyncDisposable {
     const warn = (fields: object, text = ''): void =>
       void this.warnings.push(`${name}: ${text} ${JSON.stringify(fields)}`);
     const peer = await openPeer({
-      ...{ name, dataDir: this.dir(place), electionTimeoutMs: 800, requestTimeoutMs: 20_000 },
+      name,
+      dataDir: this.dir(place),
+      electionTimeoutMs: 800,
+      requestTimeoutMs: 20_000,
       logger: { debug: () => undefined, info: () => undefined, warn, error: warn },
-      ...{ ...this.#common, ...more },
+      ...this.#common,
+      ...more,
       listen: { tls: (more.listen ?? this.#common.listen)?.tls, port: this.#ports.get(place)! },
       cluster: { id: 'growing', ...this.#common.cluster, ...more.cluster } as ClusterOptions,
     });

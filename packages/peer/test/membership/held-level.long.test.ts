@@ -48,12 +48,18 @@ test('a cluster stays at the lowest featureLevelMax, names its member, and rises
   await a.put('k', 'v');
   // Much longer than an uncapped cluster takes to raise its level.
   await expect(a.quotas.set(quota, { timeoutMs: 3000 })).rejects.toMatchObject({
-    ...{ code: 'ERR_FEATURE_LEVEL', level: 2, supported: 1, outcome: 'not-applied' },
+    code: 'ERR_FEATURE_LEVEL',
+    level: 2,
+    supported: 1,
+    outcome: 'not-applied',
     message: expect.stringContaining("held by 'c'"),
   });
   // The member with the cap refuses at once, however long the timeout is.
   await expect(c.quotas.set(quota, { timeoutMs: 600_000 })).rejects.toMatchObject({
-    ...{ code: 'ERR_FEATURE_LEVEL', level: 2, supported: 1, outcome: 'not-applied' },
+    code: 'ERR_FEATURE_LEVEL',
+    level: 2,
+    supported: 1,
+    outcome: 'not-applied',
     message: expect.stringContaining('featureLevelMax of this peer holds it'),
   });
   // The cap applies whichever member leads.

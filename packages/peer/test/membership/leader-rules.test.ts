@@ -36,8 +36,16 @@ function admitted(
 ): ReturnType<typeof admit> {
   const request = { type: 'join', incarnation: 'new', state: 'empty', names: [join.name], supports: 5 } as const;
   return admit({ ...request, url: `m://${join.name}`, unlisted: true, ...join }, route, {
-    ...{ members, founders, electionTimeoutMs, retired: [], clientNames: ['billing'], featureLevel: 5 },
-    ...{ sameList: 'link' in route, hasRequests: true, checkAddress: () => undefined, ...more },
+    members,
+    founders,
+    electionTimeoutMs,
+    retired: [],
+    clientNames: ['billing'],
+    featureLevel: 5,
+    sameList: 'link' in route,
+    hasRequests: true,
+    checkAddress: () => undefined,
+    ...more,
   });
 }
 

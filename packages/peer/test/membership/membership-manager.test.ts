@@ -142,8 +142,14 @@ test('a discovered founder that never answers does not keep the cluster below th
       directory: directoryOf('c', []),
       identity: { format: 1, clusterId: 'x', name: 'c', incarnation: 'c1', uid: 7, memberId: 3, founders },
       status: () => ({ id: 3, role: 'leader', leader: 3, applied: 1, commit: 1, conf, progress: [] }) as never,
-      ...{ send: () => undefined, removed: () => undefined, replaced: () => undefined, problem: () => undefined },
-      ...{ now: () => 0, supportedLevel: 6, featureLevel: () => 1, raiseLevel: (level) => void (raised = level) },
+      send: () => undefined,
+      removed: () => undefined,
+      replaced: () => undefined,
+      problem: () => undefined,
+      now: () => 0,
+      supportedLevel: 6,
+      featureLevel: () => 1,
+      raiseLevel: (level) => void (raised = level),
     });
     manager.levels.record(1, 6);
     for (let i = 0; i < heartbeats; i++) manager.tick();

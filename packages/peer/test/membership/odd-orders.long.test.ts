@@ -87,7 +87,8 @@ describe('the reason is reported', () => {
     const a = await open('a', alone);
     await (await open('l', { join }, { learner: true })).ready();
     await expect(a.leave()).rejects.toMatchObject({
-      ...{ code: 'ERR_CONFLICT', outcome: 'not-applied' },
+      code: 'ERR_CONFLICT',
+      outcome: 'not-applied',
       message: "'a' cannot leave: it is the last voter",
     });
     await expect(a.transferLeadership({ to: 'l' })).rejects.toThrow(/'l' is a learner.*promote/);

@@ -38,7 +38,11 @@ class Restored {
       noteIdentity: (fields) => {
         this.identity = { ...this.identity, ...fields };
       },
-      ...{ now: () => 0, problem: () => undefined, reached: () => true, failed: () => false, answers: () => true },
+      now: () => 0,
+      problem: () => undefined,
+      reached: () => true,
+      failed: () => false,
+      answers: () => true,
     });
   }
 }

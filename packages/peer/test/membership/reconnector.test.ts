@@ -14,7 +14,9 @@ function memberOf(name: string, fault: 'unreachable' | undefined) {
   const directory = new LinkDirectory(name, {});
   directory.enter({ memberId, link, founders: [], book: { version: 21, members, retired: [] } });
   const reconnector = new Reconnector({
-    ...{ directory, identity: () => ({ memberId, uid: 7 }), transport: { checkAddress: () => undefined } },
+    directory,
+    identity: () => ({ memberId, uid: 7 }),
+    transport: { checkAddress: () => undefined },
     problems: { dialFaultOf: () => fault },
   } as unknown as ReconnectorHost);
   return { directory, reconnector };

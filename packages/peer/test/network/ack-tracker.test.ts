@@ -38,7 +38,11 @@ test('a member counts as rolled back if it lost an acknowledged entry or a vote,
 test('the vote floor blocks candidates that lack committed entries, and votes in a term already reached', () => {
   const floor = new VoteFloor();
   const vote = (type: 'vote' | 'preVote', term: number, lastTerm: number, lastIndex: number): Message => ({
-    ...{ ...head, type, term, lastTerm, lastIndex },
+    ...head,
+    type,
+    term,
+    lastTerm,
+    lastIndex,
   });
   expect(floor.mayReceive(vote('vote', 1, 0, 0))).toBe(true);
   expect(floor.committed({ term: 2, index: 20 })).toBe(true);

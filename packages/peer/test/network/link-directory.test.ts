@@ -63,8 +63,13 @@ test('the largest cluster fits into a control message, while every member is bei
   const long = { name: 'n'.repeat(128), url: `ws://${'u'.repeat(1019)}`, incarnation: 'i'.repeat(32) };
   const members = Array.from({ length: 128 }, (_, at) => entry(2 ** 40 + at, long.name, long));
   const message: ControlMessage = {
-    ...{ ...long, type: 'iam', state: 'member', names: [long.name], members },
-    ...{ founders: members.slice(0, 9), book: { version: 2 ** 41, members, retired: [] } },
+    ...long,
+    type: 'iam',
+    state: 'member',
+    names: [long.name],
+    members,
+    founders: members.slice(0, 9),
+    book: { version: 2 ** 41, members, retired: [] },
   };
   expect(decodeControl(encodeControl(message))).toEqual(message);
 });

@@ -9,7 +9,10 @@ function follower() {
   const reads: ReadWaiter[] = [];
   const did: string[] = [];
   const node = {
-    ...{ leader: 2, logTimeAhead: true, logTimeBehind: false, logTimeSure: true },
+    leader: 2,
+    logTimeAhead: true,
+    logTimeBehind: false,
+    logTimeSure: true,
     read: (waiter: ReadWaiter) => void reads.push(waiter),
     claimLogTime: () => void did.push('claim'),
     giveInLogTime: () => void did.push('give in'),

@@ -123,7 +123,10 @@ describe('a link between threads', () => {
     const results = Promise.allSettled([1, Symbol('s'), 'function', 2].map((request) => engine.call(request)));
     await run(5);
     expect((await results).map((each) => (each.status === 'fulfilled' ? each.value : each.reason.code))).toEqual([
-      ...[1, 'ERR_INVALID_ARGUMENT', 'ERR_STORAGE', 2],
+      1,
+      'ERR_INVALID_ARGUMENT',
+      'ERR_STORAGE',
+      2,
     ]);
   });
 });

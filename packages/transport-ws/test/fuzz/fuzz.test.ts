@@ -19,8 +19,13 @@ const opaque = fc.uint8Array({ maxLength: 64 });
 const conf = { voters: [1, 2, 3], votersOutgoing: [], learners: [4], learnersNext: [], autoLeave: false };
 const end = { id: 1, name: 'a' };
 const aHello: Hello = {
-  ...{ version: 2, lane: 'raft', clusterId: 'orders', from: end, to: { id: 2, name: 'b' } },
-  ...{ incarnation: new Uint8Array(16), proof: new Uint8Array(32) },
+  version: 2,
+  lane: 'raft',
+  clusterId: 'orders',
+  from: end,
+  to: { id: 2, name: 'b' },
+  incarnation: new Uint8Array(16),
+  proof: new Uint8Array(32),
 };
 
 const target = (name: string, share: number, samples: readonly Uint8Array[], check: (input: Buffer) => unknown) =>
@@ -80,8 +85,15 @@ test('fuzzed handshakes are never accepted, and connected peers keep working', {
 /** A request for an upgrade with some bytes changed, over TCP. @returns how it ended */
 async function badUpgrade(port: number, random: SeededRandom): Promise<string> {
   const lines = [
-    ...['GET / HTTP/1.1', 'Host: 127.0.0.1', 'Connection: Upgrade', 'Upgrade: websocket', 'Sec-WebSocket-Version: 13'],
-    ...['Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==', `${protocolHeader}: ${formatOffer(newestOffer())}`, '', ''],
+    'GET / HTTP/1.1',
+    'Host: 127.0.0.1',
+    'Connection: Upgrade',
+    'Upgrade: websocket',
+    'Sec-WebSocket-Version: 13',
+    'Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==',
+    `${protocolHeader}: ${formatOffer(newestOffer())}`,
+    '',
+    '',
   ];
   const request = Buffer.from(lines.join('\r\n'));
   for (let left = 1 + random.nextInt(4); left > 0; left--)
