@@ -38,6 +38,7 @@ const suites: Readonly<Record<string, () => Promise<Suite>>> = {
   app: async () => (await import('./app/app-suite.js')).appSuite,
   growth: async () => (await import('./growth/growth-suite.js')).growthSuite,
   costs: async () => (await import('./costs/costs-suite.js')).costsSuite,
+  habits: async () => (await import('./habits/habits-suite.js')).habitsSuite,
   expiry: async () => (await import('./expiry/expiry-suite.js')).expirySuite,
   eventloop: async () => (await import('./eventloop/eventloop-suite.js')).eventloopSuite,
   failover: async () => (await import('./failover/failover-suite.js')).failoverSuite,

@@ -6,7 +6,7 @@ import type * as Sessions from 'coterie/express-session';
 export interface Scene {
   readonly coterie: typeof Coterie;
   readonly sessions: () => Promise<typeof Sessions>;
-  readonly kv: Coterie.Peer | Coterie.SharedPeer;
+  readonly kv: Coterie.CoterieKv;
   /** How many keys the store has. Recipes use as many names. */
   readonly keys: number;
   readonly values: readonly string[];
@@ -14,8 +14,11 @@ export interface Scene {
 
 /** A prepared call. */
 export interface Call<T = unknown> {
-  /** @param n a key's number, below `Scene.keys` */
-  make(n: number): Promise<T>;
+  /**
+   * @param n a key's number, below `Scene.keys`
+   * @param opts passed on by the calls that the suite `habits` shares
+   */
+  make(n: number, opts?: Coterie.CallOptions): Promise<T>;
   /** Keeps a call that fails cheaply from passing as a gain. It is separate, so that it adds no promise. */
   succeeded?(result: T): boolean;
 }
@@ -65,9 +68,9 @@ async function sessionTouch(scene: Scene): Promise<Call<void>> {
 
 /** The calls, by name. They use only the public API, so that they run on released builds too. */
 export const callKinds = {
-  put: kind(4000, 6, (scene) => ({ make: (n) => scene.kv.put(keyOf(n), valueOf(scene, n)) })),
+  put: kind(4000, 6, (scene) => ({ make: (n, opts) => scene.kv.put(keyOf(n), valueOf(scene, n), opts) })),
   'put-ttl': kind(3000, 7, (scene) => ({ make: (n) => scene.kv.put(keyOf(n), valueOf(scene, n), { ttlMs: dayMs }) })),
-  get: kind(10_000, 4, ({ kv }) => ({ make: (n) => kv.get(keyOf(n)), succeeded: (entry) => entry !== undefined })),
+  get: kind(10_000, 4, ({ kv }) => ({ make: (n, opts) => kv.get(keyOf(n), opts), succeeded: (entry) => entry !== undefined })),
   range: kind(500, 10, ({ kv, keys }) => ({
     make(n) {
       const first = Math.min(n, keys - rangeKeys);
@@ -76,17 +79,17 @@ export const callKinds = {
     succeeded: ({ entries }) => entries.length === rangeKeys,
   })),
   txn: kind(2000, 8, (scene) => ({
-    make(n) {
+    make(n, opts) {
       const { kv } = scene;
       const key = keyOf(n);
-      return kv.txn({ compare: [kv.cmp.version(key, '>', 0)], success: [kv.op.put(key, valueOf(scene, n))] });
+      return kv.txn({ compare: [kv.cmp.version(key, '>', 0)], success: [kv.op.put(key, valueOf(scene, n))] }, opts);
     },
     succeeded: (result) => result.succeeded,
   })),
   lock: kind(1000, 10, ({ coterie, kv }) => {
     const locks = coterie.createLocks(kv);
     return {
-      make: async (n) => (await locks.mutex(keyOf(n)).acquire()).release(),
+      make: async (n, opts) => (await locks.mutex(keyOf(n)).acquire(opts)).release(),
       succeeded: (wasHeld) => wasHeld,
     };
   }),
@@ -102,16 +105,16 @@ export const callKinds = {
   // The default retention is 10,000 messages, and a topic is trimmed after each 1,000.
   publish: kind(1000, 16, (scene) => {
     const topic = scene.coterie.createTopics(scene.kv).topic('costs');
-    return { make: (n) => topic.publish(valueOf(scene, n)) };
+    return { make: (n, opts) => topic.publish(valueOf(scene, n), opts) };
   }),
   'session-touch': kind(1000, 10, sessionTouch),
   'cache-set': kind(1000, 12, (scene) => {
     const cache = scene.coterie.createCache<string>(scene.kv, { name: 'costs', ttlMs: dayMs });
-    return { make: (n) => cache.set(keyOf(n), valueOf(scene, n)) };
+    return { make: (n, opts) => cache.set(keyOf(n), valueOf(scene, n), opts) };
   }),
   'queue-add': kind(1000, 12, (scene) => {
     const queue = scene.coterie.createQueue<string>(scene.kv, { name: 'costs' });
-    return { make: (n) => queue.add(valueOf(scene, n)) };
+    return { make: (n, opts) => queue.add(valueOf(scene, n), opts) };
   }),
 } as const satisfies Readonly<Record<string, CallKind>>;
 

@@ -23,7 +23,7 @@ export const costFlags = {
 
 /** For `--help`. */
 export const costUsage: readonly string[] = [
-  '  --build B      costs: measures a stored release (0.6.0) or a built checkout; --against accepts both too',
+  '  --build B      costs, habits: a stored release (0.6.0) or a built checkout; --against accepts both too',
   '  --keys N, --value-bytes N, --memory-mib N   costs: the store (default 5000 keys of 256 bytes, 512 MiB)',
   '  --check, --record   costs: compares the counts with benchmarks/results/costs.json, or writes them there',
 ];
@@ -43,7 +43,10 @@ function wholeNumber(given: Given, flag: Sizes, min: number, max: number): numbe
 /** @throws Error that says what is wrong with the arguments */
 export function costOptionsOf(given: Given, suites: readonly string[]): CostOptions {
   const isGiven = (flag: string): boolean => (given[flag as keyof Given] ?? false) !== false;
-  const own = Object.keys(costFlags).find(isGiven);
+  if (isGiven('build') && !suites.some((suite) => ['costs', 'habits'].includes(suite))) {
+    throw new Error('--build applies only to the suites costs and habits');
+  }
+  const own = Object.keys(costFlags).find((flag) => flag !== 'build' && isGiven(flag));
   if (own !== undefined && !suites.includes('costs')) throw new Error(`--${own} applies only to the suite costs`);
   const records = (['check', 'record'] as const).find(isGiven);
   // Records are valid only for the conditions under which they were made.
