@@ -42,6 +42,27 @@ test('a removed cron job retains less than 30 KB', async () => {
   expect(bytes / jobs).toBeLessThan(30_000);
 }, 60_000);
 
+test('calls that give up while their session cannot open leave nothing behind', async () => {
+  const partitioned = new World().process('a');
+  const { kv, clock } = partitioned;
+  partitioned.cut = true;
+  const mutex = createLocks(kv, { clock }).mutex('report');
+  const service = createRegistry(kv, { clock }).service('api');
+  const rounds = 1_000;
+  const bytes = await retainedBytes(async () => {
+    for (let i = 0; i < rounds; i++) {
+      const request = new AbortController();
+      const { signal } = request;
+      const ended = Promise.allSettled([mutex.acquire({ signal }), service.ready({ signal })]);
+      await nextIteration();
+      request.abort();
+      await ended;
+    }
+  });
+  partitioned.cut = false;
+  expect(bytes / rounds).toBeLessThan(500);
+}, 60_000);
+
 test('recipes with a computed ttlMs do not leave a table entry for each value', async () => {
   const { kv, clock } = new World().process('a');
   const values = 20_000;

@@ -1,6 +1,6 @@
 import type { CallOptions } from '@coterie/kv';
 import type { RecipeClock } from './system-clock.js';
-import { timedOut, waitLimits, within } from './waiting.js';
+import { timedOut, waitLimits, within, type WaitLimits } from './waiting.js';
 
 /**
  * The signal and timeout of an application's call, shared by all its steps.
@@ -40,9 +40,15 @@ export class Call {
    * @throws CoterieError ERR_ABORTED, ERR_TIMEOUT; and what `work` rejects with
    */
   async wait<T>(work: Promise<T>): Promise<T> {
-    // If the call gives up, a later rejection must not be unhandled.
-    work.catch(() => undefined);
-    return within(work, waitLimits(this.rest()), this.#clock, this.#timeoutMs);
+    let limits: WaitLimits;
+    try {
+      limits = waitLimits(this.rest());
+    } catch (error) {
+      // The call has already given up, and a later rejection must not be unhandled.
+      work.catch(() => undefined);
+      throw error;
+    }
+    return within(work, limits, this.#clock, this.#timeoutMs);
   }
 }
 

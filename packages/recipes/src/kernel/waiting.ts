@@ -25,6 +25,30 @@ function aborted(signal: AbortSignal): CoterieError<'ERR_ABORTED'> {
   return new CoterieError('ERR_ABORTED', { message: 'the wait was aborted by its signal', cause: signal.reason });
 }
 
+interface Waiter {
+  resolve(value: unknown): void;
+  reject(error: unknown): void;
+}
+
+const waitersByWork = new WeakMap<Promise<unknown>, Set<Waiter>>();
+
+/**
+ * A promise keeps its reactions until it settles, and shared work, such as opening a session, lasts as long as an
+ * outage. So the work gets one reaction, and a waiter that gives up leaves this set.
+ */
+function waitersOf(work: Promise<unknown>): Set<Waiter> {
+  const known = waitersByWork.get(work);
+  if (known !== undefined) return known;
+  const waiters = new Set<Waiter>();
+  waitersByWork.set(work, waiters);
+  const settle = (how: keyof Waiter) => (result: unknown) => {
+    waitersByWork.delete(work);
+    for (const waiter of waiters) waiter[how](result);
+  };
+  work.then(settle('resolve'), settle('reject'));
+  return waiters;
+}
+
 /**
  * Waits for `work` until the signal fires or the timeout passes. The work itself is not cancelled. No timer or listener
  * is left behind.
@@ -45,9 +69,17 @@ export async function within<T>(
     if (signal !== undefined) unlisten = onceAborted(signal, () => reject(aborted(signal)));
     if (timeoutMs !== undefined) timer = startTimer(forCalls(clock), () => reject(timedOut(wholeMs!)), timeoutMs);
   });
+  const waiters = waitersOf(Promise.resolve(work));
+  let waiter!: Waiter;
   try {
-    return await Promise.race([work, givenUp]);
+    return await new Promise<T>((resolve, reject) => {
+      waiter = { resolve, reject };
+      waiters.add(waiter);
+      // As a reaction too, so that work that has already settled wins.
+      givenUp.catch(reject);
+    });
   } finally {
+    waiters.delete(waiter);
     unlisten?.();
     if (timeoutMs !== undefined) clock.clearInterval(timer);
   }

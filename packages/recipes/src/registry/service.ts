@@ -106,6 +106,8 @@ export class PickedService<M> implements Service<M>, Callable<M> {
   #selection: Selection = { instances: [], panic: false, untilMs: -Infinity };
   /** The selection for which ejections were last counted. An ejection replaces it, so the limit was reached. */
   #ejectionsFullIn: Selection | undefined;
+  /** Shared by the calls of `ready`, so that one that gives up leaves nothing behind. */
+  #ready: Promise<void> | undefined;
 
   constructor(parts: ServiceParts) {
     this.#parts = parts;
@@ -138,7 +140,8 @@ export class PickedService<M> implements Service<M>, Callable<M> {
   async ready(opts?: CallOptions): Promise<void> {
     const call = new Call(callOptions(opts), this.#parts.clock);
     this.#assertOpen();
-    await call.wait(beforeAbort(this.#over.signal, this.#parts.view.ready()));
+    this.#ready ??= beforeAbort(this.#over.signal, this.#parts.view.ready()).finally(() => (this.#ready = undefined));
+    await call.wait(this.#ready);
     this.#assertOpen();
   }
 
