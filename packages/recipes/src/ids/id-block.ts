@@ -2,6 +2,8 @@ import { CoterieError, invalidWrite } from '@coterie/errors';
 import type { CallOptions, Closable, Kv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { lenientOptions } from '../kernel/arguments.js';
+import { loggerOf } from '../kernel/background.js';
+import { countHandle, unclosedHandles } from '../kernel/handle-count.js';
 import { checkInteger } from '../kernel/numbers.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { TaskScope } from '../kernel/task-scope.js';
@@ -78,7 +80,11 @@ export class CounterIdBlock implements IdBlock {
   readonly #kv: Kv;
   readonly #settings: Settings;
   readonly #clock: RecipeClock;
-  readonly #scope = new TaskScope(() => (this.#spans.length = 0));
+  readonly #scope = new TaskScope(() => {
+    this.#spans.length = 0;
+    this.#uncount?.();
+  });
+  #uncount: (() => void) | undefined;
   /** The reserved blocks in order: at most the current one and a prefetched one. */
   readonly #spans: Span[] = [];
   #fetching: Promise<void> | undefined;
@@ -144,6 +150,7 @@ export class CounterIdBlock implements IdBlock {
 
   async #fetchSpan(): Promise<void> {
     const { signal } = this.#scope.closeWith(this.#kv, 'resources');
+    this.#uncount ??= countHandle(this.#kv, loggerOf(this.#kv), unclosedHandles('block', this.name));
     let span: Span;
     try {
       span = await this.#allocate(signal);

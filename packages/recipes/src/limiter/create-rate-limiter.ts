@@ -2,6 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { AnyKv, CallOptions, OrSilent } from '@coterie/kv';
 import { callOptions, checkKv } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
+import { countHandle, type HandleRule } from '../kernel/handle-count.js';
 import { integerIn } from '../kernel/numbers.js';
 import { idOfKey } from '../kernel/user-keys.js';
 import { Admission } from './admission.js';
@@ -11,7 +12,7 @@ import { limiterSettings, type RateLimiterOptions } from './limiter-options.js';
 import type { BucketRecord } from './shared-bucket.js';
 import { WaitLine } from './wait-line.js';
 
-/** A rate limit per key, shared by all processes. It needs no closing. */
+/** A rate limit per key, shared by all processes. Create it once and reuse it. It needs no closing. */
 export interface RateLimiter {
   readonly name: string;
   /**
@@ -39,9 +40,23 @@ export interface ExtendedRateLimiter extends RateLimiter {
 /** Memory holds two generations of this many keys. A forgotten key is read from the store again. */
 const generationKeys = 25_000;
 const waitingMax = 100_000;
+/** Limiters of one key compete, and only one wins each commit. A program may still keep a few with the same name. */
+const racingMax = 16;
+
+function racingLimiters(name: string): HandleRule {
+  return {
+    count: racingMax,
+    message:
+      `${racingMax} new limiters from createRateLimiter() compete for one key of '${name}', ` +
+      'so takes can time out and be denied although the cluster is healthy',
+    remedy: 'Create one limiter per name and reuse it, instead of one in each request',
+  };
+}
 
 /**
  * Creates a rate limiter. In any period, each key gets at most `burst` permits plus `rate` per `perMs`.
+ *
+ * Do not call it in each request: only the takes of one limiter share their writes.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
@@ -67,6 +82,7 @@ export function createRateLimiter(kv: AnyKv, opts: OrSilent<RateLimiterOptions>)
   };
   let recent = new Map<string, KeyLimiter>();
   let older = new Map<string, KeyLimiter>();
+  let isNew = true;
 
   function limiterOf(id: string): KeyLimiter {
     let limiter = recent.get(id);
@@ -90,7 +106,14 @@ export function createRateLimiter(kv: AnyKv, opts: OrSilent<RateLimiterOptions>)
     const result = limiter.tryTake(cost);
     if (result !== undefined) return result;
     if (context.waiting >= waitingMax) throw overloaded('the cluster');
-    return call === undefined ? limiter.take(cost, false) : call.wait(limiter.take(cost, freesSpace in limits!));
+    const taken = limiter.take(cost, call !== undefined && freesSpace in limits!);
+    // Only the first take counts, so a limiter that is kept pays nothing afterwards.
+    if (isNew) {
+      isNew = false;
+      const uncount = countHandle(kv, settings.logger, racingLimiters(settings.name), id);
+      taken.then(uncount, uncount);
+    }
+    return call === undefined ? taken : call.wait(taken);
   }
 
   const lines = new Map<string, WaitLine>();

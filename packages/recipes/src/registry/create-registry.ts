@@ -4,6 +4,7 @@ import { callOptions, checkDuration, checkObject, isDuration, optionsOf } from '
 import { loggerOf } from '../kernel/background.js';
 import { Call } from '../kernel/call.js';
 import { meterOf } from '../kernel/meters.js';
+import { countHandle, unclosedHandles } from '../kernel/handle-count.js';
 import { keyOf, wellFormed } from '../kernel/names.js';
 import { sessionsOf, type SessionOptions, type Sessions } from '../kernel/sessions.js';
 import { placeIn } from '../kernel/unfenced.js';
@@ -113,7 +114,9 @@ export function createRegistry(kv: AnyKv, opts?: OrSilent<SessionOptions>): Regi
       };
       shared.views.set(name, followed);
       followed.handles++;
+      const uncount = countHandle(kv, logger, unclosedHandles('service', name));
       const release = () => {
+        uncount();
         if (--followed.handles > 0) return;
         followed.view.close();
         shared.views.delete(name);
