@@ -4,6 +4,7 @@ import { backoffDelay, inRootContext } from '@coterie/system';
 import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { afterUserCode, closedError } from '../kernel/errors.js';
+import { countHandle, unclosedHandles } from '../kernel/handle-count.js';
 import { report } from '../kernel/report.js';
 import { systemRandom } from '../kernel/system-random.js';
 import { TaskScope } from '../kernel/task-scope.js';
@@ -59,7 +60,10 @@ export class TwoLevelCache {
   readonly #flights = new Map<string, Flight>();
   /** Each key's running flights, including outdated ones. `ended` wakes the calls that are queued behind them. */
   readonly #active = new Map<string, { count: number; ended?: Wakeup | undefined }>();
+  /** Each key's calls of `set` that have not sent their write. An invalidation that overtakes them removes the entry. */
+  readonly #unsent = new Map<string, { count: number }>();
   readonly #scope = new TaskScope(() => this.#release());
+  #uncount: (() => void) | undefined;
   #running: Promise<void> | undefined;
   #starting: Promise<unknown> | undefined;
   #settled: Wakeup | undefined;
@@ -126,9 +130,21 @@ export class TwoLevelCache {
     const id = idOfKey(key);
     const cached = this.#fresh(jsonText(value, 'value'));
     const call = this.#call(opts);
-    await call.wait(this.#start());
-    // The epoch must be older than the invalidation, whose revision the new value gets.
-    const epoch = this.#l2 && (await call.wait(this.#l2.epoch(this.revision)));
+    const unsent = this.#unsent.get(id) ?? { count: 0 };
+    unsent.count++;
+    this.#unsent.set(id, unsent);
+    let epoch: Awaited<ReturnType<LevelTwo['epoch']>>;
+    let isOvertaken: boolean;
+    try {
+      await call.wait(this.#start());
+      // The epoch must be older than the invalidation, whose revision the new value gets.
+      epoch = this.#l2 && (await call.wait(this.#l2.epoch(this.revision)));
+    } finally {
+      isOvertaken = this.#unsent.get(id) !== unsent;
+      if (!isOvertaken && --unsent.count === 0) this.#unsent.delete(id);
+    }
+    // Storing the value would undo the later call's invalidation.
+    if (isOvertaken) return { revision: await this.#invalidate(id, call) };
     const fill = this.#l1.beginFill(id);
     let revision: number;
     try {
@@ -144,13 +160,17 @@ export class TwoLevelCache {
 
   async invalidate(key: string, opts?: CallOptions): Promise<{ readonly revision: number }> {
     const id = idOfKey(key);
-    const revision = await this.#invalidate(id, this.#call(opts));
+    const call = this.#call(opts);
+    this.#unsent.delete(id);
+    const revision = await this.#invalidate(id, call);
     await this.#l2?.delete(id);
     return { revision };
   }
 
   async clear(opts?: CallOptions): Promise<{ readonly revision: number }> {
-    return { revision: await this.#invalidate(allKeys, this.#call(opts)) };
+    const call = this.#call(opts);
+    this.#unsent.clear();
+    return { revision: await this.#invalidate(allKeys, call) };
   }
 
   close(): Promise<void> {
@@ -158,6 +178,7 @@ export class TwoLevelCache {
   }
 
   #release(): void {
+    this.#uncount?.();
     this.#feed.currentAtMs = -Infinity;
     this.#l1.invalidate(allKeys, Infinity);
     this.#wake();
@@ -184,6 +205,7 @@ export class TwoLevelCache {
     if (this.#running !== undefined) return this.#starting!;
     const { clock, logger } = this.#settings;
     const { signal, close } = this.#scope.closeWith(this.#kv, 'resources');
+    this.#uncount = countHandle(this.#kv, logger, unclosedHandles('createCache', this.name));
     this.#running = inRootContext(() => this.#l1.open().then(() => this.#feed.run(signal).then(close)));
     this.#running.catch((error: unknown) => report(logger, `the cache '${this.name}' cannot start`, error));
     this.#starting = new Call({ timeoutMs: firstWaitMs }, clock).wait(this.#nextSettled()).catch(() => undefined);

@@ -31,6 +31,29 @@ function forgetfulStore() {
 }
 
 describe('invalidation', () => {
+  it.each([
+    ['set invalidate', 'old'],
+    ['set set clear', 'old'],
+    ['invalidate set', 1],
+    ['set invalidate set', 2],
+    ['set other', 0],
+  ])('keeps the order of calls that start together: %s', async (names, expected) => {
+    for (const options of [{}, { l2: forgetfulStore() }]) {
+      const { world, a, b, cacheIn } = scene(options);
+      const cache = cacheIn(a);
+      const calls: Record<string, (n: number) => unknown> = {
+        set: (n) => cache.set('k', n),
+        invalidate: () => cache.invalidate('k'),
+        other: () => cache.invalidate('other'),
+        clear: () => cache.clear(),
+      };
+      await Promise.all(names.split(' ').map((name, n) => calls[name]!(n)));
+      await world.settle();
+      expect(await cache.get('k')).toBe(expected);
+      expect(await cacheIn(b).get('k')).toBeOneOf([expected, 'old']);
+    }
+  });
+
   it('reaches every process, and the caller before it resolves', async () => {
     const { world, a, b, source, state, cacheIn } = scene();
     const [here, there] = [cacheIn(a), cacheIn(b)];
