@@ -154,7 +154,7 @@ export interface Kv<K = string, V = string> {
   /**
    * Read-modify-write: reads the key, computes the next value with `fn`, and writes it if the key has not changed.
    * After a conflict it retries with backoff, up to `maxAttempts` attempts in total, then rejects with `ERR_CONFLICT`.
-   * A put with an unknown outcome is not retried.
+   * A put with an unknown outcome is not retried. Later writes can overtake an update that you have not awaited.
    *
    * `fn` must be synchronous and may run more than once. If it returns `undefined`, the key is left unchanged.
    */

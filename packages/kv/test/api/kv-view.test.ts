@@ -69,6 +69,19 @@ describe('a call with an invalid argument, an aborted signal or a timeout of 0',
   });
 });
 
+it('names the alternative when expire keeps losing to the writers of a counter', async () => {
+  class Engine extends ModelEngine {
+    override async write(...call: Parameters<ModelEngine['write']>): Promise<WriteResult> {
+      if (call[0].kind === 'txn') await kv.add('hits', 1);
+      return super.write(...call);
+    }
+  }
+  const kv = createKv(new Engine(), { clock: virtualTime().clock });
+  await kv.add('hits', 1);
+  const error = await failure(kv.expire('hits', { ttlMs: 1_000 }));
+  expect([error.code, error.message]).toEqual(['ERR_CONFLICT', expect.stringContaining('ttlMs to add or put')]);
+});
+
 describe('update', () => {
   it('is not tried again after an unknown outcome', async () => {
     let writes = 0;

@@ -68,6 +68,7 @@ export async function expireWith(
     },
     pause: (ms) => pacer.sleep(ms, control.signal),
     random,
+    remedy: 'expire reads before it writes, so it has no call order. Pass ttlMs to add or put instead',
   };
   return (await updateLoop(steps, (value) => value, attempts)).changed;
 }

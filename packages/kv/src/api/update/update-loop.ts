@@ -25,6 +25,8 @@ export interface UpdateSteps {
   pause(ms: number): Promise<void>;
   /** The backoff jitter, from 0 to 1. */
   random(): number;
+  /** Ends the message of ERR_CONFLICT. */
+  readonly remedy?: string;
 }
 
 /** Computes the next value; `undefined` leaves the key as it is. */
@@ -67,7 +69,7 @@ export async function updateLoop(steps: UpdateSteps, fn: UpdateFn, attempts: num
     if (isPromise(value)) throw notSent(invalid('fn', 'must be synchronous: it returned a promise'));
     const put = await steps.put(value, entry?.modRevision ?? 0);
     if (put.refused === undefined) return { revision: put.revision, value, changed: true };
-    if (attempt >= attempts) throw conflict(attempts);
+    if (attempt >= attempts) throw conflict(attempts, steps.remedy);
     seen = attempt === 1 ? put.refused() : await later(steps, attempt);
   }
 }
@@ -85,9 +87,10 @@ function isPromise(value: unknown): boolean {
   return typeof (value as { then?: unknown } | null)?.then === 'function';
 }
 
-function conflict(attempts: number): CoterieError<'ERR_CONFLICT'> {
+function conflict(attempts: number, remedy: string | undefined): CoterieError<'ERR_CONFLICT'> {
+  const cause = `the key was changed by others in each of ${attempts} attempts (limit updateAttempts)`;
   return new CoterieError('ERR_CONFLICT', {
-    message: `the key was changed by others in each of ${attempts} attempts (limit updateAttempts)`,
+    message: remedy === undefined ? cause : `${cause}: ${remedy}`,
     outcome: 'not-applied',
   });
 }
