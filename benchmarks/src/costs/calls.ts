@@ -70,7 +70,10 @@ async function sessionTouch(scene: Scene): Promise<Call<void>> {
 export const callKinds = {
   put: kind(4000, 6, (scene) => ({ make: (n, opts) => scene.kv.put(keyOf(n), valueOf(scene, n), opts) })),
   'put-ttl': kind(3000, 7, (scene) => ({ make: (n) => scene.kv.put(keyOf(n), valueOf(scene, n), { ttlMs: dayMs }) })),
-  get: kind(10_000, 4, ({ kv }) => ({ make: (n, opts) => kv.get(keyOf(n), opts), succeeded: (entry) => entry !== undefined })),
+  get: kind(10_000, 4, ({ kv }) => ({
+    make: (n, opts) => kv.get(keyOf(n), opts),
+    succeeded: (entry) => entry !== undefined,
+  })),
   range: kind(500, 10, ({ kv, keys }) => ({
     make(n) {
       const first = Math.min(n, keys - rangeKeys);

@@ -13,9 +13,10 @@ import type { ApplicationOptions, Orders, Round } from './application-process.js
 type Ask = <T extends keyof Orders>(type: T, round?: Round) => Promise<Awaited<ReturnType<Orders[T]>>>;
 
 const program = new URL('./application-process.js', import.meta.url);
-/** 2 Mbit/s. The member still hears from its leader, and needs over a minute for the import. */
+/** 2 Mbit/s. The member still hears from its leader. */
 const slowBytesPerMs = 250;
-const imported = { values: 200, valueBytes: 100_000 };
+/** The first values are twelve seconds of lag. The next ones arrive a little faster than the link takes them. */
+const imported = { firstValues: 30, valueBytes: 100_000, intervalMs: 350 };
 
 /** The processes of one cell. They are new for each, so that a finding belongs to one call. */
 export class Deployment {
@@ -26,6 +27,7 @@ export class Deployment {
   readonly #otherMembers: Coterie.Peer[] = [];
   #link: net.Server | undefined;
   #isSlow = false;
+  #importing: NodeJS.Timeout | undefined;
 
   /** Asks the process that runs the member. */
   readonly member: Ask = (type, round) => this.#processes[0]!.ask({ type, round });
@@ -43,7 +45,7 @@ export class Deployment {
   }
 
   /** The two other members run in this process, and reach the application's member through a proxy. */
-  async startFollower(): Promise<void> {
+  async startFollower(openOperations: number): Promise<void> {
     const { openPeer } = (await import(`${this.#build.dist}index.js`)) as typeof Coterie;
     const [a, b, c, proxy] = (await freePorts(4)) as [number, number, number, number];
     const host = '127.0.0.1';
@@ -62,19 +64,25 @@ export class Deployment {
     await once(this.#link.listen(proxy, host), 'listening');
     for (const [name, port] of Object.entries({ a, b }))
       this.#otherMembers.push(await openPeer({ ...optionsOf(name, port), logger: false, requestTimeoutMs: 60_000 }));
-    await this.#start(optionsOf('c', c));
+    await this.#start({ ...optionsOf('c', c), limits: { openOperations } });
   }
 
   /** Slows the follower's link, and imports data at the speed of the others. */
   async beginLag(): Promise<void> {
     const importer = this.#otherMembers[0]!;
     await importer.ready();
-    if (importer.status().leader === 'c') await importer.transferLeadership({ to: 'a' });
+    if (importer.status().leader !== 'a') await importer.transferLeadership({ to: 'a' });
     this.#isSlow = true;
-    await inTurn(imported.values, () => importer.put('import', 'v'.repeat(imported.valueBytes)), 2);
+    // With one key, a small snapshot would end the lag.
+    let keys = 0;
+    const put = (): Promise<unknown> => importer.put(`import/${keys++}`, 'v'.repeat(imported.valueBytes));
+    await inTurn(imported.firstValues, put);
+    // The habit checks that the member still lags, which covers a failed put.
+    this.#importing = setInterval(() => void put().catch(() => undefined), imported.intervalMs).unref();
   }
 
   async endLag(): Promise<void> {
+    clearInterval(this.#importing);
     this.#isSlow = false;
     await this.caller('catchUp');
   }
@@ -87,7 +95,7 @@ export class Deployment {
 
   async close(): Promise<void> {
     for (const each of this.#processes) each.signal('SIGKILL');
-    this.#isSlow = false;
+    clearInterval(this.#importing);
     this.#link?.close();
     await Promise.all([...this.#processes, ...this.#otherMembers].map((each) => each.close()));
   }

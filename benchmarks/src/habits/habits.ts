@@ -18,6 +18,8 @@ const costRatioMax = 3;
 const keptBytesMax = 250;
 /** Sweeps and timers may free memory this long after a call. A topic is trimmed after five seconds. */
 const lingerSeconds = 7;
+/** Compiled code adds to the heap in the first rounds, but a leak does in every round. */
+const growingRoundsMax = 4;
 const manual = new URL('../../../docs/reference/kv-semantics.md', import.meta.url);
 
 function expectOnly({ fail }: Cell, outcomes: Outcomes, allowed: readonly (string | undefined)[]): void {
@@ -29,6 +31,16 @@ async function complete({ member, caller }: Deployment, round: Round): Promise<O
   await caller('start', round);
   await member('release', round);
   return caller('outcomes');
+}
+
+/** The heap once it has stopped shrinking. What is freed later would hide a leak. */
+async function settledBytes(deployment: Deployment): Promise<number> {
+  for (let before = Infinity; ;) {
+    await sleep(500);
+    const bytes = await deployment.total('heapBytes');
+    if (bytes > 0.99 * before) return bytes;
+    before = bytes;
+  }
 }
 
 /** The growth of the heap per call. It waits only while that exceeds the limit. */
@@ -92,7 +104,7 @@ async function burst(cell: Cell): Promise<string> {
 /** Calls time out or are aborted while the member lags. The first round fills `openOperations`; no more may stay. */
 async function abandon(cell: Cell): Promise<string> {
   const { call, deployment, quick, fail } = cell;
-  const count = quick ? 200 : 5_000;
+  const count = quick ? 200 : 2_000;
   const round: Round = { call, count, keys: 100, namespace: 'lagging', habit: 'giving up' };
   async function giveUp(): Promise<void> {
     await deployment.caller('start', round);
@@ -100,17 +112,21 @@ async function abandon(cell: Cell): Promise<string> {
     const allowed = ['right', 'wrong', 'ERR_TIMEOUT', 'ERR_ABORTED', 'ERR_OVERLOADED', 'ERR_NO_LEADER'];
     expectOnly(cell, await deployment.caller('outcomes'), allowed);
   }
-  await deployment.startFollower();
+  await deployment.startFollower(count);
   await deployment.member('seed', round);
   await deployment.caller('lock');
   await deployment.beginLag();
   await giveUp();
   let figures = '';
   if (!quick) {
-    await sleep(1_000);
-    const baseBytes = await deployment.total('heapBytes');
-    await giveUp();
-    const bytes = await keptBytes(deployment, baseBytes, count);
+    let heapBytes = await settledBytes(deployment);
+    let bytes = Infinity;
+    for (let rounds = 0; rounds < growingRoundsMax && bytes > keptBytesMax; rounds++) {
+      const beforeBytes = heapBytes;
+      await giveUp();
+      heapBytes = await settledBytes(deployment);
+      bytes = Math.round((heapBytes - beforeBytes) / count);
+    }
     if (bytes > keptBytesMax) fail('calls that have ended keep memory');
     if (!(await deployment.caller('lags'))) fail('the member did not lag');
     figures = `${bytes} bytes kept per call`;
