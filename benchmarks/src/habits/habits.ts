@@ -153,8 +153,13 @@ async function handles(cell: Cell): Promise<string> {
   // What the calls store takes memory with any handle.
   const keptHandleBytes = await deployment.total('heapBytes');
   const dataBytes = Math.max(0, keptHandleBytes - startBytes);
-  const outcomes = await run('new', 'new handles');
-  if (await isWarned()) return 'a warning names the mistake';
+  const running = run('new', 'new handles');
+  let outcomes: Outcomes | undefined;
+  // The waits of competing limiters can take minutes, so the warning must not depend on their end.
+  while (outcomes === undefined) {
+    outcomes = await Promise.race([running, sleep(200, undefined)]);
+    if (await isWarned()) return 'a warning names the mistake';
+  }
   expectOnly(cell, outcomes, ['right']);
   if (quick) return '';
   const bytes = await keptBytes(deployment, keptHandleBytes + dataBytes, count);

@@ -60,7 +60,7 @@ export class TwoLevelCache {
   readonly #flights = new Map<string, Flight>();
   /** Each key's running flights, including outdated ones. `ended` wakes the calls that are queued behind them. */
   readonly #active = new Map<string, { count: number; ended?: Wakeup | undefined }>();
-  /** Each key's calls of `set` that have not sent their write. An invalidation that overtakes them removes the entry. */
+  /** Each key's calls of `set` that have yet to write. An invalidation that overtakes them removes the entry. */
   readonly #unsent = new Map<string, { count: number }>();
   readonly #scope = new TaskScope(() => this.#release());
   #uncount: (() => void) | undefined;
