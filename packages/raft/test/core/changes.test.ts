@@ -15,8 +15,8 @@ function clusterOf(conf: ConfState, ...ids: number[]): ScriptedCluster {
   return new ScriptedCluster(...ids.map((id) => initOf(id, conf)));
 }
 
-describe('one change at a time', () => {
-  test('a second one is refused until the first is applied; a forwarded one leaves its place empty', () => {
+describe('only one membership change may be pending', () => {
+  test('a second change is refused until the first is applied, and a forwarded one becomes an empty entry', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.holdApply(1);
@@ -41,7 +41,7 @@ describe('one change at a time', () => {
     for (const id of [1, 2, 3]) expect(cluster.core(id).conf.learners).toEqual([4, 5]);
   });
 
-  test('a new leader takes whatever it found in its log for one', () => {
+  test('a new leader refuses changes until it has applied the entries that it inherited', () => {
     const conf = confOf([1, 2, 3]);
     // Entry 3, which nobody knows to be committed, is a change.
     const inLog = [...logOf(1, 1), { ...changeEntry({ op: 'addLearner', id: 4 }), term: 1, index: 3 }];
@@ -62,8 +62,8 @@ describe('one change at a time', () => {
   });
 });
 
-describe('members', () => {
-  test('come as learners and voters, change places, and go, down to the last', () => {
+describe('membership changes', () => {
+  test('add, promote, demote and remove members, but never remove or demote the last voter', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     const after = (op: ConfChangeStep['op'], id: number) => {
@@ -91,7 +91,7 @@ describe('members', () => {
     expect(core.applyConfChange({ transition: 'auto', steps: [] }, core.lastIndex + 2)).toEqual(confOf([1]));
   });
 
-  test('leave, and what only they held back is committed with the change', () => {
+  test('removing a voter commits the entries that lacked only its acknowledgement', () => {
     const cluster = clusterOf(confOf([1, 2]), 1, 2);
     const core = cluster.elect(1);
     cluster.only((message) => message.type !== 'appendResponse');
@@ -106,7 +106,7 @@ describe('members', () => {
     expect(cluster.of(1).applied.map((entry) => entry.index)).toEqual([1, 2, index]);
   });
 
-  test('added a second time are as they were, with all that is known of them', () => {
+  test('adding an existing member again keeps the configuration and its match index', () => {
     const cluster = clusterOf(confOf([1, 2, 3], { learners: [4] }), 1, 2, 3, 4);
     const core = cluster.elect(1);
     cluster.isolate(3);
@@ -133,7 +133,7 @@ describe('members', () => {
     }
   });
 
-  test('that learn do not campaign, however they are asked to; promoted they do', () => {
+  test('a learner never campaigns, but can become leader after its promotion', () => {
     const cluster = clusterOf(confOf([1, 2], { learners: [3] }), 1, 2, 3);
     cluster.elect(1);
     const learner = cluster.core(3);
@@ -153,7 +153,7 @@ describe('members', () => {
     expect(learner.isLeader).toBe(true);
   });
 
-  test('that learn vote when they are asked: they may be voters already and not know it', () => {
+  test('a learner grants votes, because it may have missed its own promotion', () => {
     const cluster = clusterOf(confOf([1, 2], { learners: [3] }), 1, 2, 3);
     cluster.elect(1);
     // 1 and 2 commit the promotion of 3, which does not hear of it; then 1 dies, and 2 needs the vote of 3.
@@ -180,7 +180,7 @@ describe('a joint configuration', () => {
     { op: 'remove', id: 3 },
   ] as const;
 
-  test('stands for two voters at once until it is left: by itself, or by hand', () => {
+  test('replaces a voter in one change, and is left automatically unless the transition is explicit', () => {
     for (const transition of ['auto', 'implicit', 'explicit'] as const) {
       const cluster = clusterOf(confOf([1, 2, 3]), 1, 2, 3);
       const core = cluster.elect(1);
@@ -205,7 +205,7 @@ describe('a joint configuration', () => {
     }
   });
 
-  test('is left after a transfer that was in the way, though the entry was refused at first', () => {
+  test('is left automatically once a leadership transfer that blocked proposals has timed out', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.holdApply(1);
@@ -220,7 +220,7 @@ describe('a joint configuration', () => {
     expect(core.conf).toEqual(confOf([1, 2, 3], { learners: [9] }));
   });
 
-  test('is left by the next leader when the first one is gone, once', () => {
+  test('is left exactly once, by the next leader, if the first leader is partitioned', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.change(1, [{ op: 'addLearner', id: 9 }], 'implicit');

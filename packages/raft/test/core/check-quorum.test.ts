@@ -7,7 +7,7 @@ function voteRequest(from: number, to: number, term: number): Message {
 }
 
 describe('a leader that checks its quorum (thesis §6.2)', () => {
-  test('stays as long as a majority answers, if only its heartbeats', () => {
+  test('stays leader while a majority responds to its heartbeats', () => {
     const cluster = ScriptedCluster.of(5);
     cluster.elect(1);
     cluster.cut([1, 2, 3], [4, 5]);
@@ -15,7 +15,7 @@ describe('a leader that checks its quorum (thesis §6.2)', () => {
     expect([cluster.core(1).role, cluster.core(1).term]).toEqual(['leader', 1]);
   });
 
-  test('steps down in its own term when no majority does, and is silent', () => {
+  test('steps down in its own term and stops its heartbeats when no majority responds', () => {
     const cluster = ScriptedCluster.of(5);
     cluster.elect(1);
     cluster.cut([1, 2], [3, 4, 5]);
@@ -30,7 +30,7 @@ describe('a leader that checks its quorum (thesis §6.2)', () => {
     expect(cluster.sentOf('heartbeat', before)).toEqual([]);
   });
 
-  test('does not step down for a member that was added and is not heard of yet, until the next check', () => {
+  test('counts a newly added voter as active for one quorum check', () => {
     const cluster = new ScriptedCluster(initOf(1, confOf([1])));
     const core = cluster.elect(1);
     cluster.tick(1, 9);
@@ -66,7 +66,7 @@ describe('a follower that hears its leader (thesis §4.2.3)', () => {
     expect(cluster.core(2).status()).toMatchObject({ term: 9, vote: 3 });
   });
 
-  test('lets one be elected that the leader has asked to take over', () => {
+  test('still votes for the target of a leadership transfer', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     // Without the leader's wish nobody would have it.
@@ -79,7 +79,7 @@ describe('a follower that hears its leader (thesis §4.2.3)', () => {
     for (const id of [1, 2, 3]) expect([cluster.core(id).leader, cluster.core(id).term]).toEqual([3, 2]);
   });
 
-  test('is free again when it is told to forget the leader', () => {
+  test('grants votes immediately after forgetLeader', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.isolate(1);
@@ -94,7 +94,7 @@ describe('a follower that hears its leader (thesis §4.2.3)', () => {
 });
 
 describe('a member whose term is ahead of its leader’s', () => {
-  test('gets free by its answer to what the leader sends, though nobody listens to its candidacy', () => {
+  test('makes the leader step down by responding to an append or a heartbeat, and then rejoins', () => {
     for (const message of ['append', 'heartbeat'] as const) {
       const cluster = ScriptedCluster.of(3, { preVote: false });
       cluster.elect(1);
@@ -118,7 +118,7 @@ describe('a member whose term is ahead of its leader’s', () => {
     }
   });
 
-  test('costs the others a term without pre-vote', () => {
+  test('deposes a healthy leader if pre-vote is off', () => {
     const cluster = ScriptedCluster.of(3, { preVote: false });
     cluster.elect(1);
     // Cut off for no longer than its own timeout, with a log as good as the others'.
@@ -132,7 +132,7 @@ describe('a member whose term is ahead of its leader’s', () => {
     for (const id of [1, 3]) expect([cluster.core(id).isLeader, cluster.core(id).term]).toEqual([false, 2]);
   });
 
-  test('costs them nothing with pre-vote: there it does not come about', () => {
+  test('does not arise with pre-vote: a partitioned member keeps its term and rejoins without an election', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.isolate(3);
@@ -161,8 +161,8 @@ test('a voter votes though its own configuration does not name it', () => {
   expect(cluster.core(2).role).toBe('follower');
 });
 
-describe('a member that may not lead', () => {
-  test('takes a leader that has been silent for an election timeout for gone, and does not campaign', () => {
+describe('a learner', () => {
+  test('forgets a silent leader after the election timeout, and does not campaign', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.change(1, [{ op: 'addLearner', id: 3 }]);

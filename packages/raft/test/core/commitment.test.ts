@@ -9,7 +9,7 @@ const head = { group: 0, from: 2, to: 1 } as const;
  * A leader with a log of `terms`, elected in term 3, and what the others acknowledge: its own first entry stands
  * behind them.
  */
-test('the commit index follows a majority, from the first entry of the own term on', () => {
+test('a leader commits the index that a majority holds, but only if that entry is of its own term', () => {
   const table: readonly { terms: Term[]; acks: number[]; commit: number }[] = [
     // Alone: what the own disk holds is committed.
     { terms: [], acks: [], commit: 1 },
@@ -85,7 +85,7 @@ test('messages of a leader of an earlier term, however late, change no log', () 
   }
 });
 
-test('a follower commits what it has compared with its leader, and nothing of its own tail', () => {
+test('a follower commits only entries that an append has shown to match the leader’s log', () => {
   const table: readonly { prevIndex: number; prevTerm: Term; terms: Term[]; told: number; commit: number }[] = [
     { prevIndex: 4, prevTerm: 2, terms: [3], told: 3, commit: 3 },
     { prevIndex: 4, prevTerm: 2, terms: [3], told: 5, commit: 5 },

@@ -22,7 +22,7 @@ describe('divergent logs', () => {
     [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
   ];
 
-  test('become the leader’s', () => {
+  test('are overwritten with the new leader’s log', () => {
     const ids = figure.map((_, i) => i + 1);
     const hardState = { term: 7, vote: 0, commit: 0 };
     const cluster = new ScriptedCluster(
@@ -33,7 +33,7 @@ describe('divergent logs', () => {
     for (const id of ids) expect(termsOf(cluster.core(id))).toEqual([...(figure[0] ?? []), 8]);
   });
 
-  test('cost one probe a term at most', () => {
+  test('are repaired with at most one probe a term', () => {
     const terms = (...from: Term[]) =>
       fc.array(fc.constantFrom(...from), { maxLength: 40 }).map((some) => [...some].sort((a, b) => a - b));
     // Logs that Raft can bring about: equal up to a point, and with no term in common behind it.
@@ -81,7 +81,7 @@ describe('divergent logs', () => {
     return sent.slice(0, rejected + 1).map(({ prevIndex }) => prevIndex);
   }
 
-  test('are compared a term at a time, from both sides', () => {
+  test('are probed at indexes that skip whole terms of both the leader and the follower', () => {
     const log = (runs: string): Term[] => runs.split('').map(Number);
     const table: readonly [ours: string, theirs: string, probes: number[], compacted?: number][] = [
       // Nothing in the way.
@@ -120,7 +120,7 @@ describe('divergent logs', () => {
     }
   });
 
-  test('a refusal that was overtaken never makes the leader probe what is acknowledged', () => {
+  test('a stale rejection never makes the leader probe below the match index', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     for (let i = 0; i < 4; i++) cluster.propose(1);

@@ -8,8 +8,8 @@ function termsOf(core: RaftCore): (number | undefined)[] {
   return Array.from({ length: core.lastIndex }, (_, i) => core.termAt(i + 1));
 }
 
-describe('candidates and leaders after each other', () => {
-  test('leadership goes round', () => {
+describe('competing candidates and successive leaders', () => {
+  test('each member in turn can win an election, with votes of the new term only', () => {
     for (const preVote of [false, true]) {
       const cluster = ScriptedCluster.of(3, { checkQuorum: false, preVote });
       for (const id of [1, 2, 3, 1]) {
@@ -25,7 +25,7 @@ describe('candidates and leaders after each other', () => {
     }
   });
 
-  test('of two candidates one leads, and the other finds its log too short', () => {
+  test('the loser of an election cannot win the next term while it lacks a committed entry', () => {
     const cluster = ScriptedCluster.of(3, plain);
     cluster.cut([1], [3]);
     cluster.core(1).campaign();
@@ -83,7 +83,7 @@ describe('candidates and leaders after each other', () => {
   });
 
   /** 1 led term 1 and reached 2 with an entry; then 3 led term 2 with the votes of 4 and 5, and reached nobody. */
-  test('a leader overwrites an entry of a later term than its last, where that is not committed', () => {
+  test('a new leader overwrites an uncommitted entry even if its term is above that of the leader’s last entry', () => {
     const ids = [1, 2, 3, 4, 5];
     const init = (id: number, terms: number[], vote: number) => {
       const hardState = { term: vote === 1 ? 1 : 2, vote, commit: 0 };

@@ -6,7 +6,7 @@ const head = { group: 0, from: 2, to: 1 } as const;
 
 describe('entries of earlier terms (Raft §5.4.2)', () => {
   /** Figure 8: a leader of term 4 with an entry of term 2 that a majority comes to hold. */
-  test('an entry of an earlier term does not commit by being counted', () => {
+  test('an entry of an earlier term is not committed just because a majority holds it', () => {
     const conf = confOf([1, 2, 3]);
     const hardState = { term: 3, vote: 0, commit: 0 };
     const cluster = new ScriptedCluster(
@@ -26,7 +26,7 @@ describe('entries of earlier terms (Raft §5.4.2)', () => {
     expect(cluster.core(1).commit).toBe(3);
   });
 
-  test('nobody is believed to hold more than the leader has', () => {
+  test('an acknowledgement beyond the leader’s last index commits nothing', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     core.step({ ...head, type: 'appendResponse', term: 1, index: 99, reject: false });
@@ -80,7 +80,7 @@ describe('entries of earlier terms (Raft §5.4.2)', () => {
     return cluster;
   }
 
-  test('stay uncommitted after a change of leaders as long as none of its own term is', () => {
+  test('stay uncommitted until the new leader commits an entry of its own term', () => {
     const cluster = leftBehind((term) => term < 2);
     expect([1, 2, 3, 4, 5].map((id) => cluster.core(id).lastIndex)).toEqual([3, 4, 3, 3, 3]);
     expect([1, 2, 3, 4, 5].map((id) => cluster.core(id).commit)).toEqual([1, 1, 1, 1, 1]);

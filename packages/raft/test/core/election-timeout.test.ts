@@ -41,7 +41,7 @@ describe('the election timeout (Raft §9.3)', () => {
     expect([...seen].sort((a, b) => a - b)).toEqual(allTimeouts);
   });
 
-  test('of a candidate is so too', () => {
+  test('of a candidate ranges from T to 2T, drawn anew for every campaign', () => {
     const core = new RaftCore(initOf(1, confOf([1, 2]), { config, random: new SeededRandom(2) }));
     core.campaign();
     const seen = new Set<number>();
@@ -51,12 +51,12 @@ describe('the election timeout (Raft §9.3)', () => {
   });
 
   // The earliest of five draws from ten is no one else's in 77 of 100 cases.
-  test('seldom makes several of five followers the first to campaign', () => {
+  test('expires first on several of five followers at once in under 30 percent of elections', () => {
     const random = new SeededRandom(3);
     expect(collisions(1000, () => five(random))).toBeLessThan(300);
   });
 
-  test('seldom makes several of five candidates campaign again together', () => {
+  test('expires first on several of five candidates at once in under 30 percent of elections', () => {
     const cores = five(new SeededRandom(4));
     const again = () => {
       for (const core of cores) core.campaign();

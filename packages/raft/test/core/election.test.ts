@@ -41,7 +41,7 @@ describe('elections (Raft §5.2)', () => {
     ]);
   });
 
-  test('an election is won, lost or open by who has answered, and the first answer of each holds', () => {
+  test('an election is won, lost or open according to the first response of each voter', () => {
     const table = [
       { size: 1, answers: '', role: 'leader' },
       { size: 2, answers: '', role: 'candidate' },
@@ -80,7 +80,7 @@ describe('elections (Raft §5.2)', () => {
     }
   });
 
-  test('one vote a term, first come first served, and again for the same candidate', () => {
+  test('a member grants one vote a term, to the first candidate, and repeats it if that candidate asks again', () => {
     const cluster = new ScriptedCluster(initOf(1, confOf([1, 2, 3]), { config: plain }));
     const core = cluster.core(1);
     core.step(voteRequest(1));
@@ -94,7 +94,7 @@ describe('elections (Raft §5.2)', () => {
     ]);
   });
 
-  test('a request tells how far the candidate’s log goes', () => {
+  test('a vote request carries the index and term of the candidate’s last entry', () => {
     const behindSnapshot = { start: { index: 5, term: 2 }, applied: 5, hardState: { term: 4, vote: 0, commit: 5 } };
     const [sixth] = logOf(1, 1, 1, 1, 1, 4).slice(5);
     const table = [
@@ -144,7 +144,7 @@ describe('elections (Raft §5.2)', () => {
     }
   });
 
-  test('who has voted, leads or follows a leader votes for nobody else in that term, and in a later one again', () => {
+  test('a member that has voted or knows a leader rejects other candidates until a later term', () => {
     const ask = (role: Role, type: 'vote' | 'preVote', term: Term, lastIndex: number, lastTerm: Term) => {
       const cluster = memberInRole(role);
       const before = cluster.sent.length;
@@ -165,7 +165,7 @@ describe('elections (Raft §5.2)', () => {
     }
   });
 
-  test('a member that is all of its cluster elects itself when its timeout is over', () => {
+  test('the only member of a cluster elects itself after its election timeout', () => {
     for (const config of [plain, testConfig]) {
       const cluster = new ScriptedCluster(initOf(1, confOf([1]), { config, entries: logOf(1, 2) }));
       cluster.tickAll(10);
@@ -176,7 +176,7 @@ describe('elections (Raft §5.2)', () => {
     }
   });
 
-  test('who gives its vote waits a whole timeout for what comes of it; who refuses does not', () => {
+  test('granting a vote resets the election timer, and rejecting one does not', () => {
     for (const granted of [true, false]) {
       const hardState = { term: 2, vote: 0, commit: 0 };
       const init = initOf(1, confOf([1, 2, 3]), { config: plain, entries: logOf(2), hardState });
@@ -188,7 +188,7 @@ describe('elections (Raft §5.2)', () => {
     }
   });
 
-  test('learners are not asked, the voters of both halves are', () => {
+  test('vote requests go to the incoming and outgoing voters of a joint configuration, but not to learners', () => {
     const conf = confOf([1, 2], { votersOutgoing: [1, 3], learners: [4], learnersNext: [3] });
     for (const config of [plain, testConfig]) {
       const cluster = new ScriptedCluster(initOf(1, conf, { config }));
@@ -205,7 +205,7 @@ describe('elections (Raft §5.2)', () => {
     expect(cluster.core(1).role).toBe('follower');
   });
 
-  test('a voter keeps its promise over a restart', () => {
+  test('a restarted member rejects a second candidate in the term in which it has voted', () => {
     const core = new RaftCore(initOf(1, confOf([1, 2, 3]), { hardState: { term: 4, vote: 3, commit: 0 } }));
     core.step(voteRequest(4));
     const [answer] = core.ready().send as (Message & { type: 'voteResponse' })[];
@@ -214,7 +214,7 @@ describe('elections (Raft §5.2)', () => {
 });
 
 describe('votes and the disk', () => {
-  test('a vote leaves only when it is durable', () => {
+  test('a vote is sent only when it is durable', () => {
     const cluster = new ScriptedCluster(initOf(1, confOf([1, 2, 3]), { config: plain }));
     cluster.stallDisk(1);
     cluster.core(1).step(voteRequest(1));
@@ -225,7 +225,7 @@ describe('votes and the disk', () => {
     expect(cluster.sentOf('voteResponse').length).toBe(1);
   });
 
-  test('the own vote counts only when it is durable', () => {
+  test('a candidate’s self-vote counts only when it is durable', () => {
     const cluster = ScriptedCluster.of(1);
     cluster.stallDisk(1);
     cluster.core(1).campaign();
@@ -236,7 +236,7 @@ describe('votes and the disk', () => {
     expect(cluster.core(1).isLeader).toBe(true);
   });
 
-  test('a candidate leads once its own disk has the term, however many vote for it', () => {
+  test('a candidate with a majority becomes leader only when its term is durable', () => {
     // Were it to lead before, it could lose the term with its power, win it again, and write other entries in it.
     const cluster = ScriptedCluster.of(5);
     cluster.stallDisk(1);
@@ -249,7 +249,7 @@ describe('votes and the disk', () => {
     expect(cluster.rolesAndTerms(1, 2)).toEqual(['leader 1', 'follower 1']);
   });
 
-  test('an older write does not make the own vote durable', () => {
+  test('the completion of an earlier write does not make the self-vote count', () => {
     const cluster = ScriptedCluster.of(3, { preVote: false });
     const core = cluster.core(1);
     core.step(voteRequest(1, { from: 3 }));
@@ -263,7 +263,7 @@ describe('votes and the disk', () => {
     expect(core.role).toBe('leader');
   });
 
-  test('a candidate that has lost is not revived by its late own vote', () => {
+  test('a candidate that has lost stays a follower when its self-vote becomes durable', () => {
     const cluster = ScriptedCluster.of(3, { preVote: false });
     cluster.stallDisk(1);
     cluster.core(1).campaign();
@@ -284,7 +284,7 @@ describe('votes and the disk', () => {
     expect([alone.core(1).role, alone.core(1).leader]).toEqual(['follower', 2]);
   });
 
-  test('a pre-candidate that has yielded is revived by nobody’s late yes, nor by its disk', () => {
+  test('a pre-candidate that has found a leader stays a follower despite late pre-votes and completed writes', () => {
     const cluster = memberInRole('preCandidate');
     const core = cluster.core(1);
     cluster.stallDisk(1);
@@ -305,7 +305,7 @@ describe('votes and the disk', () => {
     expect([core.role, core.term, core.leader]).toEqual(['follower', 3, 2]);
   });
 
-  test('a pre-candidate’s yes to itself is no vote in the election that follows', () => {
+  test('a member’s pre-vote for itself does not count as its vote in the election', () => {
     const cluster = memberInRole('preCandidate');
     const core = cluster.core(1);
     cluster.stallDisk(1);
@@ -319,7 +319,7 @@ describe('votes and the disk', () => {
   });
 });
 
-describe('who must not campaign', () => {
+describe('members that must not campaign', () => {
   /** What ticks, applications and a leader that hands over can do to make a member campaign. */
   function urge(cluster: ScriptedCluster, id: number): void {
     cluster.core(id).campaign();
@@ -329,7 +329,7 @@ describe('who must not campaign', () => {
     cluster.drain();
   }
 
-  test('a leader does not', () => {
+  test('a leader ignores requests to campaign', () => {
     const cluster = memberInRole('leader');
     const before = cluster.core(1).status();
     urge(cluster, 1);
@@ -345,7 +345,7 @@ describe('who must not campaign', () => {
     expect(cluster.sentOf('preVote').filter(({ term }) => term > 3)).toEqual([]);
   });
 
-  test('a member with a committed joint change that it has not applied does not, though other entries follow', () => {
+  test('a member does not campaign with an unapplied committed joint change, even if entries follow it', () => {
     const cluster = ScriptedCluster.of(3, plain);
     cluster.elect(1);
     cluster.holdApply(2);
@@ -365,7 +365,7 @@ describe('who must not campaign', () => {
     expect(cluster.core(2).role).toBe('candidate');
   });
 
-  test('a member with a snapshot that is not durable does not, until it is', () => {
+  test('a member does not campaign until the snapshot that it received is durable', () => {
     for (const config of [plain, testConfig]) {
       const cluster = new ScriptedCluster(initOf(1, confOf([1, 2, 3]), { config }));
       const core = cluster.core(1);

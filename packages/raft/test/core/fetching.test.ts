@@ -30,8 +30,8 @@ function wanted(cluster: ScriptedCluster): number[] {
 const logOfMember = (cluster: ScriptedCluster, id: number): readonly number[] =>
   cluster.of(id).applied.map(({ index }) => index);
 
-describe('a member that lacks what only the disk of the leader holds', () => {
-  test('is sent a page after the other, each read while the one before is on its way', () => {
+describe('a follower that needs entries which the leader has only on disk', () => {
+  test('receives them in pages, and the leader reads the next page while it sends one', () => {
     const { cluster } = lagging(12);
     const leader = cluster.core(1);
     const log = cluster.of(1).applied;
@@ -56,7 +56,7 @@ describe('a member that lacks what only the disk of the leader holds', () => {
     expect(cluster.of(1).snapshotsTo).toEqual([]);
   });
 
-  test('gets a snapshot when that cannot be read', () => {
+  test('gets a snapshot if the disk read fails', () => {
     const { cluster } = lagging(5);
     const [index] = wanted(cluster) as [number];
     cluster.core(1).fetched(index, []);
@@ -64,7 +64,7 @@ describe('a member that lacks what only the disk of the leader holds', () => {
     expect(cluster.of(1).snapshotsTo).toEqual([3]);
   });
 
-  test('is not read for again and again when that cannot be read and it has fallen silent', () => {
+  test('causes no further disk reads after a failed one until it responds again', () => {
     const { cluster } = lagging(5);
     const [index] = wanted(cluster) as [number];
     cluster.isolate(3);
@@ -77,7 +77,7 @@ describe('a member that lacks what only the disk of the leader holds', () => {
     expect(wanted(cluster)).toEqual([index]);
   });
 
-  test('gets a snapshot when that was released meanwhile', () => {
+  test('gets a snapshot if the entries were compacted during the read', () => {
     const { cluster } = lagging(5);
     const [index] = wanted(cluster) as [number];
     cluster.core(1).compact(4);
@@ -86,7 +86,7 @@ describe('a member that lacks what only the disk of the leader holds', () => {
     expect(cluster.of(1).snapshotsTo).toEqual([3]);
   });
 
-  test('is not sent what the page holds and the log does not', () => {
+  test('is not sent a fetched entry whose term differs from the leader’s log', () => {
     const { cluster, before } = lagging(5);
     const [index] = wanted(cluster) as [number];
     const [first, second] = cluster.of(1).applied.slice(1, 3);
@@ -97,7 +97,7 @@ describe('a member that lacks what only the disk of the leader holds', () => {
     expect(cluster.of(1).fetches).toEqual([{ index: 3, term: 1 }]);
   });
 
-  test('is not answered by one who leads no longer', () => {
+  test('is sent nothing if the leader steps down during the read', () => {
     const { cluster } = lagging(5);
     const [index] = wanted(cluster) as [number];
     cluster.core(1).stepDown();
@@ -118,7 +118,7 @@ describe('applied entries in memory', () => {
     return [1, 2].map((id) => logOfMember(cluster, id).filter((at) => cluster.core(id).entryAt(at)).length);
   }
 
-  test('are few where nobody lacks them, and up to the limit on a leader whose member is slow', () => {
+  test('are mostly evicted, but a leader keeps up to memoryBytes of them for a slow follower', () => {
     const cluster = ScriptedCluster.of(3, { memoryBytes: 50 * 10_256 });
     cluster.elect(1);
     expect(held(cluster)).toEqual([6, 6]);

@@ -13,8 +13,8 @@ function sendsTo(cluster: ScriptedCluster, to: number): () => number[][] {
       .map(({ entries }) => entries.map((entry) => entry.index));
 }
 
-describe('flow', () => {
-  test('a member that does not answer gets no more than the window', () => {
+describe('flow control', () => {
+  test('a follower that does not respond is sent at most maxInflightMessages appends', () => {
     const cluster = ScriptedCluster.of(3, { maxInflightMessages: 4 });
     cluster.elect(1);
     cluster.isolate(3);
@@ -32,7 +32,7 @@ describe('flow', () => {
     expect(cluster.core(1).status().progress[2]).toMatchObject({ inflightMessages: 0, match: 21, state: 'replicate' });
   });
 
-  test('a follower is sent no more than it may hold while its state machine is behind', () => {
+  test('replication to a follower pauses while its unapplied entries exceed maxUnappliedBytes', () => {
     const window = 4;
     const cluster = ScriptedCluster.of(3, { maxUnappliedBytes: 5000, maxInflightMessages: window, maxAppendBytes: 1 });
     cluster.elect(1);
@@ -55,7 +55,7 @@ describe('flow', () => {
     expect(cluster.core(3).commit).toBe(102);
   });
 
-  test('what waits for the answer of such a follower commits once it has applied what is committed', () => {
+  test('entries that need a follower above maxUnappliedBytes are committed once it resumes applying', () => {
     const cluster = ScriptedCluster.of(3, { maxUnappliedBytes: 1 });
     cluster.elect(1);
     cluster.isolate(2);
@@ -110,7 +110,7 @@ describe('flow', () => {
     expect(entriesSent().filter((indexes) => indexes.length > 0)).toEqual([[2], [3], [4]]);
   });
 
-  test('an answer frees what it acknowledges and everything before it, a late one nothing', () => {
+  test('an acknowledgement frees the send window up to its index, and a stale one frees nothing', () => {
     const cluster = ScriptedCluster.of(3, { maxInflightMessages: 4 });
     const core = cluster.elect(1);
     cluster.only((message) => message.type !== 'appendResponse');
@@ -160,7 +160,7 @@ describe('flow', () => {
     expect(cluster.core(3).lastIndex).toBe(core.lastIndex);
   });
 
-  test('the window ends by bytes too, and is empty again in another state', () => {
+  test('the send window is also limited by maxInflightBytes, and is cleared when probing starts', () => {
     const cluster = ScriptedCluster.of(3, { maxInflightBytes: 100 });
     const core = cluster.elect(1);
     cluster.isolate(3);
@@ -178,7 +178,7 @@ describe('flow', () => {
     expect(cluster.core(3).lastIndex).toBe(5);
   });
 
-  test('messages keep to their size, one entry at least', () => {
+  test('an append holds at most maxAppendBytes, or a single larger entry', () => {
     const cluster = ScriptedCluster.of(3, { maxAppendBytes: 100 });
     cluster.elect(1);
     cluster.isolate(3);
@@ -194,7 +194,7 @@ describe('flow', () => {
     expect(sizes).toContainEqual([500]);
   });
 
-  test('a member that was unreachable is probed, and goes on', () => {
+  test('an unreachable follower is probed, and replication resumes when it responds', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.core(1).reportUnreachable(2);
@@ -203,7 +203,7 @@ describe('flow', () => {
     expect(cluster.core(1).status().progress[1]?.state).toBe('replicate');
   });
 
-  test('proposals beyond the quota are refused, the first and empty ones never; applying frees it', () => {
+  test('proposals beyond maxUncommittedBytes are refused until entries apply, except first and empty ones', () => {
     const cluster = ScriptedCluster.of(3, { maxUncommittedBytes: 100 });
     const core = cluster.elect(1);
     cluster.isolate(1);
@@ -217,7 +217,7 @@ describe('flow', () => {
     expect(core.propose([bytes('x'.repeat(60))]).ok).toBe(false);
   });
 
-  test('what a leader had proposed in an earlier term weighs on nothing in a later one', () => {
+  test('a re-elected leader does not count proposals of its earlier term toward maxUncommittedBytes', () => {
     const cluster = ScriptedCluster.of(3, { maxUncommittedBytes: 100 });
     const core = cluster.elect(1);
     cluster.isolate(1);
@@ -235,7 +235,7 @@ describe('flow', () => {
     }
   });
 
-  test('the log of a leader that reaches nobody ends at the quota', () => {
+  test('the log of a partitioned leader stops growing at maxUncommittedBytes', () => {
     const cluster = ScriptedCluster.of(3, { checkQuorum: false, maxUncommittedBytes: 1000 });
     const core = cluster.elect(1);
     cluster.isolate(1);
@@ -248,7 +248,7 @@ describe('flow', () => {
     expect([core.isLeader, core.lastIndex, core.entriesBytes, refused]).toEqual([true, 11, 1000, 490]);
   });
 
-  test('a heartbeat tells no more of the commit index than what the member holds', () => {
+  test('a heartbeat carries the lower of the commit index and the follower’s match index', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.isolate(3);
@@ -278,7 +278,7 @@ describe('flow', () => {
     expect(five.sentOf('heartbeat').map(({ commit }) => commit)).toEqual([1, 1, 1, 1]);
   });
 
-  test('an answer to a heartbeat gets what the member lacks, and nothing when it lacks nothing', () => {
+  test('a heartbeat response triggers an append only if the follower lacks entries', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.only((message) => message.type !== 'append' || message.to !== 3);
@@ -293,7 +293,7 @@ describe('flow', () => {
     expect(cluster.sentOf('append', before).filter(({ to }) => to === 2)).toEqual([]);
   });
 
-  test('a member that lost the word of a commit learns it with the next heartbeat', () => {
+  test('a follower that missed a commit index learns it from the next heartbeat', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.only((message) => message.type !== 'append' || message.to !== 3 || message.entries.length > 0);

@@ -4,10 +4,10 @@ import { bytes, ScriptedCluster } from './scripted-cluster.js';
 
 const head = { group: 0, from: 2, to: 1 } as const;
 
-describe('proposals that reach one who does not lead', () => {
+describe('proposals on a member that is not the leader', () => {
   const forwarded: Entry = { term: 0, index: 0, kind: 'normal', data: bytes('forwarded') };
 
-  test('a candidate takes none: its own are refused, forwarded ones dropped', () => {
+  test('a candidate refuses local proposals and drops forwarded ones', () => {
     for (const preVote of [true, false]) {
       const cluster = ScriptedCluster.of(3, { preVote });
       cluster.isolate(1);
@@ -22,7 +22,7 @@ describe('proposals that reach one who does not lead', () => {
     }
   });
 
-  test('a follower sends none on: its own are refused with the name of the leader, forwarded ones end there', () => {
+  test('a follower refuses local proposals with the leader’s id, and drops forwarded ones', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     const before = cluster.sent.length;

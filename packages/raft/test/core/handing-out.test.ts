@@ -16,7 +16,7 @@ function append(term: Term, prevIndex: number, prevTerm: Term, count: number, co
 
 const written = (batch: AppendBatch | undefined) => batch?.entries.map(({ index, term }) => [index, term]);
 
-test('entries go to the storage once, and again from where a later leader replaced them', () => {
+test('ready() returns each entry for storage once, and replaced entries do not count as durable', () => {
   for (let from = 1; from <= 5; from++) {
     const core = new RaftCore(initOf(1, confOf([1, 2, 3])));
     core.step(append(1, 0, 0, 2));
@@ -83,7 +83,7 @@ test('committed entries come in pages, each once, however late they are applied,
   }
 });
 
-test('a new life tells only what is new, from a hard state as from a snapshot mark', () => {
+test('after a restart from a log or a snapshot, ready() returns only unapplied committed entries', () => {
   const nothing = { send: [], committed: [], reads: [], snapshotsTo: [] };
   const hardState = { term: 2, vote: 1, commit: 3 };
   const fromLog = new RaftCore(initOf(1, confOf([1, 2]), { entries: logOf(1, 1, 2, 2), hardState, applied: 1 }));

@@ -27,8 +27,8 @@ function vote(from: number, to: number, term: number, more: Partial<Message> = {
   return { type: 'vote', group: 0, from, to, term, lastIndex: 99, lastTerm: term - 1, ...more } as Message;
 }
 
-describe('what a lease stands on (thesis §6.4.1)', () => {
-  test('each round of heartbeats has a position of its own, and a quorum that promised confirms it', () => {
+describe('a leader’s read lease (thesis §6.4.1)', () => {
+  test('advances to a round of heartbeats once a quorum has confirmed that round', () => {
     const cluster = leading();
     const core = cluster.core(1);
     const first = core.leasePosition;
@@ -41,7 +41,7 @@ describe('what a lease stands on (thesis §6.4.1)', () => {
     expect(core.leasePosition).toBe(first + 2);
   });
 
-  test('without the option heartbeats carry no position and nobody promises', () => {
+  test('is neither requested nor promised in heartbeats without leasePromiseMs', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.tick(1);
@@ -51,7 +51,7 @@ describe('what a lease stands on (thesis §6.4.1)', () => {
     expect(cluster.sentOf('heartbeatResponse').some((message) => 'promiseMs' in message)).toBe(false);
   });
 
-  test('only promises count: members without the option, or with a shorter one, make no lease', () => {
+  test('does not count followers whose leasePromiseMs is 0 or shorter than the leader’s', () => {
     for (const [other, stands] of [
       [0, false],
       [promiseMs - 1, false],
@@ -70,14 +70,14 @@ describe('what a lease stands on (thesis §6.4.1)', () => {
     }
   });
 
-  test('a leader that is its own quorum has one too', () => {
+  test('is held by the leader of a single-member cluster', () => {
     const cluster = leading(1);
     expect(cluster.core(1).leasePosition).toBeGreaterThan(0);
     cluster.tick(1);
     expect(cluster.core(1).ready().position).toBe(cluster.core(1).leasePosition);
   });
 
-  test('not before an entry of its own term is committed', () => {
+  test('does not begin until an entry of the leader’s term is committed', () => {
     const cluster = started(3);
     for (const id of [2, 3]) cluster.stallDisk(id);
     cluster.only((message) => !message.type.startsWith('append'));
@@ -92,7 +92,7 @@ describe('what a lease stands on (thesis §6.4.1)', () => {
     expect(cluster.core(1).leasePosition).toBeGreaterThan(0);
   });
 
-  test('confirmations of an earlier leadership are worth nothing', () => {
+  test('does not count confirmations from an earlier term', () => {
     const cluster = leading();
     const core = cluster.core(1);
     const before = core.leasePosition;
@@ -108,7 +108,7 @@ describe('what a lease stands on (thesis §6.4.1)', () => {
     expect(core.leasePosition).toBe(0);
   });
 
-  test('a new configuration is asked anew: its quorum has to have promised', () => {
+  test('ends after a membership change if the members that promised are no quorum of the new configuration', () => {
     const cluster = leading();
     const core = cluster.core(1);
     const before = core.leasePosition;
@@ -123,7 +123,7 @@ describe('what a lease stands on (thesis §6.4.1)', () => {
     expect(core.leasePosition).toBe(0);
   });
 
-  test('reads by rounds go on beside it: a later position confirms the round in flight', () => {
+  test('uses heartbeats that also confirm a pending ReadIndex round', () => {
     const cluster = leading();
     const core = cluster.core(1);
     core.readIndex(7);
@@ -139,7 +139,7 @@ describe('what a lease stands on (thesis §6.4.1)', () => {
 });
 
 describe('a transfer and the lease', () => {
-  test('it is void from the moment a transfer begins, and back once one is given up that told nobody to campaign', () => {
+  test('the lease ends when a transfer begins, and returns if the transfer times out before timeoutNow is sent', () => {
     const cluster = leading();
     const core = cluster.core(1);
     cluster.isolate(3);
@@ -157,7 +157,7 @@ describe('a transfer and the lease', () => {
     expect([core.isLeader, core.leasePosition > 0]).toEqual([true, true]);
   });
 
-  test('it never comes back in a term in which somebody was told to campaign: the message may arrive at any time', () => {
+  test('the lease never returns in a term in which timeoutNow was sent, because that message may arrive late', () => {
     const cluster = leading();
     const core = cluster.core(1);
     cluster.only((message) => message.type !== 'timeoutNow');
@@ -179,8 +179,8 @@ describe('a transfer and the lease', () => {
   });
 });
 
-describe('what a promise is worth', () => {
-  test('it outlives the leader’s refused connection', () => {
+describe('a follower’s lease promise not to vote or campaign', () => {
+  test('stays in force after forgetLeader', () => {
     const cluster = leading();
     const follower = cluster.core(2);
     follower.forgetLeader();
@@ -194,7 +194,7 @@ describe('what a promise is worth', () => {
     expect(plain.core(2).leader).toBe(0);
   });
 
-  test('it outlives a later term that came with a stray answer', () => {
+  test('stays in force when a stray response raises the term', () => {
     const cluster = leading();
     const follower = cluster.core(2);
     follower.step({ type: 'readIndexResponse', group: 0, from: 3, to: 2, term: 5, context: 0 });
@@ -211,7 +211,7 @@ describe('what a promise is worth', () => {
     expect(cluster.drain().at(-1)).toMatchObject({ type: 'voteResponse', from: 2, reject: false });
   });
 
-  test('it ends after an election timeout of ticks, not one earlier', () => {
+  test('ends after exactly one election timeout', () => {
     const cluster = leading();
     const follower = cluster.core(2);
     cluster.tick(2, 9);
@@ -222,7 +222,7 @@ describe('what a promise is worth', () => {
     expect(follower.term).toBe(2);
   });
 
-  test('the leader’s own wish overrides it', () => {
+  test('does not block a leadership transfer', () => {
     const cluster = leading();
     cluster.core(1).transferLeadership(2);
     cluster.pump();

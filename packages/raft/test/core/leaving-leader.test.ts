@@ -8,7 +8,7 @@ function joint(autoLeave: boolean): ScriptedCluster {
   return new ScriptedCluster(initOf(1, conf), initOf(2, conf));
 }
 
-test('an outgoing leader hands over before the joint configuration is left: who stays must not need its vote', () => {
+test('an outgoing leader hands over before leaving a joint configuration, so its vote is not needed later', () => {
   const cluster = joint(true);
   cluster.core(1).campaign();
   // What would tell member 2 that the end of the joint configuration is committed is lost, and member 1 with it.
@@ -33,7 +33,7 @@ test('an outgoing leader whose successor does not take over leaves the joint con
   expect(cluster.core(1).isLeader).toBe(false);
 });
 
-test('a leader that stays leaves the joint configuration at once', () => {
+test('a leader that remains a voter leaves the joint configuration without a transfer', () => {
   const cluster = joint(true);
   cluster.core(2).campaign();
   cluster.pump();

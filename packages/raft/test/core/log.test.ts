@@ -16,7 +16,7 @@ function terms(log: RaftLog): number[] {
 }
 
 describe('the log', () => {
-  test('replaces what conflicts and everything behind it, at each place', () => {
+  test('replaces a conflicting entry and all later ones, at any index', () => {
     for (let first = 1; first <= 6; first++) {
       const log = new RaftLog(origin, logOf(1, 1, 2, 2, 3), 0, 0);
       log.append(entries(first, 4, 4));
@@ -26,19 +26,19 @@ describe('the log', () => {
     }
   });
 
-  test('takes neither gaps nor anything that is committed', () => {
+  test('throws on an append that leaves a gap or overwrites a committed entry', () => {
     const log = new RaftLog(origin, logOf(1, 1, 2), 2, 0);
     expect(() => log.append(entries(5, 3))).toThrow(/invariant/);
     expect(() => log.append(entries(2, 3))).toThrow(/invariant/);
   });
 
-  test('tells terms inside and at its beginning only, never a wrong one', () => {
+  test('returns terms from its start index to its last index, and undefined elsewhere', () => {
     const log = new RaftLog({ index: 5, term: 2 }, entries(6, 3, 3), 5, 5);
     expect([4, 5, 6, 7, 8].map((index) => log.termAt(index))).toEqual([undefined, 2, 3, 3, undefined]);
     expect(log.matches(9, 0)).toBe(false);
   });
 
-  test('keeps the term of what it compacts last, and lets go of the bytes', () => {
+  test('keeps the term of the last compacted entry, and frees the compacted bytes', () => {
     const log = new RaftLog(origin, entries(1, 1, 2, 3, 3), 4, 4);
     expect(log.bytes).toBe(40);
     log.compact(3);
@@ -55,7 +55,7 @@ describe('the log', () => {
     expect(() => log.compact(2)).toThrow(/invariant/);
   });
 
-  test('pages hold one entry at least, and end at their limit', () => {
+  test('returns pages within the byte limit, but with at least one entry', () => {
     const log = new RaftLog(origin, entries(1, 1, 1, 1, 1), 0, 0);
     expect(log.page(1, 4, 1).length).toBe(1);
     expect(log.page(1, 4, 600).length).toBe(2);
@@ -63,7 +63,7 @@ describe('the log', () => {
     expect(log.page(3, 2, 1e6)).toEqual([]);
   });
 
-  test('a shared page is one array for all who ask the same, and never out of date', () => {
+  test('sharedPage returns the same array for the same request until the log changes', () => {
     const log = new RaftLog(origin, entries(1, 1, 1, 1), 0, 0);
     const page = log.sharedPage(2, 1e6);
     expect(log.sharedPage(2, 1e6)).toBe(page);
@@ -74,7 +74,7 @@ describe('the log', () => {
     expect(log.sharedPage(2, 1e6).map((entry) => entry.term)).toEqual([1, 2, 2]);
   });
 
-  test('refuses to begin with what cannot be', () => {
+  test('throws ERR_CORRUPT for inconsistent initial entries or indexes', () => {
     const corrupt = expect.objectContaining({ code: 'ERR_CORRUPT' });
     expect(() => new RaftLog(origin, entries(2, 1), 0, 0)).toThrow(corrupt);
     expect(() => new RaftLog(origin, [...entries(1, 2), ...entries(2, 1)], 0, 0)).toThrow(corrupt);
@@ -83,7 +83,7 @@ describe('the log', () => {
     expect(() => new RaftLog({ index: 3, term: 1 }, [], 3, 2)).toThrow(corrupt);
   });
 
-  test('what is on the disk alone has a term and a weight, and is no missing entry', () => {
+  test('keeps the terms and approximate size of entries that were evicted from memory', () => {
     const log = new RaftLog(origin, entries(1, ...new Array<number>(20_000).fill(1), 3, 3, 5), 20_002, 0);
     log.handed = log.applied = 20_002;
     log.evict(0, 19_000);
@@ -106,7 +106,7 @@ describe('the log', () => {
     expect(Math.abs(log.bytes - 50_030)).toBeLessThan(66_000);
   });
 
-  test('is an array of terms, whatever is appended, truncated and compacted', () => {
+  test('matches an array model under random appends, truncations, evictions and compactions', () => {
     const step = fc.oneof(
       fc.record({ back: fc.nat(4), count: fc.integer({ min: 1, max: 700 }) }),
       fc.record({ compact: fc.nat(900) }),
@@ -159,7 +159,7 @@ describe('the log', () => {
   });
 });
 
-describe('what is durable', () => {
+describe('the durable index', () => {
   const batch = (seq: number, first: number, last: number) => ({
     seq,
     first,
@@ -171,7 +171,7 @@ describe('what is durable', () => {
     after: [],
   });
 
-  test('follows finished batches', () => {
+  test('advances as batches finish', () => {
     const durability = new Durability(0, 0, 0);
     for (const [first, last] of [
       [1, 3],
@@ -193,7 +193,7 @@ describe('what is durable', () => {
     expect(durability.index).toBe(5);
   });
 
-  test('does not take an older write for the same entry written again (ABA)', () => {
+  test('covers a rewritten entry only when its latest write finishes (ABA)', () => {
     const durability = new Durability(11, 1, 0);
     durability.push(batch(durability.nextSeq(), 12, 12));
     // Term 2 overwrites entry 12, term 3 brings the first form back; all three writes are on their way.
@@ -209,7 +209,7 @@ describe('what is durable', () => {
     expect(durability.index).toBe(12);
   });
 
-  test('knows nothing before a snapshot mark is durable', () => {
+  test('is 0 after a snapshot replaces the log, until the snapshot mark is durable', () => {
     const durability = new Durability(9, 1, 0);
     durability.push(batch(durability.nextSeq(), 10, 12));
     durability.replaced();

@@ -14,8 +14,8 @@ const step: fc.Arbitrary<ConfChangeStep> = fc.record({
 });
 const transition = fc.constantFrom('auto' as const, 'implicit' as const, 'explicit' as const);
 
-describe('the bytes of a change', () => {
-  test('come back as they went in', () => {
+describe('the encoding of a membership change', () => {
+  test('round-trips any change and context', () => {
     const id = fc.oneof(fc.nat(300), fc.maxSafeNat());
     const change = fc.record({
       transition,
@@ -30,7 +30,7 @@ describe('the bytes of a change', () => {
     );
   });
 
-  test('are refused when they are cut, too long or not ours, and nothing else is thrown', () => {
+  test('throws only ERR_CORRUPT for truncated, overlong or random bytes', () => {
     const good = encodeConfChange({ transition: 'auto', steps: [{ op: 'addVoter', id: 300 }] }, bytes('context'));
     const corrupt = expect.objectContaining({ code: 'ERR_CORRUPT' });
     for (let length = 0; length < good.length; length++) {
@@ -48,7 +48,7 @@ describe('the bytes of a change', () => {
     );
   });
 
-  test('cannot be made of nonsense', () => {
+  test('rejects invalid ids, operations and transitions, and too many steps', () => {
     const invalid = expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' });
     const one = (more: object) => ({ transition: 'auto', steps: [{ op: 'remove', id: 1, ...more }] }) as ConfChange;
     expect(() => encodeConfChange(one({ id: -1 }), none)).toThrow(invalid);
@@ -73,7 +73,7 @@ describe('configurations', () => {
     }
   }
 
-  test('keep voters, and no member is voter and learner at once', () => {
+  test('always have a voter, and no member is both voter and learner', () => {
     fc.assert(
       fc.property(reachable, (changes) => {
         walk(changes, (_, conf) => {
@@ -92,7 +92,7 @@ describe('configurations', () => {
     );
   });
 
-  test('one after the other always share a member of any two of their quorums', () => {
+  test('have intersecting quorums before and after any change', () => {
     const isQuorum = (conf: ConfState, members: ReadonlySet<number>) =>
       [conf.voters, conf.votersOutgoing].every(
         (half) => half.length === 0 || half.filter((id) => members.has(id)).length * 2 > half.length,
@@ -112,7 +112,7 @@ describe('configurations', () => {
     );
   });
 
-  test('auto goes through a joint configuration only where more than one voter moves', () => {
+  test('the auto transition uses a joint configuration only if more than one voter changes', () => {
     const change = (...steps: ConfChangeStep[]) => nextConf(confOf([1, 2, 3]), { transition: 'auto', steps });
     const joint = (result: ReturnType<typeof nextConf>) => result.ok && result.conf.votersOutgoing.length > 0;
     expect(joint(change({ op: 'addVoter', id: 4 }, { op: 'addLearner', id: 5 }, { op: 'addLearner', id: 6 }))).toBe(
@@ -121,7 +121,7 @@ describe('configurations', () => {
     expect(joint(change({ op: 'addVoter', id: 4 }, { op: 'remove', id: 1 }))).toBe(true);
   });
 
-  test('step ids of 0 are nobody', () => {
+  test('nextConf refuses a change whose only voter would have the id 0', () => {
     expect(nextConf(emptyConf, { transition: 'auto', steps: [{ op: 'addVoter', id: 0 }] })).toMatchObject({
       ok: false,
     });
@@ -152,7 +152,7 @@ describe('changing members', () => {
     }
   }
 
-  test('a learner is added, catches up by snapshot, is promoted, and counts', () => {
+  test('a learner is added, catches up by snapshot, and counts toward the quorum once promoted', () => {
     const cluster = founded([4]);
     cluster.elect(1);
     expect(cluster.change(1, [{ op: 'addLearner', id: 4 }]).ok).toBe(true);
@@ -169,7 +169,7 @@ describe('changing members', () => {
     expect(cluster.core(1).commit).toBeLessThan(index);
   });
 
-  test('one change at a time, until it is applied', () => {
+  test('a second change is refused until the first is applied', () => {
     const cluster = founded();
     cluster.elect(1);
     cluster.holdApply(1);
@@ -181,7 +181,7 @@ describe('changing members', () => {
     expect(cluster.change(1, [{ op: 'addLearner', id: 5 }]).ok).toBe(true);
   });
 
-  test('a new leader takes no change while the log it found is not applied', () => {
+  test('a new leader refuses changes until it has applied the entries that it inherited', () => {
     const cluster = founded();
     cluster.elect(1);
     cluster.holdApply(2);
@@ -210,7 +210,7 @@ describe('changing members', () => {
     expect(cluster.core(2).role).toBe('preCandidate');
   });
 
-  test('both halves must agree while a change is joint', () => {
+  test('a commit in a joint configuration needs majorities of both the old and the new voters', () => {
     const cluster = founded();
     cluster.elect(1);
     cluster.change(1, [{ op: 'remove', id: 2 }], 'explicit');
@@ -225,7 +225,7 @@ describe('changing members', () => {
     expect(cluster.core(1).commit).toBe(index);
   });
 
-  test('a leader that is removed or demoted steps down, or stays and refuses, as configured', () => {
+  test('a removed or demoted leader steps down; without stepDownOnRemoval, a removed one refuses proposals', () => {
     for (const op of ['remove', 'addLearner'] as const) {
       const cluster = founded();
       cluster.elect(1);
@@ -242,7 +242,7 @@ describe('changing members', () => {
     expect(cluster.core(1).propose([bytes('x')])).toMatchObject({ ok: false, reason: 'removed' });
   });
 
-  test('the id 0 stands for the entry’s own index', () => {
+  test('a proposal may add a voter with the id 0, a placeholder for the entry’s index', () => {
     const cluster = new ScriptedCluster(initOf(1, confOf([1])));
     cluster.elect(1);
     const steps = [
@@ -263,7 +263,7 @@ describe('changing members', () => {
     expect(core.ready().append).toMatchObject({ mustSync: true, hardState: { commit: 1 }, entries: [] });
   });
 
-  test('late answers of a member that is gone move nothing, not even the term', () => {
+  test('a late response of a removed member does not change the leader’s term or role', () => {
     const cluster = founded();
     const core = cluster.elect(1);
     cluster.change(1, [{ op: 'remove', id: 3 }]);

@@ -61,7 +61,7 @@ test('nothing that comes from the network makes a core throw', () => {
   );
 });
 
-test('what is for another member, for another group or from oneself is dropped', () => {
+test('a message for another member or group, or with the receiver as its sender, is dropped', () => {
   const vote = { ...head, type: 'vote', term: 5, lastIndex: 0, lastTerm: 0 } as const;
   for (const foreign of [{ to: 3 }, { group: 1 }, { from: 1 }]) {
     const cluster = new ScriptedCluster(initOf(1, confOf([1, 2, 3])));

@@ -33,7 +33,7 @@ describe('elections that get stuck', () => {
     expect(cluster.core(3).isLeader).toBe(true);
   });
 
-  test('whoever asks for pre-votes forgets its leader, and a yes that comes late starts nothing', () => {
+  test('a pre-candidate forgets its leader, and late pre-votes do not affect an elected leader', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.core(2).campaign();
@@ -77,7 +77,7 @@ describe('elections that get stuck', () => {
     expect(cluster.core(1).role).toBe('candidate');
   });
 
-  test('a member that gives pre-votes to others still campaigns when its own time has come', () => {
+  test('granting pre-votes does not delay a member’s own campaign', () => {
     const cluster = ScriptedCluster.of(3);
     for (let i = 0; i < 40; i++) {
       cluster.core(2).tick();
@@ -95,7 +95,7 @@ describe('elections that get stuck', () => {
     expect(cluster.core(2).role).toBe('preCandidate');
   });
 
-  test('a leader that only a bridge hears does not hold back those whom the bridge reaches', () => {
+  test('a leader that reaches only one follower does not keep the connected majority from electing another', () => {
     // 5 is dead; 1 is joined to 2 alone, and 2 to everybody.
     const cluster = ScriptedCluster.of(5);
     cluster.elect(1);
@@ -110,7 +110,7 @@ describe('elections that get stuck', () => {
     expect(cluster.core(leader as NodeId).commit).toBe(index);
   });
 
-  test('a member that may not campaign does not go on holding others back in the name of a dead leader', () => {
+  test('a member that cannot campaign still votes once its leader is silent', () => {
     const cluster = founded();
     cluster.elect(1);
     cluster.holdApply(2);
@@ -123,8 +123,8 @@ describe('elections that get stuck', () => {
   });
 });
 
-describe('members that are gone', () => {
-  test('one that does not know it and campaigns disturbs nobody, however often', () => {
+describe('removed members', () => {
+  test('a member that missed its removal and keeps campaigning does not depose the leader', () => {
     const cluster = founded();
     cluster.elect(1);
     cluster.isolate(3);
@@ -144,7 +144,7 @@ describe('members that are gone', () => {
     expect([cluster.core(1).isLeader, cluster.core(1).term, cluster.core(2).term]).toEqual([true, 2, 2]);
   });
 
-  test('of two members the leader leaves behind one that can lead, once it has handed over', () => {
+  test('the remaining member of two commits alone after the leader has handed over and been removed', () => {
     const conf = confOf([1, 2]);
     const cluster = new ScriptedCluster(initOf(1, conf), initOf(2, conf));
     cluster.elect(1);
@@ -160,7 +160,7 @@ describe('members that are gone', () => {
   });
 });
 
-describe('what a joint configuration needs to end', () => {
+describe('leaving a joint configuration', () => {
   test('the leader proposes to leave once, whatever is applied meanwhile', () => {
     const cluster = founded();
     const core = cluster.elect(1);
@@ -187,8 +187,8 @@ describe('what a joint configuration needs to end', () => {
   });
 });
 
-describe('promises of a disk', () => {
-  test('a leader counts itself for what its disk has finished, not for what is on its way', () => {
+describe('durability of acknowledged entries', () => {
+  test('a leader counts itself toward a quorum only for entries that are durable', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.isolate(3);
@@ -202,7 +202,7 @@ describe('promises of a disk', () => {
     expect(core.commit).toBe(first);
   });
 
-  test('what a newer leader has cut off is no longer acknowledged, though it once was durable', () => {
+  test('a follower acknowledges an entry that replaces a durable one only after writing it', () => {
     const cluster = new ScriptedCluster(
       initOf(1, confOf([1, 2, 3]), { entries: logOf(1, 1, 1), hardState: { term: 1, vote: 0, commit: 1 } }),
     );
@@ -218,7 +218,7 @@ describe('promises of a disk', () => {
     expect(cluster.sentOf('appendResponse')).toMatchObject([{ index: 2, reject: false, term: 2 }]);
   });
 
-  test('a member acknowledges nothing of an append whose beginning it cannot compare, not even an empty one', () => {
+  test('a follower rejects an empty append whose prevIndex is beyond its log, even with prevTerm 0', () => {
     const cluster = new ScriptedCluster(initOf(1, confOf([1, 2, 3])));
     // Term 0 is what a sender says that does not know the term: it is no term of ours either.
     const head = { type: 'append', group: 0, from: 2, to: 1, term: 2, entries: [] } as const;
@@ -229,8 +229,8 @@ describe('promises of a disk', () => {
   });
 });
 
-describe('a member that gets nothing more', () => {
-  test('a leader without a log finds out what a member lacks, though nothing is written', () => {
+describe('stalled replication', () => {
+  test('an idle leader with a fully compacted log still sends a new member a snapshot', () => {
     const cluster = new ScriptedCluster(initOf(1, confOf([1])), initOf(2, emptyConf));
     const core = cluster.elect(1);
     for (let i = 0; i < 5; i++) cluster.propose(1);
@@ -253,7 +253,7 @@ describe('a member that gets nothing more', () => {
     expect(core.status().progress[1]).toMatchObject({ state: 'replicate', match: commit });
   });
 
-  test('a snapshot older than the one that was promised is as good, once the log goes on from it', () => {
+  test('replication resumes from an older snapshot than the requested one if the log continues from it', () => {
     const cluster = new ScriptedCluster(initOf(1, confOf([1])), initOf(2, emptyConf));
     const core = cluster.elect(1);
     for (let i = 0; i < 8; i++) cluster.propose(1);
@@ -270,7 +270,7 @@ describe('a member that gets nothing more', () => {
     expect(core.status().progress[1]).toMatchObject({ state: 'replicate', match: core.lastIndex });
   });
 
-  test('heartbeats alone bring replication back after everything in flight was lost without a word', () => {
+  test('heartbeats alone restart replication after all appends in flight were silently lost', () => {
     const cluster = ScriptedCluster.of(3, { maxInflightMessages: 4 });
     const core = cluster.elect(1);
     cluster.only((message) => message.type !== 'append' || message.to !== 3);

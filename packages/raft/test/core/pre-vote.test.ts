@@ -93,7 +93,7 @@ describe('an election with pre-vote (thesis §9.6)', () => {
     expect(cluster.rolesAndTerms(2, 3)).toEqual(['leader 3', 'follower 3']);
   });
 
-  test('a member in an earlier term with the longer log finds the term, and wins', () => {
+  test('a member with the longer log but a lower term learns the current term, and then wins', () => {
     const cluster = new ScriptedCluster(
       initOf(1, conf, { config: { ...testConfig, ...lax }, hardState: { term: 5, vote: 0, commit: 0 } }),
       initOf(3, conf, { config: { ...testConfig, ...lax }, entries: logOf(1, 1) }),
@@ -110,7 +110,7 @@ describe('an election with pre-vote (thesis §9.6)', () => {
   });
 });
 
-describe('whoever is asked', () => {
+describe('a member that receives a pre-vote request', () => {
   test('changes neither term nor vote nor role', () => {
     for (const role of allRoles) {
       for (const from of [2, 3]) {
@@ -125,7 +125,7 @@ describe('whoever is asked', () => {
     }
   });
 
-  test('does not take the question for a sign of life of its leader', () => {
+  test('does not reset its election timer', () => {
     const cluster = memberInRole('follower');
     cluster.tick(1, 10);
     cluster.core(1).step(preVote(7, 3));
@@ -133,7 +133,7 @@ describe('whoever is asked', () => {
     expect(cluster.core(1).role).toBe('candidate');
   });
 
-  test('forgets a leader it has itself given up, and then says yes to others', () => {
+  test('grants it once its own campaign has made it forget the leader', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.isolate(1);
@@ -148,7 +148,7 @@ describe('whoever is asked', () => {
 });
 
 describe('answers to a pre-vote', () => {
-  test('a no with a later term brings the asker up to it', () => {
+  test('a rejection with a higher term makes the pre-candidate a follower in that term', () => {
     const later = { entries: logOf(1, 4), hardState: { term: 6, vote: 0, commit: 0 } };
     const cluster = new ScriptedCluster(initOf(1, conf), initOf(2, conf, later));
     cluster.core(1).campaign();
@@ -158,7 +158,7 @@ describe('answers to a pre-vote', () => {
     cluster.elect(2);
   });
 
-  test('a yes to an earlier question does not count for a later one', () => {
+  test('a pre-vote granted for an earlier term does not count in a later campaign', () => {
     const cluster = ScriptedCluster.of(5);
     cluster.core(1).campaign();
     cluster.dropAll();
@@ -171,7 +171,7 @@ describe('answers to a pre-vote', () => {
     expect([cluster.core(1).role, cluster.core(1).term]).toEqual(['preCandidate', 4]);
   });
 
-  test('are no word of the leader: they put off nobody’s election', () => {
+  test('do not reset the election timer', () => {
     for (const reject of [false, true]) {
       const cluster = memberInRole('follower', { checkQuorum: true });
       const core = cluster.core(1);
@@ -193,10 +193,10 @@ describe('answers to a pre-vote', () => {
   });
 });
 
-describe('a cluster whose members go over to pre-vote one by one', () => {
+describe('a cluster that enables pre-vote one member at a time', () => {
   const without = { ...testConfig, preVote: false };
 
-  test('elects, with some of each kind', () => {
+  test('elects a leader while only some members use pre-vote', () => {
     const cluster = new ScriptedCluster(
       initOf(1, conf, { config: without }),
       initOf(2, conf, { config: without }),
@@ -222,7 +222,7 @@ describe('a cluster whose members go over to pre-vote one by one', () => {
     expect([cluster.core(3).term, cluster.core(2).leader]).toEqual([4, 3]);
   });
 
-  test('frees a pre-candidate whose term is ahead and whose log is behind', () => {
+  test('reintegrates a pre-candidate whose term is ahead and whose log is behind', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.isolate(3);

@@ -13,8 +13,8 @@ function leaderOf(c: ScriptedCluster): number {
   return [...c.cores.values()].find((core) => core.isLeader)?.id ?? 0;
 }
 
-describe('a preferred leader', () => {
-  test('takes over from one that is less preferred, and keeps its place', () => {
+describe('a member with a higher leaderPriority', () => {
+  test('takes over from a leader with a lower priority, and stays leader', () => {
     const c = cluster(0, 0, 9);
     c.elect(1);
     c.tickAll(30);
@@ -26,7 +26,7 @@ describe('a preferred leader', () => {
     expect([leaderOf(c), c.core(3).term]).toEqual([3, term]);
   });
 
-  test('is the most preferred of those that are there', () => {
+  test('becomes leader if it has the highest priority of the reachable members', () => {
     const c = cluster(1, 5, 9);
     c.elect(1);
     c.isolate(3);
@@ -37,7 +37,7 @@ describe('a preferred leader', () => {
     expect(leaderOf(c)).toBe(3);
   });
 
-  test('that is down changes nothing', () => {
+  test('causes no transfer and no refused proposal while it is down', () => {
     const c = cluster(0, 0, 9);
     c.elect(1);
     c.isolate(3);
@@ -48,7 +48,7 @@ describe('a preferred leader', () => {
     expect([leaderOf(c), c.core(1).term]).toEqual([1, 1]);
   });
 
-  test('that is deaf, or mute, is not asked', () => {
+  test('is not offered leadership if it cannot receive or cannot send', () => {
     for (const side of ['to', 'from'] as const) {
       const c = cluster(0, 0, 9);
       c.elect(1);
@@ -60,7 +60,7 @@ describe('a preferred leader', () => {
     }
   });
 
-  test('that answers and lags is not asked', () => {
+  test('is not offered leadership until it has caught up', () => {
     const c = cluster(0, 0, 9);
     c.elect(1);
     c.stallDisk(3);
@@ -73,7 +73,7 @@ describe('a preferred leader', () => {
     expect(leaderOf(c)).toBe(3);
   });
 
-  test('that answers, is caught up and never takes over costs ever less', () => {
+  test('blocks under 5 percent of proposals if transfers to it always time out', () => {
     const c = cluster(0, 0, 9);
     c.elect(1);
     c.only((message) => message.type !== 'timeoutNow');
@@ -90,7 +90,7 @@ describe('a preferred leader', () => {
     expect(refused / ticks).toBeLessThan(0.05);
   });
 
-  test('that wins and fails again and again leaves time for work between', () => {
+  test('is made leader only at intervals if it fails after each election', () => {
     const c = cluster(0, 0, 9);
     c.elect(1);
     let led = 0;
@@ -107,7 +107,7 @@ describe('a preferred leader', () => {
     expect(led).toBeLessThan(1000 / 40);
   });
 
-  test('is not put in during a membership change', () => {
+  test('is not offered leadership during a joint configuration', () => {
     const c = cluster(0, 0, 9);
     c.elect(1);
     const steps = [{ op: 'remove', id: 2 }] as const;
@@ -119,7 +119,7 @@ describe('a preferred leader', () => {
     expect(leaderOf(c)).toBe(3);
   });
 
-  test('plays no part where the quorum is not checked', () => {
+  test('does not take over if checkQuorum is off', () => {
     const ids = [1, 2, 3];
     const c = new ScriptedCluster(
       ...ids.map((id) =>

@@ -17,8 +17,8 @@ function entriesOf(count: number, bytes = 1): Entry[] {
   }));
 }
 
-describe('the window in flight', () => {
-  test('is full by messages, and frees what has arrived', () => {
+describe('the send window', () => {
+  test('is full at maxInflightMessages, and frees acknowledged messages', () => {
     const window = new SendWindow({ maxInflightMessages: 3, maxInflightBytes: 1000 });
     for (const last of [1, 2, 3]) window.admit(last, 10);
     expect(window.full).toBe(true);
@@ -31,7 +31,7 @@ describe('the window in flight', () => {
     expect([window.messages, window.bytes]).toEqual([0, 0]);
   });
 
-  test('is full by bytes once they are reached, so that one message of any size fits', () => {
+  test('admits one message above maxInflightBytes, and is then full', () => {
     const limits = { maxInflightMessages: 100, maxInflightBytes: 50 };
     const member = new Member(2, 1);
     member.restart(replicating(limits));
@@ -41,7 +41,7 @@ describe('the window in flight', () => {
     expect(member.status()).toMatchObject({ inflightFull: false, inflightBytes: 0 });
   });
 
-  test('is a queue, whatever is added and freed in whatever order', () => {
+  test('matches a queue model under random admissions and releases', () => {
     const step = fc.oneof(fc.record({ add: fc.nat(20) }), fc.record({ free: fc.nat(100) }));
     fc.assert(
       fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
@@ -66,7 +66,7 @@ describe('the window in flight', () => {
   });
 });
 
-describe('progress', () => {
+describe('a leader’s record of a follower’s progress', () => {
   /** A leader and its record of member 2. */
   function leaderWith(state: 'probe' | 'replicate', match: number, next: number, lastIndex = 9) {
     const config = { ...testConfig, maxInflightMessages: 2 };
@@ -100,7 +100,7 @@ describe('progress', () => {
     return { s, member, acknowledge, refuse };
   }
 
-  test('a probe waits for its answer, an empty one does not', () => {
+  test('a probe with entries pauses sending, and an empty one does not', () => {
     const { member } = leaderWith('probe', 0, 5);
     member.recordAppend(entriesOf(0), 3);
     expect(member.flow.paused).toBe(false);
@@ -135,14 +135,14 @@ describe('progress', () => {
     expect(member.next).toBe(6);
   });
 
-  test('a member that refuses what it acknowledged is not asked the same again at once', () => {
+  test('a rejection of an acknowledged index does not trigger another probe', () => {
     const { member, refuse } = leaderWith('probe', 5, 6);
     member.setPaused(true);
     expect(refuse(5, 2)).toBe(false);
     expect([member.next, member.flow.paused]).toEqual([6, true]);
   });
 
-  test('a refused probe goes back to the hint, and only the answer to the last probe counts', () => {
+  test('a rejection of the latest probe moves next back to the hint, and other rejections are ignored', () => {
     const { member, refuse } = leaderWith('probe', 2, 9);
     expect(refuse(7, 3)).toBe(false);
     expect(refuse(8, 5)).toBe(true);
@@ -151,7 +151,7 @@ describe('progress', () => {
     expect(member.next).toBe(3);
   });
 
-  test('after a snapshot it probes behind it, after a failed one behind match', () => {
+  test('probing resumes after the snapshot’s index if it arrived, and after match if it failed', () => {
     const { s, member } = leaderWith('probe', 1, 2);
     member.recordSnapshot(10);
     expect([member.flow.paused, member.next]).toEqual([true, 11]);
@@ -164,7 +164,7 @@ describe('progress', () => {
     expect(member.next).toBe(2);
   });
 
-  test('a commit index is told once for what was sent', () => {
+  test('an acknowledgement triggers an append only if the follower lacks a commit index that it can use', () => {
     const { s, member, acknowledge } = leaderWith('replicate', 4, 6, 9);
     /** Whether an acknowledgement causes an append, if the commit index is `commit`. */
     function tells(commit: number, index: number): boolean {
@@ -186,7 +186,7 @@ describe('progress', () => {
     expect(tells(9, 8)).toBe(true);
   });
 
-  test('a new term knows nothing', () => {
+  test('is reset when the leader steps down', () => {
     const { s, member } = leaderWith('replicate', 5, 6, 6);
     member.active = true;
     member.vote = 1;

@@ -32,8 +32,8 @@ function majorityVote(granted: number, rejected: number, total: number): string 
   return members.voteResult();
 }
 
-describe('the index of a majority', () => {
-  test('is what the definition says, for any voters', () => {
+describe('the highest index that a majority holds', () => {
+  test('equals that of a naive implementation for random match indexes', () => {
     fc.assert(
       fc.property(fc.array(fc.nat(6), { maxLength: 9 }), (matches) => {
         expect(majorityIndex([...matches], matches.length)).toBe(naiveMajority(matches));
@@ -42,7 +42,7 @@ describe('the index of a majority', () => {
     );
   });
 
-  test('looks at no more than it is told to', () => expect(majorityIndex([3, 1, 2, 99, 99, 99], 3)).toBe(2));
+  test('ignores the match indexes of learners', () => expect(majorityIndex([3, 1, 2, 99, 99, 99], 3)).toBe(2));
 });
 
 describe('the vote of a majority', () => {
@@ -71,14 +71,14 @@ describe('the vote of a majority', () => {
   });
 });
 
-describe('a configuration of one half or two', () => {
+describe('a simple or joint configuration', () => {
   /** Some of the ids 1 to 9, none of them twice. */
   function draw(random: SeededRandom, least: number): number[] {
     const ids = Array.from({ length: 9 }, (_, i) => i + 1).filter(() => random.chance(0.5));
     return ids.length >= least ? ids : [1 + random.nextInt(9)];
   }
 
-  test('commits, votes, is active and confirms as the definition says, in 50,000 drawn ones', () => {
+  test('agrees with a naive majority count on commits, votes, quorum checks and reads in 50,000 random cases', () => {
     const random = new SeededRandom(27);
     const wrong: number[] = [];
     const seen = { joint: 0, won: 0, lost: 0, pending: 0 };

@@ -112,7 +112,7 @@ describe('reads without the log (thesis §6.4)', () => {
     }
   });
 
-  test('a learner reads, and its own word confirms nothing', () => {
+  test('a learner can read, but does not count toward the confirming quorum', () => {
     const conf = confOf([1, 2], { learners: [3] });
     const cluster = new ScriptedCluster(...[1, 2, 3].map((id) => initOf(id, conf)));
     cluster.elect(1);
@@ -129,7 +129,7 @@ describe('reads without the log (thesis §6.4)', () => {
     expect([cluster.of(1).reads, cluster.of(3).reads]).toEqual([[{ token: 8, index: 1 }], [{ token: 7, index: 1 }]]);
   });
 
-  test('the same token asked again is not confirmed by late answers to the first time', () => {
+  test('a read that reuses a token is not confirmed by late responses for the earlier read', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     core.readIndex(7);
@@ -159,7 +159,7 @@ describe('reads without the log (thesis §6.4)', () => {
     expect([core.isLeader, cluster.of(1).reads.length]).toEqual([true, 1]);
   });
 
-  test('what is answered takes no room any more', () => {
+  test('answered reads do not count toward the limit of pending reads', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     const batch = 4096;
@@ -174,7 +174,7 @@ describe('reads without the log (thesis §6.4)', () => {
     }
   });
 
-  test('lost heartbeats delay a round, and the next ones carry it', () => {
+  test('a read whose heartbeats were lost is confirmed by the next heartbeats', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.isolate(1);
@@ -201,7 +201,7 @@ describe('reads without the log (thesis §6.4)', () => {
     expect(cluster.of(1).reads).toEqual([{ token: 7 }]);
   });
 
-  test.each(['stepDown', 'transfer', 'conf'] as const)('no read is left hanging: %s', (event) => {
+  test.each(['stepDown', 'transfer', 'conf'] as const)('losing leadership refuses pending reads: %s', (event) => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.isolate(1);
@@ -241,7 +241,7 @@ describe('reads of a follower', () => {
     }
   });
 
-  test('are refused by whoever does not lead', () => {
+  test('are refused if the leader steps down before the request arrives', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.core(2).readIndex(7);
@@ -263,7 +263,7 @@ describe('reads of a follower', () => {
     expect(cluster.of(2).reads).toEqual([{ token: 7 }]);
   });
 
-  test('are answered once, by the leader of the term, and not to another life of the process', () => {
+  test('accept one response, only from the current leader, and use new request contexts after a restart', () => {
     const conf = confOf([1, 2, 3]);
     const cluster = new ScriptedCluster(...[1, 2, 3].map((id) => initOf(id, conf)));
     cluster.elect(1);
@@ -286,7 +286,7 @@ describe('reads of a follower', () => {
   });
 });
 
-test('a leader with as many reads as it may hold refuses those of others, and they hear of it', () => {
+test('a leader at its limit of pending reads refuses a follower’s read, and the follower reports that', () => {
   const cluster = ScriptedCluster.of(5);
   const core = cluster.elect(1);
   for (let token = 0; token < pendingReadsMax; token++) core.readIndex(token);

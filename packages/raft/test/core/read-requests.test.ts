@@ -20,7 +20,7 @@ function immediateAnswers(cluster: ScriptedCluster, message: Message): (number |
 }
 
 describe('a forwarded read', () => {
-  test('needs no round exactly if its sender and the leader are a quorum, in every configuration of four', () => {
+  test('skips the heartbeat round exactly if its sender and the leader are a quorum, for any four members', () => {
     const ids = [1, 2, 3, 4];
     const subsets = Array.from({ length: 16 }, (_, bits) => ids.filter((id) => (bits >> (id - 1)) & 1));
     const isMajority = (half: number[]): boolean =>
@@ -51,7 +51,7 @@ describe('a forwarded read', () => {
     ['an earlier term', request(2, 0)],
     ['a later term', request(2, 2)],
     ['a sender that is not a member', request(9)],
-  ])('takes a round with %s', (_, message) => {
+  ])('needs a round of heartbeats if it has %s', (_, message) => {
     const cluster = ledByOne(confOf([1, 2, 3]));
     expect(immediateAnswers(cluster, message)).toEqual([]);
     cluster.pump();
@@ -68,7 +68,7 @@ describe('a forwarded read', () => {
     expect(cluster.sentOf('readIndexResponse')).toMatchObject([{ index: 1 }]);
   });
 
-  test('counts in the applied configuration', () => {
+  test('skips the heartbeat round according to the applied configuration, not the committed one', () => {
     const cluster = ledByOne(confOf([1, 2, 3, 4]));
     cluster.holdApply(1);
     cluster.change(1, [{ op: 'remove', id: 4 }]);

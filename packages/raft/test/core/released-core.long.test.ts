@@ -39,7 +39,7 @@ test(`the core acts as that of 0.6.0 for ${stepsWanted} random steps`, { timeout
   expect(compare(releasedCore(), firstSeed, stepsWanted)).toBeGreaterThanOrEqual(stepsWanted);
 });
 
-test.each(plantedDifferences)('it notices %s', { timeout: 300_000 }, (_, text, replacement) => {
+test.each(plantedDifferences)('the comparison detects %s', { timeout: 300_000 }, (_, text, replacement) => {
   const Changed = releasedCore((source) => source.replace(text, replacement));
   expect(() => compare(Changed, 1, 300_000)).toThrow(Difference);
 });

@@ -22,7 +22,7 @@ function termsOf(core: RaftCore): Term[] {
 }
 
 describe('replication (Raft §5.3)', () => {
-  test('a proposal leaves for everybody at once, with what comes before it', () => {
+  test('a proposal is sent to all followers before it is durable, with the previous index and term', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.stallDisk(1);
@@ -60,7 +60,7 @@ describe('replication (Raft §5.3)', () => {
     }
   });
 
-  test('a commit is told to everybody at once, also to those who had no part in it', () => {
+  test('a new commit index is sent to all followers at once, even those that have not acknowledged the entry', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.stallDisk(3);
@@ -72,7 +72,7 @@ describe('replication (Raft §5.3)', () => {
     }
   });
 
-  test('a leader commits by others while its own disk is still busy, and never counts itself before', () => {
+  test('a leader can commit through its followers alone, and counts itself only once the entry is durable', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.stallDisk(1);
@@ -87,7 +87,7 @@ describe('replication (Raft §5.3)', () => {
     expect(cluster.core(1).commit).toBe(first + 1);
   });
 
-  test('entries of one turn go into the log together, or not at all', () => {
+  test('a batch of proposals gets consecutive indexes, and an empty batch is rejected', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     expect(cluster.core(1).propose([bytes('a'), bytes('b'), bytes('c')])).toEqual({ ok: true, term: 1, index: 2 });
@@ -96,7 +96,7 @@ describe('replication (Raft §5.3)', () => {
     expect(() => cluster.core(1).propose([])).toThrow(expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' }));
   });
 
-  test('a leader takes what others forward', () => {
+  test('a leader appends and replicates a forwarded proposal', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     const entry: Entry = { term: 0, index: 0, kind: 'normal', data: bytes('forwarded') };
@@ -116,7 +116,7 @@ describe('what a follower does with an append', () => {
     { name: 'a conflict', message: append(3, 2, 1, [3]), terms: [1, 1, 3], index: 3 },
     { name: 'a conflict behind a match', message: append(3, 1, 1, [1, 2, 3, 3]), terms: [1, 1, 2, 3, 3], index: 5 },
     { name: 'another beginning', message: append(3, 0, 0, [3, 3]), terms: [3, 3], index: 2 },
-  ])('$name', ({ message, terms, index }) => {
+  ])('updates its log as needed and acknowledges an append that contains $name', ({ message, terms, index }) => {
     const cluster = new ScriptedCluster(initOf(1, confOf([1, 2, 3]), { entries: logOf(...log) }));
     cluster.core(1).step(message);
     cluster.pump();
@@ -159,7 +159,7 @@ describe('what a follower does with an append', () => {
     expect(core.commit).toBe(commit);
   });
 
-  test('commits by a heartbeat only what it has', () => {
+  test('ignores a heartbeat’s commit index that is beyond its log', () => {
     const core = new RaftCore(initOf(1, confOf([1, 2, 3]), { entries: logOf(...log) }));
     core.step({ ...head, type: 'heartbeat', term: 3, commit: 9, context: 0 });
     expect(core.commit).toBe(0);
@@ -237,7 +237,7 @@ describe('acknowledgements and the disk', () => {
     expect(acks.map(({ to, term }) => [to, term]).at(-1)).toEqual([4, 3]);
   });
 
-  test('a write of an earlier leadership counts for nothing once its entry is replaced', () => {
+  test('a completed write does not advance the durable index if a later leader has replaced its entry', () => {
     const core = new RaftCore(initOf(1, confOf([1, 2, 3]), { config: { ...testConfig, preVote: false } }));
     const seqs: number[] = [];
     const turn = () => {
@@ -272,7 +272,7 @@ describe('acknowledgements and the disk', () => {
     expect(core.status().progress.map(({ match }) => match)).toEqual([2, 0, 0]);
   });
 
-  test('a new leader counts of its own log only what is durable', () => {
+  test('a candidate with a stalled disk leads only after its log is durable, and then replicates all of it', () => {
     const conf = confOf([1, 2, 3]);
     const cluster = new ScriptedCluster(...[1, 2, 3].map((id) => initOf(id, conf)));
     cluster.elect(2);

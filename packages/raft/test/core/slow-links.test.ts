@@ -24,7 +24,7 @@ test('an unanswered probe is repeated without its entries, which follow once it 
   expect(cluster.core(3).commit).toBe(index);
 });
 
-describe('while no message is complete', () => {
+describe('while a slow link delivers bytes but no complete message', () => {
   function arrive(cluster: ScriptedCluster, from: number, to: number): void {
     for (let tick = 0; tick < 3 * electionTicks; tick++) {
       cluster.core(to).reportArriving?.(from);
@@ -32,7 +32,7 @@ describe('while no message is complete', () => {
     }
   }
 
-  test("a follower's data passes the quorum check, until it ends", () => {
+  test('bytes from a follower satisfy the leader’s quorum check until they stop', () => {
     const cluster = elected();
     cluster.only(({ from }) => from === 1);
     arrive(cluster, 2, 1);

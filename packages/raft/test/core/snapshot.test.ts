@@ -19,8 +19,8 @@ function compacted(config: Partial<CoreConfig> = {}): ScriptedCluster {
   return cluster;
 }
 
-describe('a leader that lacks what a member needs', () => {
-  test('asks for a snapshot, sends nothing meanwhile, and goes on behind it', () => {
+describe('a leader that has compacted entries which a follower needs', () => {
+  test('asks for a snapshot, sends no appends during the transfer, and then resumes after its index', () => {
     const cluster = compacted();
     cluster.tickAll(3);
     expect(cluster.of(1).snapshotsTo).toEqual([3]);
@@ -48,7 +48,7 @@ describe('a leader that lacks what a member needs', () => {
     expect(cluster.core(1).status().progress[2]).toMatchObject({ state: 'snapshot', next: 11 });
   });
 
-  test('probes where the member was when the transfer fails, and asks again', () => {
+  test('probes from the match index if the snapshot transfer fails, and requests another snapshot', () => {
     const cluster = compacted();
     cluster.tickAll(3);
     cluster.core(1).reportSnapshot(3, false);
@@ -57,7 +57,7 @@ describe('a leader that lacks what a member needs', () => {
     expect(cluster.of(1).snapshotsTo).toEqual([3, 3]);
   });
 
-  test('takes any snapshot that brings the member to its log', () => {
+  test('resumes replication if the follower installs a newer snapshot than the requested one', () => {
     const cluster = compacted();
     cluster.tickAll(3);
     for (let i = 0; i < 5; i++) cluster.propose(1);
@@ -68,7 +68,7 @@ describe('a leader that lacks what a member needs', () => {
     expect(cluster.core(1).status().progress[2]).toMatchObject({ state: 'replicate', match: 15 });
   });
 
-  test('asks for none for a member that is silent', () => {
+  test('requests no snapshot until the follower responds', () => {
     const cluster = compacted();
     cluster.isolate(3);
     // An election timeout without a word of it.
@@ -83,7 +83,7 @@ describe('a leader that lacks what a member needs', () => {
     expect(cluster.of(1).snapshotsTo).toEqual([3]);
   });
 
-  test('asks for one once, whatever else there is to send', () => {
+  test('requests only one snapshot despite further proposals, and keeps sending heartbeats', () => {
     const cluster = compacted();
     cluster.tickAll(2);
     const before = cluster.sent.length;
@@ -99,7 +99,7 @@ describe('a leader that lacks what a member needs', () => {
     expect(cluster.core(1).status().progress[2]).toMatchObject({ state: 'snapshot', pendingSnapshot: 10, next: 11 });
   });
 
-  test('probes behind it once the transfer is reported done, when the member is heard of', () => {
+  test('probes after the snapshot’s index once the transfer is done and the follower responds', () => {
     const cluster = compacted();
     cluster.tickAll(2);
     cluster.propose(1);
@@ -115,7 +115,7 @@ describe('a leader that lacks what a member needs', () => {
     expect(cluster.sentOf('append', before).filter(({ to }) => to === 3)).toMatchObject([{ prevIndex: 10 }]);
   });
 
-  test('ends the wait by an answer that reaches its log, and by none that falls short', () => {
+  test('leaves the snapshot state only for an acknowledgement from which its log can continue', () => {
     const cluster = compacted();
     cluster.tickAll(2);
     const core = cluster.core(1);
@@ -133,7 +133,7 @@ describe('a leader that lacks what a member needs', () => {
     expect(answer(10)).toMatchObject({ state: 'replicate', match: 10, pendingSnapshot: 0, next: 12 });
   });
 
-  test('sends the entries behind it as soon as the member says that it has it, one after the other', () => {
+  test('sends the following entries as soon as the follower acknowledges the snapshot', () => {
     const cluster = compacted();
     cluster.tickAll(2);
     for (let i = 0; i < 3; i++) cluster.propose(1);
@@ -151,7 +151,7 @@ describe('a leader that lacks what a member needs', () => {
     expect([cluster.core(3).lastIndex, cluster.core(3).commit]).toEqual([index, index]);
   });
 
-  test('reports of others, and of members in no need, change nothing', () => {
+  test('ignores reportSnapshot for a member that is not being sent a snapshot', () => {
     const cluster = compacted();
     const before = cluster.core(1).status();
     cluster.core(1).reportSnapshot(2, false);
@@ -177,7 +177,7 @@ describe('a member that receives a snapshot', () => {
     entries: terms.map((term, i) => ({ term, index: prevIndex + 1 + i, kind: 'normal', data: bytes('x') })),
   });
 
-  test('begins its log behind it, with its configuration, once the mark is durable', () => {
+  test('restarts its log after it, but acknowledges it and adopts its configuration only once it is durable', () => {
     const core = new RaftCore(init);
     expect(core.restoreSnapshot(meta, 2)).toBe(true);
     expect([core.firstIndex, core.lastIndex, core.commit, core.termAt(10)]).toEqual([11, 10, 10, 3]);
@@ -203,7 +203,7 @@ describe('a member that receives a snapshot', () => {
     expect(core.status().applied).toBe(10);
   });
 
-  test('ignores one that is not newer, and says how far it is', () => {
+  test('ignores one at or below its commit index, and responds with that index', () => {
     const core = new RaftCore(
       initOf(1, confOf([1, 2, 3]), {
         start: { index: 5, term: 1 },
@@ -228,7 +228,7 @@ describe('a member that receives a snapshot', () => {
     }
   });
 
-  test('commits instead of restoring when its log has that entry, and keeps what is behind it', () => {
+  test('only advances its commit index if its log already has the snapshot’s last entry', () => {
     const core = new RaftCore({ ...init, entries: logOf(1, 1, 2, 2, 3) });
     expect(core.restoreSnapshot({ ...meta, index: 4, term: 2 }, 2)).toBe(false);
     expect([core.commit, core.firstIndex, core.lastIndex]).toEqual([4, 1, 5]);
@@ -245,7 +245,7 @@ describe('a member that receives a snapshot', () => {
     expect([core.lastIndex, core.termAt(3)]).toEqual([3, 3]);
   });
 
-  test('has the configuration of the snapshot and nothing of its own: every part of it, for every change of part', () => {
+  test('replaces its whole configuration with that of the snapshot', () => {
     const confs = [
       confOf([1, 2, 3], { learners: [4] }),
       confOf([1, 2], { votersOutgoing: [1, 2, 3], learners: [5], learnersNext: [3], autoLeave: true }),
@@ -266,7 +266,7 @@ describe('a member that receives a snapshot', () => {
     }
   });
 
-  test('takes one that does not name it yet, and leads nothing until it is named', () => {
+  test('accepts one whose configuration omits it, and does not campaign until it is added', () => {
     const fresh = new RaftCore(initOf(9, emptyConf));
     expect(fresh.restoreSnapshot(meta, 2)).toBe(true);
     fresh.appendDurable(fresh.ready().append?.seq ?? 0);
@@ -280,7 +280,7 @@ describe('a member that receives a snapshot', () => {
     expect(fresh.role).toBe('preCandidate');
   });
 
-  test('takes a newer one while the first is on its way', () => {
+  test('accepts a newer one before the first is durable, and applies nothing until the newer one is', () => {
     const core = new RaftCore(init);
     core.restoreSnapshot(meta, 2);
     const first = core.ready().append;
@@ -293,7 +293,7 @@ describe('a member that receives a snapshot', () => {
     expect(core.ready().committed.map((entry) => entry.index)).toEqual([21]);
   });
 
-  test('does not let a write from before it count for anything', () => {
+  test('does not acknowledge the snapshot when an earlier write completes', () => {
     const core = new RaftCore(init);
     core.step(append(3, 2, [3, 3], 0));
     const before = core.ready().append;
@@ -305,7 +305,7 @@ describe('a member that receives a snapshot', () => {
     expect(core.ready().send).toMatchObject([{ index: 10 }]);
   });
 
-  test('knows nothing of its own log to be durable until the mark is', () => {
+  test('has a durable index of 0 until the snapshot mark is durable', () => {
     const core = new RaftCore({ ...init, entries: logOf(1, 1, 2, 2, 2, 2) });
     expect(core.durableIndex).toBe(6);
     // Entries 4 to 6 are of another log than the snapshot.
@@ -315,14 +315,14 @@ describe('a member that receives a snapshot', () => {
     expect(core.durableIndex).toBe(4);
   });
 
-  test('a change from before it is not applied a second time', () => {
+  test('ignores a membership change from before the snapshot', () => {
     const core = new RaftCore(init);
     core.restoreSnapshot(meta, 2);
     core.appendDurable(core.ready().append?.seq ?? 0);
     expect(core.applyConfChange({ transition: 'auto', steps: [{ op: 'remove', id: 3 }] }, 9)).toEqual(meta.conf);
   });
 
-  test('a leader takes none', () => {
+  test('refuses it if it is the leader', () => {
     const cluster = ScriptedCluster.of(3);
     expect(cluster.elect(1).restoreSnapshot(meta, 2)).toBe(false);
     expect(cluster.core(1).isLeader).toBe(true);
@@ -330,7 +330,7 @@ describe('a member that receives a snapshot', () => {
 });
 
 describe('compaction', () => {
-  test('keeps the term at its edge, and replication going', () => {
+  test('keeps the term of the last compacted entry, so replication continues', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     for (let i = 0; i < 5; i++) cluster.propose(1);
@@ -342,14 +342,14 @@ describe('compaction', () => {
     expect(cluster.core(3).commit).toBe(index);
   });
 
-  test('of what is not applied is a mistake of ours', () => {
+  test('of unapplied entries violates an invariant', () => {
     const core = new RaftCore(initOf(1, confOf([1]), { entries: logOf(1, 1) }));
     expect(() => core.compact(1)).toThrow(/invariant/);
   });
 });
 
-describe('a new life', () => {
-  test('believes its state machine when that knows of more commits', () => {
+describe('a core that starts from stored state', () => {
+  test('raises its commit index to the applied index', () => {
     const hardState = { term: 1, vote: 0, commit: 1 };
     const core = new RaftCore(initOf(1, confOf([1, 2]), { entries: logOf(1, 1, 1), hardState, applied: 3 }));
     expect(core.commit).toBe(3);
@@ -361,7 +361,7 @@ describe('a new life', () => {
     ['slow heartbeats', { config: { electionTicks: 3, heartbeatTicks: 3 } }, 'ERR_INVALID_ARGUMENT'],
     ['entries of an unknown term', { entries: logOf(5), hardState: { term: 4, vote: 0, commit: 0 } }, 'ERR_CORRUPT'],
     ['commits beyond the log', { entries: logOf(1), hardState: { term: 1, vote: 0, commit: 2 } }, 'ERR_CORRUPT'],
-  ])('does not begin with %s', (_, more, code) => {
+  ])('throws if it is given %s', (_, more, code) => {
     const base = initOf(1, confOf([1]));
     const config = { ...base.config, ...('config' in more ? more.config : {}) };
     expect(() => new RaftCore({ ...base, ...more, config })).toThrow(expect.objectContaining({ code }));

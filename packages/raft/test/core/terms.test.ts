@@ -40,7 +40,7 @@ const messagesOf = (term: Term): readonly Message[] => [
   { ...head, type: 'timeoutNow', term },
 ];
 
-describe('a later term', () => {
+describe('a message with a later term', () => {
   test('makes a follower forget its vote and follow', () => {
     const cluster = memberInRole('follower');
     const core = cluster.core(1);
@@ -51,7 +51,7 @@ describe('a later term', () => {
     expect(cluster.of(1).hardState).toEqual({ term: 9, vote: 0, commit: 0 });
   });
 
-  test('ends a candidacy', () => {
+  test('makes a candidate a follower', () => {
     const cluster = memberInRole('candidate');
     const core = cluster.core(1);
     core.step(heartbeat(9, 3));
@@ -63,14 +63,14 @@ describe('a later term', () => {
     expect(core.role).toBe('follower');
   });
 
-  test('ends a leadership', () => {
+  test('makes a leader a follower', () => {
     const core = memberInRole('leader').core(1);
     core.step(heartbeat(9, 3));
     expect([core.role, core.term, core.leader]).toEqual(['follower', 9, 3]);
     expect(core.propose([bytes('x')])).toEqual({ ok: false, reason: 'notLeader', leader: 3 });
   });
 
-  test('comes with a vote, an append or a heartbeat, and each makes a follower of every role', () => {
+  test('makes a follower of every role, whether it is a vote request, an append or a heartbeat', () => {
     const later = [
       { message: { ...head, type: 'vote', term: 5, lastIndex: 9, lastTerm: 4 } as const, leader: 0, vote: 2 },
       { message: append(5, 0, 0, [entryOf(5, 1)]), leader: 2, vote: 0 },
@@ -87,8 +87,8 @@ describe('a later term', () => {
   });
 });
 
-describe('an earlier term', () => {
-  test('its append takes nothing away and does not put off the election', () => {
+describe('a message with an earlier term', () => {
+  test('neither truncates the log nor resets the election timer', () => {
     const cluster = memberInRole('follower');
     const core = cluster.core(1);
     core.step(append(roleTerm, 0, 0, [entryOf(3, 1), entryOf(3, 2)]));
@@ -100,7 +100,7 @@ describe('an earlier term', () => {
     expect(core.role).toBe('candidate');
   });
 
-  test('no message of it reaches what a role does', () => {
+  test('changes no state, for any message type and role', () => {
     for (const role of allRoles) {
       for (const message of messagesOf(roleTerm - 1)) {
         const cluster = memberInRole(role);
@@ -118,7 +118,7 @@ describe('an earlier term', () => {
     }
   });
 
-  test('its leader is told the present term where votes alone cannot tell it', () => {
+  test('from a stale leader is answered with the current term if preVote or checkQuorum is on', () => {
     const answers = (preVote: boolean, checkQuorum: boolean, message: Message) => {
       const cluster = memberInRole('follower', { preVote, checkQuorum });
       const before = cluster.sent.length;
@@ -136,7 +136,7 @@ describe('an earlier term', () => {
 });
 
 describe('roles', () => {
-  test('a member begins as a follower of nobody, whatever it was before', () => {
+  test('a member starts as a follower without a leader, whatever its stored state', () => {
     const conf = confOf([1, 2, 3]);
     const led = { entries: logOf(1, 4), hardState: { term: 4, vote: 1, commit: 2 } };
     for (const init of [initOf(1, conf), initOf(1, conf, led), initOf(1, confOf([1])), initOf(1, confOf([]))]) {
@@ -145,7 +145,7 @@ describe('roles', () => {
     }
   });
 
-  test('only some follow on each other; the others are mistakes of ours', () => {
+  test('legal role changes succeed, and all others violate an invariant', () => {
     const become: Record<Role, (s: CoreState) => void> = {
       follower: stepDown,
       preCandidate: (s) => changeRole(s, { role: 'preCandidate' }),
@@ -182,7 +182,7 @@ describe('roles', () => {
     expect(() => changeRole(s, { role: 'follower', term: 3, leader: 0 })).toThrow(/invariant/);
   });
 
-  test('only a follower takes over when it is told to, and only a leader steps down', () => {
+  test('timeoutNow affects only a follower, and stepDown only a leader', () => {
     for (const role of allRoles) {
       const cluster = memberInRole(role);
       const before = cluster.core(1).status();
@@ -198,7 +198,7 @@ describe('roles', () => {
     expect([leader.role, leader.term, leader.leader]).toEqual(['follower', roleTerm, 0]);
   });
 
-  test('a later term in an answer is no vote', () => {
+  test('a granted vote with a later term makes the candidate a follower instead of counting', () => {
     const cluster = ScriptedCluster.of(3, { preVote: false });
     cluster.core(1).campaign();
     cluster.dropAll();

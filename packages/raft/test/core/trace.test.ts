@@ -37,7 +37,7 @@ function story(): { readonly cluster: ScriptedCluster; readonly events: TraceEve
   return { cluster, events };
 }
 
-test('a trace has the published names and fields, ids as strings', () => {
+test('a trace uses the event names and fields of the TLA+ specification, with ids as strings', () => {
   const { events } = story();
   const names = new Set(events.map(({ name }) => name));
   for (const name of [
@@ -91,7 +91,7 @@ test('a trace has the published names and fields, ids as strings', () => {
   expect(JSON.parse(line)).toEqual({ tag: 'trace', event: events[0] });
 });
 
-test('nothing is received that was not sent before', () => {
+test('every receive event of a trace has an earlier matching send event', () => {
   const { events } = story();
   const sent = new Map<string, number>();
   let received = 0;
@@ -111,7 +111,7 @@ test('nothing is received that was not sent before', () => {
   expect(received).toBeGreaterThan(20);
 });
 
-test('what the events say of a member fits together', () => {
+test('the terms, votes and commit indexes in a member’s trace are consistent, and end at its actual state', () => {
   const { cluster, events } = story();
   const last = new Map<string, TraceEvent>();
   for (const event of events) {
@@ -138,7 +138,7 @@ test('what the events say of a member fits together', () => {
   }
 });
 
-test('pre-votes and reads leave no trace, and a pre-candidate is a follower still', () => {
+test('pre-votes are not traced, and a pre-candidate is traced as a follower', () => {
   const events: TraceEvent[] = [];
   const trace = (event: TraceEvent): void => void events.push(event);
   const cluster = new ScriptedCluster(...[1, 2, 3].map((id) => initOf(id, confOf([1, 2, 3]), { trace })));
@@ -190,7 +190,7 @@ class Founded extends ScriptedCluster {
   }
 }
 
-test('the first lines of a founder have the founding configuration, before its first Ready', () => {
+test('the trace of a bootstrapping member has the initial configuration before its first Ready', () => {
   const { events, refusal } = new Founded();
   const first = events.filter(({ nid }) => nid === '2').slice(0, 5);
   expect(first.map(({ name }) => name)).toEqual([
@@ -200,7 +200,7 @@ test('the first lines of a founder have the founding configuration, before its f
   expect(refusal).toBeUndefined();
 });
 
-test('a member tells its own vote and its own acknowledgement, and both again when they are durable', () => {
+test('a self-vote and a self-acknowledgement are traced as sent, and as received once they are durable', () => {
   const cluster = new Founded({ preVote: false });
   const from = cluster.events.length;
   cluster.stallDisk(1);
@@ -225,7 +225,7 @@ test('a member tells its own vote and its own acknowledgement, and both again wh
   expect(cluster.refusal).toBeUndefined();
 });
 
-test('a candidate that asks first is a follower again, and a term learned by a question has its cause', () => {
+test('a candidate that returns to pre-vote is traced as a follower, and the specification accepts the trace', () => {
   const cluster = new Founded();
   cluster.isolate(1);
   cluster.core(1).campaign();
@@ -251,7 +251,7 @@ test('a candidate that asks first is a follower again, and a term learned by a q
   expect(cluster.refusal).toBeUndefined();
 });
 
-test('a snapshot is an append that names its index and brings its configuration, told before it is taken', () => {
+test('a received snapshot is traced as an append up to its index, followed by its configuration', () => {
   const cluster = new Founded();
   const leader = cluster.elect(1);
   cluster.change(1, [{ op: 'addLearner', id: 4 }]);
@@ -310,11 +310,11 @@ function run(seed: number, preVote: boolean): Founded {
   return cluster;
 }
 
-test.each([true, false])('the specification accepts what happens, with pre-votes: %s', (preVote) => {
+test.each([true, false])('the specification accepts the traces of random runs (preVote: %s)', (preVote) => {
   for (let seed = 1; seed <= 40; seed++) expect(run(seed, preVote).refusal, `seed ${seed}`).toBeUndefined();
 });
 
-test('it refuses what must not happen', () => {
+test('the specification rejects a trace with a missing message or a premature commit', () => {
   const { events } = run(1, true);
   const at = (name: string): number => events.findIndex((event) => event.name === name);
   const without = (name: string): readonly TraceEvent[] => events.toSpliced(at(name), 1);

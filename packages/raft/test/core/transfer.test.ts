@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { bytes, confOf, initOf, ScriptedCluster, testConfig } from './scripted-cluster.js';
 
 describe('leadership transfer (thesis §3.10)', () => {
-  test('to a member that has everything: at once, without a pre-vote, and past stickiness', () => {
+  test('to an up-to-date member succeeds at once, without a pre-vote and despite leader stickiness', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     expect(cluster.core(1).transferLeadership(3)).toBe(true);
@@ -17,7 +17,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(cluster.core(1).isLeader).toBe(true);
   });
 
-  test('to a slow member: once it has caught up', () => {
+  test('to a slow member waits until it has caught up', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.isolate(3);
@@ -32,7 +32,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(cluster.core(3).isLeader).toBe(true);
   });
 
-  test('to a member that needs a snapshot: once it has that, and what is behind it', () => {
+  test('to a member that needs a snapshot waits until it has the snapshot and the later entries', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.isolate(3);
@@ -57,7 +57,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     });
   });
 
-  test('not before the target’s disk has everything', () => {
+  test('waits until all entries are durable on the target', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.stallDisk(3);
@@ -71,7 +71,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(cluster.core(3).isLeader).toBe(true);
   });
 
-  test('to itself, to learners, to strangers: no', () => {
+  test('is refused if the target is the leader itself, a learner or not a member', () => {
     const conf = confOf([1, 2], { learners: [3] });
     const cluster = new ScriptedCluster(...[1, 2, 3].map((id) => initOf(id, conf)));
     cluster.elect(1);
@@ -80,7 +80,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(cluster.core(1).propose([bytes('x')]).ok).toBe(true);
   });
 
-  test('nothing is proposed meanwhile; after an election timeout the leader goes on', () => {
+  test('blocks proposals until it is abandoned after an election timeout', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.isolate(3);
@@ -95,7 +95,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(core.propose([bytes('x')]).ok).toBe(true);
   });
 
-  test('meanwhile nothing gets into the log: no proposal, no change, nothing that others forward', () => {
+  test('keeps local proposals, forwarded proposals and membership changes out of the log', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.isolate(3);
@@ -111,7 +111,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(core.lastIndex).toBe(lastIndex);
   });
 
-  test('of several members that ask to lead at once one is told to, so that they do not stand against each other', () => {
+  test('causes only one election if several members request it at once', () => {
     const cluster = ScriptedCluster.of(4);
     cluster.elect(1);
     for (const id of [2, 3, 4]) cluster.core(id).transferLeadership(id);
@@ -120,7 +120,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(cluster.core(1).term).toBe(2);
   });
 
-  test('a second target takes the place of the first, the same one again buys no time, and the first may get it back', () => {
+  test('restarts its timeout for a new target, but not for a repeated request with the same target', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.isolate(3);
@@ -150,7 +150,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(core.propose([bytes('x')]).ok).toBe(true);
   });
 
-  test('dies with the leadership', () => {
+  test('is abandoned when the leader steps down', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.isolate(3);
@@ -163,7 +163,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(core.propose([bytes('x')]).ok).toBe(true);
   });
 
-  test('is over when a candidate of a later term asks for a vote, or its target votes no longer', () => {
+  test('is abandoned on a vote request of a later term, or when the target is removed or demoted', () => {
     const begun = (before: (cluster: ScriptedCluster) => void) => {
       const cluster = ScriptedCluster.of(3);
       const core = cluster.elect(1);
@@ -190,7 +190,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     }
   });
 
-  test('a removed member that is told to campaign does not', () => {
+  test('a removed member ignores timeoutNow', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.change(1, [{ op: 'remove', id: 3 }]);
@@ -199,7 +199,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect([cluster.core(3).role, cluster.core(3).term]).toEqual(['follower', 1]);
   });
 
-  test('asked of a follower: it asks the leader', () => {
+  test('requested on a follower is forwarded to the leader', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     expect(cluster.core(2).transferLeadership(3)).toBe(true);
@@ -210,7 +210,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(cluster.core(2).isLeader).toBe(true);
   });
 
-  test('asked of a follower: what it can know to be no target is refused, and so is asking nobody', () => {
+  test('requested on a follower is refused if the target is invalid or no leader is known', () => {
     const conf = confOf([1, 2], { learners: [3] });
     const cluster = new ScriptedCluster(...[1, 2, 3].map((id) => initOf(id, conf)));
     expect(cluster.core(2).transferLeadership(2)).toBe(false);
@@ -227,7 +227,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect([cluster.core(1).isLeader, cluster.core(1).status().transferee]).toEqual([true, 0]);
   });
 
-  test('to nobody in particular: the one that is alive, then caught up, then preferred', () => {
+  test('without a target picks a live, up-to-date member, preferring the highest priority', () => {
     const ids = [1, 2, 3, 4];
     const init = (id: number) => {
       const config = { ...testConfig, leaderPriority: id === 3 ? 5 : 0 };
@@ -250,7 +250,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(alone.core(1).transferLeadership(0)).toBe(false);
   });
 
-  test('asking for one target after the other does not put off the check of the quorum', () => {
+  test('with alternating targets does not postpone the quorum check', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.cut([1], [2, 3]);

@@ -10,7 +10,7 @@ describe('MemoryLogStorage', () => {
     return { open: () => log, crash: async () => log.crash() };
   }, it);
 
-  it('loses in a crash what was not done, and tells nobody', () => {
+  it('loses unfinished appends in a crash, and never calls their callbacks', () => {
     const deferred: (() => void)[] = [];
     const log = new MemoryLogStorage({ defer: (fn) => deferred.push(fn) });
     const turn = (): void => deferred.splice(0).forEach((fn) => fn());
@@ -32,7 +32,7 @@ describe('MemoryLogStorage', () => {
     expect(log.syncCount).toBe(2);
   });
 
-  it('refuses a gap, as a broken invariant of its user', () => {
+  it('throws on an append that leaves a gap', () => {
     const log = new MemoryLogStorage({ defer: (fn) => fn() });
     log.load();
     expect(() => log.append({ seq: 1, entries: [entry(2)], mustSync: true }, () => undefined)).toThrow(

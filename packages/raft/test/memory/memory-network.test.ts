@@ -26,7 +26,7 @@ describe('a memory network', () => {
     expect(b.heard).toEqual([1]);
   });
 
-  it('keeps order within a connection, whatever each frame draws as its time', () => {
+  it('keeps the order within a connection despite random latencies', () => {
     const { time, network, a, b } = pair({ minLatencyMs: 1, maxLatencyMs: 50 });
     for (let i = 1; i <= 200; i++) a.beat(b, i);
     time.run();
@@ -67,7 +67,7 @@ describe('a memory network', () => {
     expect(network.counters.overtaken).toBeGreaterThan(10);
   });
 
-  it('cuts one way only, also for what is on the way, and says nothing', () => {
+  it('silently drops messages in the direction that is cut, including those in flight', () => {
     const { time, network, a, b } = pair({ minLatencyMs: 5, maxLatencyMs: 5 });
     a.beat(b, 1);
     network.cut(1, 2);
@@ -102,7 +102,7 @@ describe('a memory network', () => {
     ]);
   });
 
-  it('says lost and then refused when a member dies, and refused to whoever goes on sending', () => {
+  it('reports a closed member as lost and then refused, and as refused on later sends', () => {
     const { time, a, b } = pair();
     a.beat(b, 1);
     void b.transport.close();
@@ -130,7 +130,7 @@ describe('a memory network', () => {
     expect([b.heard, successor.heard]).toEqual([[], [2]]);
   });
 
-  it('lets nobody in under an id in use, of another cluster or from outside the list', async () => {
+  it('refuses a duplicate id, a member of another cluster and an unlisted sender', async () => {
     const { time, network, a, b } = pair();
     const impostor = network.transport();
     const self = { id: 2, name: 'x', address: '' };
@@ -146,7 +146,7 @@ describe('a memory network', () => {
     expect(network.counters.refused).toBe(3);
   });
 
-  it('bounds what is on the way, and says overflow', () => {
+  it('drops frames beyond maxFrames in flight, and reports an overflow', () => {
     const { time, network, a, b } = pair({}, 1, { maxFrames: 10 });
     for (let i = 1; i <= 15; i++) a.beat(b, i);
     time.run();
@@ -189,7 +189,7 @@ describe('a memory network', () => {
     expect(story(5)).not.toEqual(story(6));
   });
 
-  it('refuses faults that make no sense', () => {
+  it('rejects invalid fault settings', () => {
     const network = new MemoryNetwork();
     for (const faults of [
       { loss: 1.1 },
@@ -267,7 +267,7 @@ describe('snapshots on a memory network', () => {
     ['back is no longer listed', (_, a) => a.transport.setPeers([])],
     ['there leads to a dead receiver', (_, __, b) => void b.transport.close()],
     ['there begins at a dead sender', (_, a) => void a.transport.close()],
-  ])('fail when the way %s in the middle', async (_, interfere) => {
+  ])('fail and abort the sink if, during the transfer, the route %s', async (_, interfere) => {
     const { time, network, a, b } = pair({ minLatencyMs: 1, maxLatencyMs: 1 });
     const { sink, log } = gathering();
     let writes = 0;

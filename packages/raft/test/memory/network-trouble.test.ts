@@ -11,8 +11,8 @@ function world(faults: Partial<NetworkFaults> = {}, options: MemoryNetworkOption
   return { ...rest, time, run };
 }
 
-describe('trouble on a memory network', () => {
-  it('holds what is sent on a clogged way, one direction only, and delivers it in order once it is open', () => {
+describe('faults of a memory network', () => {
+  it('a clogged link holds the messages of one direction, and delivers them in order when unclogged', () => {
     const { network, run, a, b } = world({ minLatencyMs: 1, maxLatencyMs: 1 });
     network.clog(1, 2);
     for (const text of [1, 2, 3]) a.beat(b, text);
@@ -26,7 +26,7 @@ describe('trouble on a memory network', () => {
     expect(network.counters.clogged).toBe(3);
   });
 
-  it('lets a full clogged way overflow instead of growing', () => {
+  it('a clogged link drops frames beyond maxFrames, and reports an overflow', () => {
     const { network, run, a, b } = world({}, { maxFrames: 2 });
     network.clog(1, 2);
     for (const text of [1, 2, 3]) a.beat(b, text);
@@ -37,7 +37,7 @@ describe('trouble on a memory network', () => {
     expect(a.unreachable).toEqual([[2, 'overflow']]);
   });
 
-  it('loses what travels on a connection that is reset, tells both ends, and goes on with a new one', () => {
+  it('a reset loses the messages in flight, notifies both ends, and lets later messages through', () => {
     const { network, run, a, b } = world({ minLatencyMs: 5, maxLatencyMs: 5 }, { maxFrames: 2 });
     a.beat(b, 1);
     a.beat(b, 2);
@@ -49,7 +49,7 @@ describe('trouble on a memory network', () => {
     expect(network.counters.reset).toBe(2);
   });
 
-  it('delivers stale frames to the process that has the id by then', async () => {
+  it('a delayed duplicate reaches the restarted process with the same id', async () => {
     const { network, run, a, b } = world({ stale: 1, staleMs: 1000 });
     a.beat(b, 1);
     run(0);
@@ -61,7 +61,7 @@ describe('trouble on a memory network', () => {
     expect(network.counters.stale).toBe(1);
   });
 
-  it('drops what it held back once the fault is off', async () => {
+  it('delayed duplicates are dropped once the stale fault is turned off', async () => {
     const { network, run, a, b } = world({ stale: 1, staleMs: 1000 });
     a.beat(b, 1);
     run(0);
@@ -71,7 +71,7 @@ describe('trouble on a memory network', () => {
     expect(network.counters.stale).toBe(0);
   });
 
-  it('draws times from an exponential distribution with a heavy tail', () => {
+  it('latencies follow an exponential distribution with a heavy tail', () => {
     const { time, run, a, b } = world({ meanExtraMs: 10, reconnect: 1 });
     for (let i = 0; i < 1000; i++) a.beat(b, 1);
     run(10);

@@ -24,7 +24,7 @@ describe('the time of one simulated process', () => {
   it.each([
     ['leap', 100, 110],
     ['stand', 0, 10],
-  ] as const)('stands still and then does what is due, once; the clock may %s', (kind, atResume, later) => {
+  ] as const)('defers callbacks while paused, and runs each once on resume (clock: %s)', (kind, atResume, later) => {
     const { own, run } = process();
     const done: string[] = [];
     own.clock.setInterval(() => done.push(`tick ${own.now}`), 30);
@@ -39,7 +39,7 @@ describe('the time of one simulated process', () => {
     expect(own.now).toBe(later);
   });
 
-  it('does nothing any more once dead, not even what waited', () => {
+  it('runs no callbacks after the process has died, not even queued ones', () => {
     let dead = false;
     const { own, run } = process(() => dead);
     let ran = 0;

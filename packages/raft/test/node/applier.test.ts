@@ -50,7 +50,7 @@ function world(
   return { applier, foreseen, loaded: () => open?.(), wait: (ms) => (now += ms) };
 }
 
-it('gives the event loop back before a thousand commands are through, and goes on in the next slice', () => {
+it('the applier yields to the event loop within a thousand commands, and continues in the next slice', () => {
   const { applier, loaded } = world();
   const many = Array.from({ length: 2_500 }, (_, i) => entry(i + 1));
   applier.push(many);
@@ -74,7 +74,7 @@ it('gives the event loop back before a thousand commands are through, and goes o
   expect(seen).toEqual(seen.map((_, i) => Math.min(2_500, (i + 1) * slice)));
 });
 
-it('ends the slice of a leader too if entries are slow', () => {
+it('the applier also yields on a leader if entries are slow to apply', () => {
   const { applier, loaded } = world(10, true);
   applier.push(Array.from({ length: 20 }, (_, i) => entry(i + 1)));
   applier.beginSlice();
@@ -83,7 +83,7 @@ it('ends the slice of a leader too if entries are slow', () => {
   expect(applier.applied).toBe(5);
 });
 
-it('gives it back after some milliseconds too, where entries take long, and not for time that has passed elsewhere', () => {
+it('the applier yields after a few milliseconds of its own work, not counting time spent elsewhere', () => {
   const { applier, loaded, wait } = world(1);
   applier.push(Array.from({ length: 20 }, (_, i) => entry(i + 1)));
   const seen: number[] = [];
@@ -101,7 +101,7 @@ it('gives it back after some milliseconds too, where entries take long, and not 
 it.each([
   [100, 25],
   [60_000, 250],
-])('beside turns of %i ms a slice takes %i, so that a member keeps up', (turnMs, sliceMs) => {
+])('with event-loop iterations of %i ms, an apply slice grows to %i ms to keep up', (turnMs, sliceMs) => {
   const { applier, loaded, wait } = world(1);
   applier.push(Array.from({ length: 1_000 }, (_, i) => entry(i + 1)));
   const seen = [1, 2, 3].map(() => {
@@ -114,8 +114,8 @@ it.each([
   expect(seen).toEqual([4, 4 + sliceMs, 4 + 2 * sliceMs]);
 });
 
-describe('what a machine is told of before it is committed', () => {
-  it('goes on however many entries were committed first', () => {
+describe('announcing upcoming entries to the state machine (foresee)', () => {
+  it('still works after many entries were committed before they could be announced', () => {
     const { applier, foreseen, loaded } = world();
     for (let index = 1; index <= 200; index++) {
       applier.push([entry(index)]);
@@ -128,7 +128,7 @@ describe('what a machine is told of before it is committed', () => {
     expect(foreseen).toContain(201);
   });
 
-  it('is not what it is loading already', () => {
+  it('skips the entry that the state machine is already loading', () => {
     const { applier, foreseen } = world();
     applier.push([entry(1)]);
     applier.run();
@@ -136,7 +136,7 @@ describe('what a machine is told of before it is committed', () => {
     expect(foreseen).toEqual([2]);
   });
 
-  it('includes what waits behind an entry that is being loaded, once, and nothing far behind it', () => {
+  it('covers a limited number of entries after the one being loaded, each once', () => {
     const { applier, foreseen, loaded } = world();
     const entries = Array.from({ length: 200 }, (_, i) => entry(i + 1));
     applier.push(entries);
@@ -147,20 +147,20 @@ describe('what a machine is told of before it is committed', () => {
     expect(foreseen.slice(63)).toEqual([65]);
   });
 
-  it('includes an entry by which another leader replaces one', () => {
+  it('is repeated for an index whose entry a new leader replaces', () => {
     const { applier, foreseen } = world();
     applier.foresee([entry(1), entry(2), entry(3)]);
     applier.foresee([{ ...entry(2), term: 2 }]);
     expect(foreseen).toEqual([1, 2, 3, 2]);
   });
 
-  it('is no more than some milliseconds of work', () => {
+  it('stops after a few milliseconds of work', () => {
     const { applier, foreseen } = world(1);
     applier.foresee(Array.from({ length: 20 }, (_, i) => entry(i + 1)));
     expect(foreseen).toEqual([1, 2, 3, 4]);
   });
 
-  it('is bounded, and makes room as entries apply', () => {
+  it('stops at 64 unapplied entries, and resumes once they are applied', () => {
     const { applier, foreseen, loaded } = world();
     const entries = Array.from({ length: 100 }, (_, i) => entry(i + 1));
     applier.foresee(entries);

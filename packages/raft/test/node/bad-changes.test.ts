@@ -5,7 +5,7 @@ import { command, DriverWorld } from './driver-world.js';
 const record = new Uint8Array([1]);
 const learner = { op: 'addLearner', id: 0 } as const;
 
-describe('a membership change that makes no sense', () => {
+describe('an invalid membership change', () => {
   const bad: [string, ConfChange, readonly (Uint8Array | undefined)[]][] = [
     ['a step of an unknown kind', { transition: 'auto', steps: [{ op: 'promote' as 'addVoter', id: 2 }] }, []],
     ['an id below zero', { transition: 'auto', steps: [{ op: 'addVoter', id: -1 }] }, []],
@@ -15,7 +15,7 @@ describe('a membership change that makes no sense', () => {
   ];
 
   for (const [what, change, records] of bad) {
-    it(`is refused with an error, and stops nobody: ${what}`, () => {
+    it(`throws ERR_INVALID_ARGUMENT, and the cluster keeps working: ${what}`, () => {
       const world = new DriverWorld(3, 71);
       const leader = world.leader();
       world.run(500);
@@ -30,7 +30,7 @@ describe('a membership change that makes no sense', () => {
   }
 });
 
-it('a member that has stopped says so', () => {
+it('a stopped member refuses membership changes and leadership transfers', () => {
   const world = new DriverWorld(3, 72);
   const leader = world.leader();
   leader.node.stop();
@@ -42,7 +42,7 @@ it('a member that has stopped says so', () => {
   expect(leader.node.transferLeadership(0)).toBe(false);
 });
 
-it('a change for the core is bytes', () => {
+it('the core rejects a change that is not a Uint8Array', () => {
   const core = new RaftCore({
     id: 1,
     config: defaultCoreConfig,

@@ -15,7 +15,7 @@ function joining(speed: number, options: Partial<NodeOptions> = {}): BusyCluster
 }
 
 describe('a member that needs a snapshot under writes', () => {
-  it.each([0.5, 1.5])('catches up after one snapshot at %f times their speed', async (speed) => {
+  it.each([0.5, 1.5])('catches up after one snapshot if it receives at %f times the write rate', async (speed) => {
     const cluster = joining(speed);
     await cluster.settle(60_000, () => cluster.caughtUp);
     expect(cluster.actions('snapshot')).toEqual(['begun', 'received', 'installed', 'sent']);
@@ -44,14 +44,14 @@ describe('a member that needs a snapshot under writes', () => {
     expect(await cluster.settle(2000)).toBeLessThan(0.6);
   });
 
-  it('does not slow them if it is fast enough, though they exceed heldLogBytes', async () => {
+  it('does not throttle writes if it is fast enough, even when the log exceeds heldLogBytes', async () => {
     const cluster = joining(4);
     expect(await cluster.settle(10_000, () => cluster.caughtUp)).toBeGreaterThan(0.95);
     expect([cluster.caughtUp, cluster.actions('catchUp')]).toEqual([true, []]);
     expect(cluster.longestLog).toBeGreaterThan(heldLogBytes / commandBytes);
   });
 
-  it('does not slow them for good by being a round trip behind', async () => {
+  it('does not keep writes throttled once it is only a round trip behind', async () => {
     const cluster = joining(4, { heartbeatMs: 10 });
     await cluster.settle(10_000, () => cluster.caughtUp);
     cluster.joinerBytesPerSecond = 1.2 * fullBytesPerSecond;
@@ -61,7 +61,7 @@ describe('a member that needs a snapshot under writes', () => {
   it.each([
     ['its snapshot', 4000],
     ['the log after it', 18_000],
-  ])('stops slowing them and loses the log if it stalls during %s', async (_, afterMs) => {
+  ])('stops throttling writes and retaining the leader’s log if it stalls during %s', async (_, afterMs) => {
     const cluster = joining(0.5);
     expect(await cluster.settle(afterMs)).toBeLessThan(0.6);
     cluster.joinerBytesPerSecond = 0;
@@ -73,7 +73,7 @@ describe('a member that needs a snapshot under writes', () => {
     expect(cluster.longestLog).toBeLessThan(longestLogMax);
   });
 
-  it('slows them only for snapshotTransferMs if it is too slow for every attempt', async () => {
+  it('throttles writes only for snapshotTransferMs if it is too slow ever to catch up', async () => {
     const cluster = joining(0.25, { snapshotTransferMs: 8000 });
     await cluster.settle(12_000);
     expect(cluster.actions('catchUp').slice(0, 2)).toEqual(['throttled', 'timeLimit']);

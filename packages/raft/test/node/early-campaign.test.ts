@@ -12,7 +12,7 @@ function world(seed: number): DriverWorld {
 }
 
 describe('members whose votes take a while, as their disks are slow', () => {
-  it('let the first of them be elected when they start together', () => {
+  it('elect a leader within 500 ms when they start together', () => {
     for (const seed of seeds) {
       const members = world(seed);
       members.leader();
@@ -20,7 +20,7 @@ describe('members whose votes take a while, as their disks are slow', () => {
     }
   });
 
-  it('let the first of them be elected when the leader is gone', () => {
+  it('replace a killed leader within 500 ms, in one election', () => {
     for (const seed of seeds) {
       const members = world(seed);
       members.leader();
@@ -36,7 +36,7 @@ describe('members whose votes take a while, as their disks are slow', () => {
 
 describe('the two survivors of a killed leader', () => {
   it.each([2, 40])(
-    'need one election and no timeout, %i ms apart, whichever notices first or has more entries',
+    'elect a leader in one term without a timeout at a round trip of %i ms, whichever notices first or is ahead',
     (rttMs) => {
       const slow = seeds.filter((seed) => {
         const members = new DriverWorld(3, seed);

@@ -32,7 +32,7 @@ describe('a voter that missed the commit of a demotion', () => {
   });
 });
 
-describe('a reported commit', () => {
+describe('a hint that a membership change is committed', () => {
   const change = encodeConfChange({ transition: 'auto', steps: [{ op: 'addLearner', id: 3 }] }, new Uint8Array(0));
   /** Entry 2 of three is a membership change. */
   const follower = (): RaftCore => {
@@ -47,7 +47,7 @@ describe('a reported commit', () => {
     expect(core.status()).toMatchObject({ commit: 3, role: 'follower', term: 2 });
   });
 
-  it('ends it too if it comes with a snapshot', () => {
+  it('also ends the campaign if the commit is learned from a snapshot', () => {
     const core = follower();
     core.campaign();
     core.restoreSnapshot({ index: 3, term: 2, conf: confOf([1, 2]), size: 0 }, 2);
@@ -74,7 +74,7 @@ describe('the encoding of a hint', () => {
     expect(decodeHint(encodeCommandList([new Uint8Array(100)]))).toBeUndefined();
   });
 
-  it('may grow, but is refused if it is short or has an impossible number', () => {
+  it('tolerates trailing bytes, but rejects a truncated hint or an invalid log time', () => {
     const bytes = encodeHint(hint);
     expect(decodeHint(Uint8Array.of(...bytes, 1))).toEqual(hint);
     expect(decodeHint(bytes.subarray(0, -1))).toBeUndefined();

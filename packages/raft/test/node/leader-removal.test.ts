@@ -7,7 +7,7 @@ import { command, DriverWorld } from './driver-world.js';
 const without = (id: number): ConfChange => ({ transition: 'auto', steps: [{ op: 'remove', id }] });
 
 describe('a change that removes the leader', () => {
-  it('of two waits until the other one leads, and leaves one that works', () => {
+  it('of two members first transfers leadership, and the remaining member keeps committing', () => {
     const world = new DriverWorld(2, 30);
     const first = world.leader();
     world.run(500);
@@ -38,7 +38,7 @@ describe('a change that removes the leader', () => {
       progress: [progressOf(1, 9, true), progressOf(2, 8, false), progressOf(3, 6, true), progressOf(4, 7, true)],
     }) as unknown as CoreStatus;
 
-  it('is made by the voter who stays, is there, and has the most', () => {
+  it('picks as successor the remaining active voter with the most entries', () => {
     const of = (change: ConfChange['steps'], voters: number[], learners: number[] = []) =>
       successorBefore({ transition: 'auto', steps: change }, status(voters, learners));
     expect(of([{ op: 'remove', id: 1 }], [1, 2, 3, 4])).toBe(4);
@@ -55,7 +55,7 @@ describe('a change that removes the leader', () => {
     ).toBe(3);
   });
 
-  it('may be the end of a joint configuration', () => {
+  it('also picks a successor if the change leaves a joint configuration', () => {
     const leave: ConfChange = { transition: 'auto', steps: [] };
     const of = (voters: number[], votersOutgoing: number[]) =>
       successorBefore(leave, { ...status(voters), conf: confOf(voters, { votersOutgoing }) });
@@ -63,7 +63,7 @@ describe('a change that removes the leader', () => {
     expect(of([1, 3], [1, 2, 3])).toBeUndefined();
   });
 
-  it('is none where the leader stays, or nobody who stays votes yet', () => {
+  it('picks no successor if the leader stays, or if no remaining member is a voter yet', () => {
     const of = (steps: ConfChange['steps'], voters: number[], learners: number[] = []) =>
       successorBefore({ transition: 'auto', steps }, status(voters, learners));
     expect(of([{ op: 'remove', id: 2 }], [1, 2, 3])).toBeUndefined();

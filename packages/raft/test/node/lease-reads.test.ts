@@ -22,7 +22,7 @@ function cutOff(world: DriverWorld, member: TestMember): void {
 }
 
 describe('lease reads', () => {
-  it('are served by the leader without a round; a follower asks for one', () => {
+  it('are served at once by the leader, while a follower has to ask the leader', () => {
     const world = new DriverWorld(3, 1, on);
     const leader = world.leader();
     world.run(1000);
@@ -53,7 +53,7 @@ describe('lease reads', () => {
     expect(seen).toBe(1);
   });
 
-  it('are reads by round where the option is off, or only the leader has it', () => {
+  it('are not served from a lease if leaseReads is off, or is on only for the leader', () => {
     for (const leaseReads of [false, true]) {
       const world = new DriverWorld(3, 3, { optionsOf: (id) => ({ leaseReads: leaseReads && id === 1 }) });
       const leader = world.leader();
@@ -65,7 +65,7 @@ describe('lease reads', () => {
     }
   });
 
-  it('end with the lease of a leader that is cut off, before another one can lead, and long before it steps down', () => {
+  it('stop on a partitioned leader before it steps down and before another leader is elected', () => {
     const world = new DriverWorld(3, 4, on);
     const leader = world.leader();
     world.run(1000);
@@ -80,7 +80,7 @@ describe('lease reads', () => {
     expect(servedAtOnce(leader)).toBe(false);
   });
 
-  it('are refused by a leader that was stopped and goes on: the clock is looked at before anything else', () => {
+  it('stop on a leader that resumes from a long pause, even before it learns of the new term', () => {
     const world = new DriverWorld(3, 5, on);
     const leader = world.leader();
     world.run(1000);
@@ -92,7 +92,7 @@ describe('lease reads', () => {
     expect([leader.node.isLeader, leader.node.leaseHeld]).toEqual([true, false]);
   });
 
-  it('trust in a clock that does not stand still: this is what the option asks to be true', () => {
+  it('depend on the clock: a leader whose clock stops during a pause wrongly keeps its lease', () => {
     const world = new DriverWorld(3, 5, on);
     const leader = world.leader();
     world.run(1000);
@@ -102,7 +102,7 @@ describe('lease reads', () => {
     expect([leader.node.isLeader, leader.node.leaseHeld]).toEqual([true, true]);
   });
 
-  it('trust in a member that comes back with a shorter election timeout only after the longer one', () => {
+  it('are safe after a restart with a shorter election timeout only if the member was down for the old timeout', () => {
     const overlap = (downMs: number): boolean => {
       let shorter = 0;
       const timing = (id: number) => (id === shorter ? { electionTimeoutMs: 150, heartbeatMs: 15 } : {});
@@ -128,7 +128,7 @@ describe('lease reads', () => {
     expect([overlap(50), overlap(1000)]).toEqual([true, false]);
   });
 
-  it('stop when the own disk stands still', () => {
+  it('stop when the leader’s disk stalls', () => {
     const world = new DriverWorld(3, 6, on);
     const leader = world.leader();
     world.run(1000);
@@ -230,7 +230,7 @@ function restartSoon(world: DriverWorld, member: TestMember): void {
   world.time.schedule(world.random.nextInt(400), () => void world.restart(member));
 }
 
-test('while a lease stands, nobody leads in a later term, whatever is cut, killed, stopped, lost or handed over', () => {
+test('no member leads a later term while a lease is held, under random faults and transfers', () => {
   let held = 0;
   let terms = 0;
   for (let seed = 1; seed <= 40; seed++) {

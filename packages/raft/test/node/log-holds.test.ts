@@ -57,8 +57,8 @@ class Leader {
   }
 }
 
-describe('for a member that lags', () => {
-  it('a leader keeps as much as is less than a snapshot', () => {
+describe('log retention for a lagging member', () => {
+  it('a leader keeps the entries that the member needs, and releases them as it catches up', () => {
     const leader = new Leader({ trailingEntries: 2, trailingBytes: 1 << 20 });
     leader.answers(3, 60);
     leader.checkpoints(90, 100);
@@ -71,7 +71,7 @@ describe('for a member that lags', () => {
     expect(leader.released).toEqual([60, 75, 88]);
   });
 
-  it('a leader keeps all of that until it has heard how far the member is', () => {
+  it('a leader keeps the maximum number of entries until it knows the member’s position', () => {
     const leader = new Leader({ trailingEntries: 2, trailingBytes: 1 << 20 });
     leader.checkpoints(80, 90, 100);
     expect(leader.released).toEqual([40, 50]);
@@ -80,7 +80,7 @@ describe('for a member that lags', () => {
     expect(leader.released).toEqual([40, 50, 88]);
   });
 
-  it('a log that is too large gives that up before what a snapshot on its way needs', () => {
+  it('above heldLogBytes, a leader keeps only the entries that a snapshot in transit needs', () => {
     const leader = new Leader({ trailingEntries: 2, trailingBytes: 1 << 20, heldLogBytes: 400 });
     leader.holds.begun(3);
     leader.holds.opened(3, 70, 0);
@@ -89,14 +89,14 @@ describe('for a member that lags', () => {
     expect(leader.released.at(-1)).toBe(70);
   });
 
-  it('a log that is too large gives up the slowest member alone, if that is enough', () => {
+  it('above heldLogBytes, a leader gives up only the slowest member if that frees enough', () => {
     const leader = new Leader({ trailingEntries: 2, trailingBytes: 1 << 20, heldLogBytes: 400 }, [4]);
     leader.answers(3, 70);
     leader.checkpoints(90, 100);
     expect(leader.released.at(-1)).toBe(70);
   });
 
-  it('a leader keeps nothing when that would not be enough', () => {
+  it('a leader keeps no extra entries for a member that is too far behind to catch up from the log', () => {
     const leader = new Leader({ trailingEntries: 2, trailingBytes: 1 << 20 });
     leader.answers(3, 40);
     leader.checkpoints(90, 100);
@@ -107,8 +107,8 @@ describe('for a member that lags', () => {
   });
 });
 
-describe('the log goes', () => {
-  it('behind the last checkpoint but one, never more', () => {
+describe('the log is released', () => {
+  it('only up to the second-latest checkpoint', () => {
     const leader = new Leader();
     leader.checkpoints(40);
     expect(leader.released).toEqual([]);
@@ -117,7 +117,7 @@ describe('the log goes', () => {
     expect(leader.core.firstIndex).toBe(61);
   });
 
-  it('but for a window of so many entries, and of them no more than so many bytes', () => {
+  it('except for a tail that trailingEntries and trailingBytes limit', () => {
     const entries = new Leader({ trailingEntries: 15, trailingBytes: 1 << 20 });
     entries.answers(3, 100);
     entries.checkpoints(40, 60);
@@ -132,8 +132,8 @@ describe('the log goes', () => {
   });
 });
 
-describe('a snapshot on its way holds the log', () => {
-  it('all of it while it is being made, then behind its index', () => {
+describe('a snapshot transfer retains the log', () => {
+  it('entirely while the snapshot is created, and then from its index on', () => {
     const leader = new Leader();
     leader.holds.begun(3);
     leader.checkpoints(40, 60);
@@ -143,7 +143,7 @@ describe('a snapshot on its way holds the log', () => {
     expect(leader.released).toEqual([30]);
   });
 
-  it('until the member has passed what is to go, not only to the end of the transfer', () => {
+  it('after the transfer ends, until the member has acknowledged the entries to be released', () => {
     const leader = new Leader();
     leader.holds.begun(3);
     leader.holds.opened(3, 30, 0);
@@ -179,7 +179,7 @@ describe('a snapshot on its way holds the log', () => {
         void leader.core.applyConfChange({ transition: 'auto', steps: [{ op: 'remove', id: 3 }] }, 1000),
     ],
     ['another one leads', (leader: Leader) => leader.core.stepDown()],
-  ])('no longer when %s', (_, end) => {
+  ])('only until %s', (_, end) => {
     const leader = new Leader();
     leader.holds.begun(3);
     leader.holds.opened(3, 30, 0);

@@ -13,7 +13,7 @@ function stamped(world: DriverWorld, leader: TestMember): { readonly stampMs: nu
 }
 
 describe('log time', () => {
-  it.each([1, 0.5, 2])('advances with the clock of its leader, at %f times the pace of the world', (rate) => {
+  it.each([1, 0.5, 2])('advances with the leader’s clock when that runs at %f times the normal rate', (rate) => {
     const world = new DriverWorld(3, 11);
     const leader = world.leader();
     leader.process.setRate(rate);
@@ -26,7 +26,7 @@ describe('log time', () => {
     expect(world.leader()).toBe(leader);
   });
 
-  it('continues behind what the predecessor stamped, and stands still while nobody leads', () => {
+  it('continues from the previous leader’s last timestamp, and does not advance without a leader', () => {
     const world = new DriverWorld(3, 12);
     const first = world.leader();
     stamped(world, first);
@@ -87,7 +87,7 @@ describe('log time', () => {
     expect(next.node.commitIndex).toBe(commitIndex + 2);
   });
 
-  it('a leader that has the time from before its start stamps it once, when nobody has known better for a while', () => {
+  it('after a full restart, the leader waits a few seconds and then writes its saved log time once', () => {
     const world = new DriverWorld(3, 16);
     const { atMs } = stamped(world, world.leader());
     world.run(600_000);
@@ -112,7 +112,7 @@ describe('log time', () => {
     expect(next.machine.logTimeMs()).toBeGreaterThan(passedMs + 3_600_000);
   });
 
-  it('nobody takes itself to be ahead of a leader whose stamp it has, however seldom that one is heard', () => {
+  it('no member reports logTimeAhead after a new leader’s timestamp, even with infrequent heartbeats', () => {
     const world = new DriverWorld(3, 17, { options: { electionTimeoutMs: 3000, heartbeatMs: 600 } });
     const first = world.leader();
     stamped(world, first);
@@ -124,7 +124,7 @@ describe('log time', () => {
     expect(world.members.map(({ node }) => node.logTimeAhead)).toEqual([false, false, false]);
   });
 
-  it.each([true, false])('is not lost by a restarted member that leads and writes at once (note: %s)', (noted) => {
+  it.each([true, false])('survives if a restarted member leads and writes at once (saved time: %s)', (noted) => {
     const world = new DriverWorld(2, 18);
     const first = world.leader();
     const note = noted ? first.node.logTimeNote() : undefined;
@@ -140,7 +140,7 @@ describe('log time', () => {
     expect(stamped(world, again).stampMs - before.stampMs).toBeGreaterThan(59_800);
   });
 
-  it.each([true, false])('a stamp from its own log does not make a restarted member sure (note: %s)', (noted) => {
+  it.each([true, false])('logTimeSure needs a new timestamp after a restart (saved time: %s)', (noted) => {
     const world = new DriverWorld(3, 19);
     const leader = world.leader();
     const away = world.members.find((each) => each !== leader)!;
@@ -157,7 +157,7 @@ describe('log time', () => {
     expect(back.node.logTimeSure).toBe(true);
   });
 
-  it('a member that was away knows that it does not know the time', () => {
+  it('a member that was down reports logTimeBehind until it has seen a current timestamp', () => {
     const world = new DriverWorld(3, 15);
     const leader = world.leader();
     stamped(world, leader);

@@ -5,7 +5,7 @@ import { LogWriter } from '../../src/node/log-writer.js';
 const entry: Entry = { term: 2, index: 8, kind: 'normal', data: new Uint8Array(1) };
 const committed: AppendBatch = { seq: 1, entries: [], mustSync: false, hardState: { term: 2, vote: 1, commit: 7 } };
 
-it('takes a disk for one that stands still when somebody waits for it, and not for a commit index alone', () => {
+it('the log writer reports a stall for overdue entries, but not for a write of only the commit index', () => {
   let now = 0;
   const writer = new LogWriter(
     { durableIndex: 0 } as never,
@@ -39,7 +39,7 @@ it.each([
   ['includes the later batches of its group', [0, 0, 250, 'durable'], 2_000],
   ['excludes what arrives during a stall', [0, 0, 'durable', 2_000], 1_000],
   ['has a limit although the disk advances', [0, 0, 2_000, 'wait', 'durable'], 4_000],
-] as const)('the deadline of a write %s', (_, steps, deadlineMs) => {
+] as const)('the stall deadline of a log write %s', (_, steps, deadlineMs) => {
   let now = 0;
   const ignore = (): void => undefined;
   const clock = { now: () => now } as never;

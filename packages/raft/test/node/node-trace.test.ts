@@ -4,7 +4,7 @@ import { Specification } from '../core/specification.js';
 import { command, DriverWorld } from './driver-world.js';
 
 test.each([1, 2, 3, 4, 5])(
-  'the specification accepts what drivers do, lost leaders and restarts included (%i)',
+  'the TLA+ specification accepts the traces of nodes under partitions and restarts (seed %i)',
   (seed) => {
     const events: TraceEvent[] = [];
     const world = new DriverWorld(3, seed, { trace: (event) => void events.push(event) });

@@ -1,18 +1,18 @@
 import { expect, it } from 'vitest';
 import { completeNodeOptions, defaultCoreConfig, defaultNodeOptions, validateCoreConfig } from '../../src/index.js';
 
-it('no options are the default ones', () => {
+it('omitted and undefined options get their defaults', () => {
   expect(completeNodeOptions()).toEqual(defaultNodeOptions);
   expect(completeNodeOptions({ reads: undefined })).toEqual(defaultNodeOptions);
 });
 
-it('an option that there is not is named', () => {
+it('an unknown node option is rejected with an error that names it', () => {
   expect(() => completeNodeOptions({ electionTimoutMs: 300 } as object)).toThrow(
     expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT', argument: 'electionTimoutMs' }),
   );
 });
 
-it('a field of the core that there is not is named', () => {
+it('an unknown core option is rejected with an error that names it', () => {
   expect(() => validateCoreConfig({ ...defaultCoreConfig, maxUncommitedBytes: 1 } as never)).toThrow(
     expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT', argument: 'maxUncommitedBytes' }),
   );

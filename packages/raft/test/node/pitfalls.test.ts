@@ -14,7 +14,7 @@ import { SeededRandom, VirtualTime } from '../../src/testing/index.js';
 import { command, DriverWorld, ListMachine } from './driver-world.js';
 
 describe('a member that was restarted', () => {
-  it('alone has all again that it knew to be committed, and shows nobody its past', () => {
+  it('reapplies all entries that it knew to be committed, without any other member', () => {
     const world = new DriverWorld(3, 21);
     const leader = world.leader();
     for (let i = 0; i < 5; i++) {
@@ -33,7 +33,7 @@ describe('a member that was restarted', () => {
 
 describe('a store or a transport that never answers', () => {
   it.each(['openSnapshot', 'sendSnapshot'] as const)(
-    '%s holds up neither the leader nor, beyond its limit, the next attempt',
+    'a hanging %s does not block the leader, and is retried after a timeout',
     async (hangs) => {
       const never = new Promise<never>(() => undefined);
       let attempts = 0;
@@ -69,7 +69,7 @@ describe('a store or a transport that never answers', () => {
 });
 
 describe('a received snapshot', () => {
-  it('becomes the state when its mark is durable, not before, and what was to be applied before it never is', async () => {
+  it('is installed only once its mark is durable, and pending earlier entries are never applied', async () => {
     const lone = new LoneNode({});
     lone.machine.holdPrepare = true;
     const head = { type: 'append', group: 0, from: 2, to: 1, term: 2 } as const;

@@ -29,7 +29,7 @@ describe('the driver of a member', () => {
       expect(member.machine.commands).toEqual(Array.from({ length: 10 }, (_, i) => `c${i}`));
   });
 
-  it('makes a few entries of many commands, so that a member applies no thousand of them without a pause', () => {
+  it('splits 2,000 commands into 16 entries, so that applying can yield between them', () => {
     const world = new DriverWorld(3, 1);
     const leader = world.leader();
     world.run(500);
@@ -41,7 +41,7 @@ describe('the driver of a member', () => {
     for (const member of world.members) expect(member.machine.commands).toEqual(texts);
   });
 
-  it('begins an entry where the state machine takes one command of a kind an entry', () => {
+  it('starts a new entry for a second command that the filter marks as oncePerEntry', () => {
     const filter = { take: () => true, forget: () => undefined, oncePerEntry: (bytes: Uint8Array) => bytes[0] === 111 };
     const world = new DriverWorld(3, 1, { filterOf: () => filter });
     const leader = world.leader();
@@ -54,7 +54,7 @@ describe('the driver of a member', () => {
     for (const member of world.members) expect(member.machine.commands).toEqual(texts);
   });
 
-  it('forwards from a follower', () => {
+  it('forwards a follower’s commands to the leader, and applies them in order', () => {
     const world = new DriverWorld(3, 2);
     const leader = world.leader();
     world.run(500);
@@ -64,7 +64,7 @@ describe('the driver of a member', () => {
     expect(follower.machine.commands).toEqual(['x', 'y']);
   });
 
-  it('forwards what one turn gathered over a link of few frames, however little one entry holds', () => {
+  it('batches forwarded commands into few frames, even if an entry holds only one command', () => {
     const world = new DriverWorld(3, 2, { options: { entryCommands: 1, entryBytes: 1 }, maxFrames: 5 });
     const leader = world.leader();
     world.run(500);
@@ -78,7 +78,7 @@ describe('the driver of a member', () => {
     expect(leader.node.status().lastIndex).toBe(before + texts.length);
   });
 
-  it('passes over what a leader has already, in its queue or in its log, and asks anew in another term', () => {
+  it('drops duplicates of commands that the leader has queued or logged, and resets that filter in a new term', () => {
     const world = new DriverWorld(3, 2, { filterOf: () => new OnceEach() });
     const leader = world.leader();
     world.run(500);
@@ -130,12 +130,12 @@ describe('the driver of a member', () => {
     );
   });
 
-  it('takes no command where nobody leads', () => {
+  it('refuses commands while there is no leader', () => {
     const world = new DriverWorld(3, 3);
     expect(world.members[0]!.node.submit([command('x')])).toEqual({ ok: false, reason: 'noLeader' });
   });
 
-  it('survives the death of its leader; stamps never go back and stand still during the outage', () => {
+  it('keeps committing after the leader is killed, and timestamps never decrease', () => {
     const world = new DriverWorld(3, 4);
     const first = world.leader();
     world.run(2000);
@@ -154,7 +154,7 @@ describe('the driver of a member', () => {
     expect(again.machine.commands).toEqual(['before', 'after']);
   });
 
-  it('a refused dial of the leader is an election at once, not after the election timeout', () => {
+  it('elects a new leader before the election timeout if connections to the old one are refused', () => {
     const world = new DriverWorld(3, 5);
     const leader = world.leader();
     world.run(1000);
@@ -207,7 +207,7 @@ describe('the driver of a member', () => {
     expect(leader.node.isLeader).toBe(false);
   });
 
-  it('an apply that waits for its keys stops the entries behind it, and nothing else', () => {
+  it('delays later entries, but stays leader, while the state machine loads an entry’s keys', () => {
     const world = new DriverWorld(3, 9);
     const leader = world.leader();
     world.run(500);
@@ -224,7 +224,7 @@ describe('the driver of a member', () => {
     expect(leader.machine.commands).toEqual(['slow', 'behind']);
   });
 
-  it('a fault inside stops the member and is told, never thrown', () => {
+  it('stops and emits a failed event, instead of throwing, if the state machine throws', () => {
     const world = new DriverWorld(3, 10);
     const leader = world.leader();
     world.run(500);

@@ -12,7 +12,7 @@ function retainedBytes(): number {
   return process.memoryUsage().heapUsed;
 }
 
-test('reads asked of a leader that falls are asked again of the next one, none is lost', () => {
+test('a follower’s reads are retried with the next leader when the leader steps down', () => {
   const world = new DriverWorld(3, 12);
   const old = world.leader();
   world.run(500);
@@ -33,7 +33,7 @@ test('reads asked of a leader that falls are asked again of the next one, none i
   expect(asked).toBeGreaterThan(10);
 });
 
-test('a read whose question or answer is lost is asked again', () => {
+test('a read is retried if its request or response is lost', () => {
   const world = new DriverWorld(3, 13);
   world.leader();
   world.run(500);

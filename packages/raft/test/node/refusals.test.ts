@@ -37,7 +37,7 @@ describe('commands that are forwarded to a busy leader', () => {
     return { world, leader, follower, applied };
   }
 
-  it('wait for it, up to queueBytes', () => {
+  it('are queued up to queueBytes, and the rest are dropped', () => {
     const { leader, applied } = forwarded(['a', 'b', 'c', 'd', 'e', 'f']);
     leader.busy = false;
     expect(applied()).toBe('abcd');
@@ -58,7 +58,7 @@ describe('commands that are forwarded to a busy leader', () => {
     expect(applied()).toBe('ab');
   });
 
-  it('are dropped while it refuses commands', () => {
+  it('are dropped while the leader is overloaded', () => {
     const { leader, follower, applied } = forwarded([]);
     leader.overloaded = true;
     follower.node.submit([command('a')]);
@@ -67,7 +67,7 @@ describe('commands that are forwarded to a busy leader', () => {
     expect(applied()).toBe('');
   });
 
-  it('are dropped with its term', () => {
+  it('are dropped when the leader changes', () => {
     const { world, leader, follower, applied } = forwarded(['a']);
     leader.node.transferLeadership(follower.id);
     world.until('transferred', () => follower.node.isLeader);
@@ -76,8 +76,8 @@ describe('commands that are forwarded to a busy leader', () => {
   });
 });
 
-describe('what the core does not take now', () => {
-  it('waits in order for the quota, and is told of', () => {
+describe('a command that the core cannot accept yet', () => {
+  it('waits in order for the quota of uncommitted bytes, and causes a refused event', () => {
     const [world, leader] = lonely(1, 100);
     const names = ['a', 'b', 'c', 'd'];
     for (const name of names) {
@@ -90,7 +90,7 @@ describe('what the core does not take now', () => {
     expect(leader.machine.commands.map((each) => each[0])).toEqual(names);
   });
 
-  it('is also the entry that would be too far ahead of what is committed, and comes when that has moved on', () => {
+  it('waits while 1,024 entries are uncommitted, and is proposed once they commit', () => {
     const [world, leader] = lonely(4, 1 << 30);
     for (let i = 0; i < 1_100; i++) {
       leader.node.submit([command(`c${i}`)]);
@@ -104,7 +104,7 @@ describe('what the core does not take now', () => {
     expect(leader.machine.commands).toEqual(Array.from({ length: 1_100 }, (_, i) => `c${i}`));
   });
 
-  it('fills the queue at last, and then says why', () => {
+  it('is refused with the reason quota once the queue is full', () => {
     const [world, leader] = lonely(2, 100, 500);
     for (let i = 0; i < 10; i++) {
       leader.node.submit([command('x'.repeat(100))]);
@@ -114,7 +114,7 @@ describe('what the core does not take now', () => {
     expect(leader.node.overloaded).toBe(true);
   });
 
-  it('waits for a transfer that comes to nothing', () => {
+  it('waits during a leadership transfer, and is proposed if the transfer fails', () => {
     const world = new DriverWorld(3, 3);
     const leader = world.leader();
     world.run(1000);
@@ -135,7 +135,7 @@ describe('what the core does not take now', () => {
     ]);
   });
 
-  it('is dropped when another one leads: its session sends it again', () => {
+  it('is dropped if a leadership transfer succeeds, because its session will resend it', () => {
     const world = new DriverWorld(3, 4);
     const leader = world.leader();
     world.run(1000);
@@ -147,7 +147,7 @@ describe('what the core does not take now', () => {
     expect(world.members.every((each) => each.machine.commands.length === 0)).toBe(true);
   });
 
-  it('is refused before it is queued where log or store do not keep up', () => {
+  it('is refused with the reason closed if the node has stopped', () => {
     const world = new DriverWorld(1, 5);
     const leader = world.leader();
     world.run(100);
@@ -156,7 +156,7 @@ describe('what the core does not take now', () => {
   });
 });
 
-it('a follower passes the wish for a transfer on to its leader', () => {
+it('a follower forwards a request for a leadership transfer to its leader', () => {
   const world = new DriverWorld(3, 6);
   const leader = world.leader();
   world.run(1000);
@@ -166,7 +166,7 @@ it('a follower passes the wish for a transfer on to its leader', () => {
   world.until('handed over', () => target.node.isLeader, 1000);
 });
 
-it('tells of terms, appends, commits and the flow to members, in an order that can be checked', () => {
+it('a node emits hardState, append, commit and progress events in a consistent order', () => {
   const world = new DriverWorld(3, 7);
   const leader = world.leader();
   leader.node.submit([command('x')]);

@@ -12,7 +12,7 @@ it.each([
   [64, 1],
   [192, 3],
 ])(
-  'a snapshot that has moved %i MiB keeps its transfer and its log for %i × snapshotTransferMs',
+  'a snapshot transfer that has sent %i MiB is aborted and releases the log after %i × snapshotTransferMs',
   async (moved, times) => {
     let now = 0;
     const clock = { now: () => now, setInterval: () => 0, clearInterval: ignore };

@@ -55,7 +55,7 @@ function receiver(transferMs: number): {
   return { store, transfers, wait };
 }
 
-test('a snapshot whose sender falls silent makes room for another one', async () => {
+test('an incoming snapshot is aborted if its sender falls silent, so that another can be received', async () => {
   const { store, transfers, wait } = receiver(600_000);
   const first = await transfers.receive(2, meta);
   await first.write(new Uint8Array(1));
@@ -72,7 +72,7 @@ test('a snapshot whose sender falls silent makes room for another one', async ()
   expect(store.done).toEqual(['write', 'abort', 'commit']);
 });
 
-test('one whose own disk takes long is not silent, and a short limit of transfers counts here too', async () => {
+test('an incoming snapshot’s idle timeout excludes disk writes, and is capped by the transfer timeout', async () => {
   const { store, transfers, wait } = receiver(500);
   const sink = await transfers.receive(2, meta);
   store.slow = true;

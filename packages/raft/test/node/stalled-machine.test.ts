@@ -32,8 +32,8 @@ function nobodyHearsTimeoutNow(world: DriverWorld): void {
   }
 }
 
-describe('a leader whose state machine stands still', () => {
-  it('hands over, without an election timeout in between', () => {
+describe('a leader whose state machine stalls', () => {
+  it('transfers leadership, so that the others need not wait for an election timeout', () => {
     const { world, leader } = withLeader(1);
     world.run(2800);
     expect(leader.node.isLeader).toBe(true);
@@ -54,7 +54,7 @@ describe('a leader whose state machine stands still', () => {
     world.until('somebody else leads', () => othersLead(world, leader), 3000);
   });
 
-  it('steps down while it is asked for one hand-over after the other', () => {
+  it('steps down even if leadership transfers are requested continually', () => {
     const { world, leader } = withLeader(2);
     world.run(100);
     nobodyHearsTimeoutNow(world);
@@ -66,7 +66,7 @@ describe('a leader whose state machine stands still', () => {
     expect(leader.node.isLeader).toBe(false);
   });
 
-  it('goes on when nobody else votes', () => {
+  it('stays leader if it is the only voter', () => {
     const { world, leader } = withLeader(3, 1);
     world.run(20_000);
     expect(leader.node.isLeader).toBe(true);
@@ -74,7 +74,7 @@ describe('a leader whose state machine stands still', () => {
     world.until('it is applied', () => leader.machine.commands.length === 1);
   });
 
-  it('that only is slow goes on leading: every movement counts', () => {
+  it('stays leader as long as the state machine reports progress on disk', () => {
     const { world, leader } = withLeader(4);
     let steps = 0;
     Object.assign(leader.machine, { diskWait: () => steps });
@@ -86,7 +86,7 @@ describe('a leader whose state machine stands still', () => {
     expect(leader.node.isLeader).toBe(false);
   });
 
-  it('may wait for two seconds at the least, however short elections are', () => {
+  it('stays leader for two seconds, even with a short election timeout', () => {
     const { world, leader } = withLeader(5, 3, { options: { electionTimeoutMs: 100, heartbeatMs: 10 } });
     world.run(1950);
     expect(leader.node.isLeader).toBe(true);
@@ -123,7 +123,7 @@ describe('a leader whose state machine stands still', () => {
     world.until('it leads again', () => leader.node.isLeader, 1000);
   });
 
-  it('is preferred by nobody until it has caught up', () => {
+  it('does not regain leadership through its leaderPriority until it has caught up', () => {
     const optionsOf = (id: number) => ({ leaderPriority: id === 1 ? 10 : 0 });
     const world = new DriverWorld(3, 7, { optionsOf });
     const [preferred] = world.members;

@@ -5,8 +5,8 @@ import { command, DriverWorld } from './driver-world.js';
 /** A few syncs; an election timeout is 1000 ms at the least. */
 const soonMs = 20;
 
-describe('a member that starts alone', () => {
-  it('leads at once and serves, on its first start and on every other', () => {
+describe('a member at startup', () => {
+  it('leads and commits at once if it is the only member, also after restarts', () => {
     const world = new DriverWorld(1, 1);
     for (let start = 1; start <= 3; start++) {
       const [member] = world.members;
@@ -20,7 +20,7 @@ describe('a member that starts alone', () => {
     }
   });
 
-  it('leads as soon as a machine that loads first has applied what is committed', () => {
+  it('leads as the only member once its state machine has applied the committed entries', () => {
     const world = new DriverWorld(1, 2);
     world.run(soonMs);
     const [first] = world.members;
@@ -40,13 +40,13 @@ describe('a member that starts alone', () => {
     expect(again.node.isLeader).toBe(true);
   });
 
-  it('asks the others where there are some, and does not wait until they are silent for long enough', () => {
+  it('campaigns before the election timeout if there are other voters', () => {
     const world = new DriverWorld(3, 3);
     world.run(900);
     expect(world.members.map((member) => member.node.term)).toEqual([2, 2, 2]);
   });
 
-  it('waits when its log holds a change that may have given others a vote', () => {
+  it('does not lead at once if its log has an uncommitted change that adds a voter', () => {
     const world = new DriverWorld(1, 4);
     world.run(soonMs);
     const [member] = world.members;
@@ -61,7 +61,7 @@ describe('a member that starts alone', () => {
     expect(again.node.term).toBe(log.hardState.term);
   });
 
-  it('leads at once with learners beside it, which never do', () => {
+  it('leads at once if all other members are learners', () => {
     const world = new DriverWorld(1, 5);
     world.run(soonMs);
     const [member] = world.members;
@@ -75,7 +75,7 @@ describe('a member that starts alone', () => {
     expect(again.node.isLeader).toBe(true);
   });
 
-  it('waits out what it may have promised before it was started, where it takes part in lease reads', () => {
+  it('with leaseReads first waits for any lease promise from before the start to expire', () => {
     const world = new DriverWorld(1, 6, { options: { leaseReads: true } });
     world.run(900);
     expect(world.members[0]!.node.isLeader).toBe(false);

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Message } from '../../src/index.js';
 import { command, DriverWorld } from './driver-world.js';
 
-describe('a message that no driver sends', () => {
+describe('an invalid message', () => {
   const entry = { term: 0, index: 0, kind: 'normal', data: new Uint8Array([9, 9, 9]) } as const;
   const strange: [string, (from: number, to: number) => unknown][] = [
     [
@@ -15,7 +15,7 @@ describe('a message that no driver sends', () => {
   ];
 
   for (const [what, make] of strange) {
-    it(`is dropped, and stops nobody: ${what}`, () => {
+    it(`is dropped, and the cluster keeps working: ${what}`, () => {
       const world = new DriverWorld(3, 72);
       const leader = world.leader();
       world.run(500);

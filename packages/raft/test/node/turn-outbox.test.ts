@@ -17,8 +17,8 @@ function append(to: NodeId, commit: number, entries: readonly Entry[] = [], term
   return { type: 'append', group: 1, from: 1, to, term, prevIndex: 5, prevTerm: 1, commit, entries };
 }
 
-describe('what a turn sends', () => {
-  it('keeps what only tells of a commit until the end of the turn, where an append that tells it too takes its place', () => {
+describe('the outbox of an event-loop iteration', () => {
+  it('defers an append that carries only a commit index, and replaces it with a later append', () => {
     const { outbox, frames } = box();
     outbox.push(append(2, 4));
     outbox.push(append(3, 4));
@@ -33,7 +33,7 @@ describe('what a turn sends', () => {
     expect(outbox.flushUrgent()).toBe(false);
   });
 
-  it('sends it at once with what cannot wait, in order, and never takes a word of another term for it', () => {
+  it('sends deferred appends in order with an urgent message, and never merges appends of different terms', () => {
     const { outbox, frames } = box();
     const beat: Message = { type: 'heartbeat', group: 1, from: 1, to: 2, term: 1, commit: 4, context: 0 };
     const all = [append(2, 4), beat, append(2, 5), append(2, 0, [], 2)];
@@ -43,8 +43,8 @@ describe('what a turn sends', () => {
   });
 });
 
-describe('a machine that wants to know what comes', () => {
-  it('is told of an entry before it is committed, on every member, and prepares the very same object', () => {
+describe('a state machine with a foresee method', () => {
+  it('receives each entry in foresee and then the same object in prepare, on every member', () => {
     const world = new DriverWorld(3, 11);
     world.leader();
     world.run(500);

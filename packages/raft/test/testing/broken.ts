@@ -27,10 +27,10 @@ function run(suite: Suite, name: string): Promise<void> {
 
 /** Each of them is rejected by its test, and the healthy one is not. */
 export function rejects(table: readonly Broken[], healthy: () => Suite): void {
-  it.concurrent.each(table)('$breaks: "$test" fails', async ({ test, suite }) => {
+  it.concurrent.each(table)('planted bug "$breaks" fails the suite’s "$test"', async ({ test, suite }) => {
     await expect(run(suite(), test)).rejects.toThrow();
   });
-  it.concurrent.each([...new Set(table.map(({ test }) => test))])('a healthy one passes "%s"', async (test) => {
+  it.concurrent.each([...new Set(table.map(({ test }) => test))])('a correct one passes "%s"', async (test) => {
     await expect(run(healthy(), test)).resolves.toBeUndefined();
   });
 }

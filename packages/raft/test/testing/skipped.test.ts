@@ -11,7 +11,7 @@ const withoutCrash = {
   },
 };
 
-it('what a place does not offer is told of, and nothing else is', async () => {
+it('a suite reports as skipped exactly the tests that need an unsupported crash or breakDisk', async () => {
   const logs = logStorageSuite(async () => {
     const log = new MemoryLogStorage({ defer: setImmediate });
     return { open: () => log };
@@ -27,7 +27,7 @@ it('what a place does not offer is told of, and nothing else is', async () => {
   }
 });
 
-it('the context of a runner is asked to skip', async () => {
+it('a skipped suite test calls skip on the test runner’s context, with the reason', async () => {
   const { tests } = stateMachineSuite(withoutCrash);
   const run = tests.find(({ name }) => name.startsWith('after a crash'))!.run as (context: object) => Promise<void>;
   const told: string[] = [];

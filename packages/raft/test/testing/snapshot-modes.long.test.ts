@@ -35,7 +35,7 @@ async function outcomes(sendSnapshot: SendSnapshot | undefined, snapshots: Mode)
   return { passed: tests.length - failed - skipped, failed, skipped };
 }
 
-describe('a suite of transports says what it makes of snapshots', () => {
+describe('the transport suite’s snapshot results, by transport behavior and declared mode', () => {
   it.concurrent.each<[string, SendSnapshot | undefined, Mode, Awaited<ReturnType<typeof outcomes>>]>([
     ['moves them, nothing said', undefined, undefined, { passed: 5, failed: 0, skipped: 0 }],
     ['moves them, required', undefined, 'required', { passed: 5, failed: 0, skipped: 0 }],

@@ -32,7 +32,7 @@ describe('crc32c', () => {
     }
   });
 
-  it('equals it for large inputs too, in a view of any alignment and with a seed', () => {
+  it('equals the bitwise definition for large inputs, at any alignment and with a seed', () => {
     const all = Uint8Array.from({ length: 1_100 }, (_, i) => (i * i * 151 + (i >> 3)) & 255);
     for (let offset = 0; offset < 5; offset++) {
       const bytes = all.subarray(offset);
@@ -41,7 +41,7 @@ describe('crc32c', () => {
     }
   });
 
-  it('goes on from a seed as if the parts were one', () => {
+  it('gives the checksum of the whole when one part’s checksum seeds the next', () => {
     const bytes = Uint8Array.from({ length: 100 }, (_, i) => (i * 7) & 255);
     for (let cut = 0; cut <= bytes.length; cut++) {
       expect(crc32c(bytes.subarray(cut), crc32c(bytes.subarray(0, cut)))).toBe(crc32c(bytes));

@@ -19,7 +19,7 @@ test('a disk that ignores case finds a name in any spelling, and keeps the first
   expect(files.exists('/Data/First')).toBe(false);
 });
 
-test('by default, such names are different', () => {
+test('by default, file names that differ only in case are different files', () => {
   const { files } = diskOf(false);
   files.mkdir('/lock');
   files.close(files.open('/LOCK', 'create'));

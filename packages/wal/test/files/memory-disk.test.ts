@@ -93,7 +93,7 @@ describe('a power loss', () => {
     expect(outcomes).toEqual(new Set([1, 2]));
   });
 
-  it('replays from its seed', () => {
+  it('leaves the same bytes for the same seed', () => {
     const run = (): Uint8Array => {
       const { disk } = diskOf(7);
       const file = synced(disk, '/a', filled(9 * 512, 1));
@@ -129,8 +129,8 @@ describe('the death of a process', () => {
   });
 });
 
-describe('faults', () => {
-  it('fails writes and syncs by chance and counts it', () => {
+describe('a memory disk with faults', () => {
+  it('fails writes and syncs at random with EIO, and counts the failures', () => {
     const { disk } = diskOf(3, { faults: { writeError: 0.5, syncError: 0.5 } });
     const file = disk.files.open('/a', 'create');
     for (let i = 0; i < 40; i++) {
@@ -146,7 +146,7 @@ describe('faults', () => {
     expect(disk.counters.syncErrors).toBeGreaterThan(5);
   });
 
-  it('loses data behind a failed sync although the next sync succeeds and reads show it', () => {
+  it('can lose data in a crash after a failed sync, even if a later sync and reads succeeded', () => {
     let lost = 0;
     for (let seed = 0; seed < 40; seed++) {
       const { disk } = diskOf(seed);
@@ -162,7 +162,7 @@ describe('faults', () => {
     expect(lost).toBeGreaterThan(5);
   });
 
-  it('fills up', () => {
+  it('throws ENOSPC for a write beyond its capacity', () => {
     const { disk } = diskOf(1, { capacityBytes: 1000 });
     const file = disk.files.open('/a', 'create');
     disk.files.write(file, filled(1000, 1), 0);
@@ -173,7 +173,7 @@ describe('faults', () => {
     disk.files.write(file, filled(1000, 1), 0);
   });
 
-  it('flips bits at rest, which a crash does not mend', () => {
+  it('keeps a flipped bit across a crash', () => {
     const { disk } = diskOf(1);
     synced(disk, '/a', filled(8, 0));
     const bit = disk.flipBit('/a');
@@ -185,7 +185,7 @@ describe('faults', () => {
 });
 
 describe('background operations', () => {
-  it('take their latency of virtual time and then have their effect', () => {
+  it('take effect and call back after their latency in virtual time', () => {
     const { disk, time } = diskOf(1, { latencyMs: (operation, bytes) => (operation === 'write' ? bytes : 1) });
     const log: string[] = [];
     disk.background.mkdir('/d', () => {

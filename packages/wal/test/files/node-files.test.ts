@@ -52,7 +52,7 @@ describe('nodeFileSystem', () => {
     expect(() => fs.open(join(dir, 'b'), 'write')).toThrow(expect.objectContaining({ code: 'ENOENT' }));
   });
 
-  it.skipIf(lacks('linux'))('refuses directories where none can be made, with a system code', () => {
+  it.skipIf(lacks('linux'))('throws ENOENT instead of hanging when mkdir is called under /proc', () => {
     // Made recursively by Node 20 this never came back.
     expect(() => fs.mkdir('/proc/nowhere/inside')).toThrow(/ENOENT/);
   });
@@ -80,7 +80,7 @@ describe('nodeFileSystem', () => {
 describe('free space', () => {
   const plain = { type: 1, blocks: 7e6, bavail: 1000, bsize: 4096 };
 
-  it('is counted in the blocks of the file system, not in those that it transfers best', async () => {
+  it('is computed from the fragment size (frsize), not the preferred I/O size (bsize)', async () => {
     const free = (more: object): Promise<number | undefined> =>
       new Promise((resolve) => roomOf(dir, { ...plain, ...more }, resolve));
     expect(await free({})).toBe(4_096_000);
@@ -88,7 +88,7 @@ describe('free space', () => {
     expect(await free({ bsize: 1 << 12, frsize: 1 << 20 })).toBe(1000 << 20);
   });
 
-  it.skipIf(lacks('linux'))('asks the system where Node does not tell them', async () => {
+  it.skipIf(lacks('linux'))('uses the block size from the stat command if Node reports no frsize', async () => {
     const said = Number(execFileSync('stat', ['-f', '-c', '%S', dir]));
     for (let again = 0; again < 2; again++)
       expect(await new Promise((resolve) => roomOf(dir, { ...plain, bsize: 1 << 20 }, resolve))).toBe(1000 * said);
@@ -97,7 +97,7 @@ describe('free space', () => {
     expect(await new Promise((resolve) => roomOf(nowhere, { ...plain, bsize: 1 << 21 }, resolve))).toBe(1000 * 2 ** 21);
   });
 
-  it('is told for a directory', async () => {
+  it('is reported for an existing directory, and fails with ENOENT for a missing one', async () => {
     expect(await later<number>((done) => background.freeBytes!(dir, done))).toBeGreaterThan(0);
     await expect(later((done) => background.freeBytes!(join(dir, 'nowhere'), done))).rejects.toMatchObject({
       code: 'ENOENT',
@@ -106,7 +106,7 @@ describe('free space', () => {
 });
 
 it.skipIf(lacks({ '/dev/fd': existsSync('/dev/fd') }))(
-  'tells whether more files may be opened, and leaves none open',
+  'mayOpen checks for free file descriptors without leaking any',
   () => {
     const open = (): number => readdirSync('/dev/fd').length;
     const before = open();
@@ -116,7 +116,7 @@ it.skipIf(lacks({ '/dev/fd': existsSync('/dev/fd') }))(
 );
 
 describe('nodeBackgroundFiles', () => {
-  it('does the same with callbacks, never from inside the call', async () => {
+  it('performs each file operation, and passes its result or error to a callback', async () => {
     const path = join(dir, 'deep/er/a');
     await later((done) => background.mkdir(join(dir, 'deep/er'), done));
     const file = (await later<number>((done) => background.open(path, 'create', done))) as number;

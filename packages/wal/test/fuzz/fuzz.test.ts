@@ -7,7 +7,7 @@ const inputs = Number(process.env['COTERIE_FUZZ_INPUTS'] ?? 2_000);
 const seed = Number(process.env['COTERIE_FUZZ_SEED'] ?? Date.now() % 1_000_000_000);
 
 test.each(fuzzSuite([logTarget], inputs, seed))(
-  '$name: whatever the bytes, the right answer or a refusal',
+  '$name: fuzzed bytes are either read correctly or rejected',
   { timeout: 3_600_000 },
   async ({ run }) => console.info(await run()),
 );

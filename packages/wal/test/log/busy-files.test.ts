@@ -125,7 +125,7 @@ test('closing leaves a busy temporary file behind', async () => {
   scanned.crashAndReopen();
 });
 
-test('no acknowledged entry is lost under random holds, releases and power losses', () => {
+test('no acknowledged entry is lost under randomly busy files, log releases and power losses', () => {
   for (let seed = 0; seed < 20; seed++) {
     const scanned = new Scanned(seed);
     const random = new SeededRandom(seed);

@@ -26,7 +26,7 @@ function segments(disk: MemoryDisk): readonly (readonly [name: string, bytes: nu
 }
 
 describe('a log that is closed', () => {
-  it('leaves a small segment behind where nothing of it is needed, and goes on from there', async () => {
+  it('leaves only one small segment if all entries are released, and can be reopened and appended to', async () => {
     const disk = newDisk(1);
     const log = written(disk, count);
     const [[last] = ['']] = segments(disk).slice(-1);
@@ -52,7 +52,7 @@ describe('a log that is closed', () => {
     expect(segments(disk)).toEqual(before.slice(1));
   });
 
-  it('keeps its segments where something of it is needed', async () => {
+  it('keeps its segments if an entry is not released', async () => {
     const disk = newDisk(1);
     const log = written(disk, count - 1);
     const before = segments(disk);
@@ -61,7 +61,7 @@ describe('a log that is closed', () => {
     expect(new LogUnderTest(disk.files, '/log', options).loaded.entries).toEqual(entries(count, 1, 1, 800));
   });
 
-  it('is closed on a full disk, with the segments that it has', async () => {
+  it('reports no error on a full disk, and can be reopened', async () => {
     const disk = newDisk(1);
     const log = written(disk, count);
     disk.capacityBytes = disk.usedBytes;
@@ -70,7 +70,7 @@ describe('a log that is closed', () => {
     expect(new LogUnderTest(disk.files, '/log', options).loaded.start.index).toBe(count);
   });
 
-  it.each(['crash', 'kill'] as const)('is whole after a %s at any call of its end', async (kind) => {
+  it.each(['crash', 'kill'] as const)('is intact after a %s at any file system call during close', async (kind) => {
     const whole = newDisk(1);
     const undisturbed = written(whole, count);
     const from = whole.counters.calls;

@@ -160,7 +160,7 @@ describe.each([
   ['a power loss', 'crash' as const],
   ['the death of the process', 'kill' as const],
 ])('%s at any call of the file system', (_what, kind) => {
-  it.each([1, 2])('loses nothing acknowledged and leaves nothing half (seed %i)', (seed) => {
+  it.each([1, 2])('loses no acknowledged batch and leaves no partial one (seed %i)', (seed) => {
     const calls = callsOf(seed);
     expect(calls).toBeGreaterThan(100);
     const fired = { lostSectors: 0, lostNames: 0 };

@@ -79,7 +79,7 @@ function withFlip(path: string, at: number, mask: number, check: () => void): vo
   writeFileSync(path, bytes);
 }
 
-describe('a log that was cut', () => {
+describe('a log with a torn tail', () => {
   it.each([
     ['the file ends there', (path: string, at: number) => truncateSync(path, at)],
     [
@@ -89,7 +89,7 @@ describe('a log that was cut', () => {
         writeFileSync(path, bytes.fill(0, at));
       },
     ],
-  ])('at every byte of its last three records is repaired and goes on (%s)', async (_how, cut) => {
+  ])('is repaired and accepts appends, wherever its last three records are cut (%s)', async (_how, cut) => {
     // Sizes around the padding, one record over a sector border, one of zeros.
     const written = [10, 30, 100, 600, 13, 8].map((bytes, i) => [entry(i + 1, 1, bytes)]);
     written.push([entry(7, 1, new Uint8Array(40))]);
@@ -113,7 +113,7 @@ describe('a log that was cut', () => {
     }
   });
 
-  it('inside a batch loses all of that batch, which nobody was promised', async () => {
+  it('loses the whole unacknowledged batch if it is cut inside that batch', async () => {
     await prepare([entries(1, 3), entries(4, 4)]);
     const path = lastSegment();
     const offsets = recordOffsets(path);
@@ -124,7 +124,7 @@ describe('a log that was cut', () => {
     }
   });
 
-  it('is repaired although what was torn holds records of another log, as a backup in a value does', async () => {
+  it('is repaired even if the torn entry’s data contains records of another log, as a stored backup does', async () => {
     await prepare(Array.from({ length: 12 }, (_, i) => [entry(i + 1, 1, 200)]));
     // Records that say that thousands of bytes had been synced, at a multiple of 8 as a reader looks for them.
     const image = fs.readFile(lastSegment()).slice(recordOffsets(lastSegment()).at(-6));
@@ -136,7 +136,7 @@ describe('a log that was cut', () => {
     expect(open().loaded.entries).toEqual([entry(1)]);
   });
 
-  it('is not read past a hole: what is behind it is cleared away', async () => {
+  it('ends at a lost sector, and the bytes after it are zeroed', async () => {
     // One batch of two sectors and more, of which only the first sector was lost.
     await prepare([[entry(1)], [entry(2, 1, 1200)]]);
     const path = lastSegment();
@@ -185,7 +185,7 @@ describe('a log that is damaged', () => {
     }
   });
 
-  it('by one bit in any record of a head is refused', async () => {
+  it('by one bit in any record of a segment head is refused', async () => {
     const log = new LogUnderTest(fs, dir, options);
     const conf = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
     log.write({ snapshot: { index: 5, term: 1, conf, size: 0 }, hardState: hardState(1, 1, 5) });
@@ -218,7 +218,7 @@ describe('a log that is damaged', () => {
     }
   });
 
-  it('by a batch missing at the end of a segment that another follows is refused, whatever it held', async () => {
+  it('by the loss of the last batch of any segment but the last is refused', async () => {
     const log = open();
     for (let i = 1; i <= 150; i++) {
       log.write({ entries: [entry(i, 1, 100)] });
@@ -240,7 +240,7 @@ describe('a log that is damaged', () => {
     expect(open().loaded.entries).toHaveLength(150);
   });
 
-  it('by a record that lies where another belongs is refused', async () => {
+  it('by a valid record at the wrong offset is refused', async () => {
     await prepare(Array.from({ length: 10 }, (_, i) => [entry(i + 1, 1, 40)]));
     const path = lastSegment();
     const offsets = recordOffsets(path).slice(-8);
@@ -252,7 +252,7 @@ describe('a log that is damaged', () => {
     expectRefused('misdirected');
   });
 
-  it('by two segments in each other’s place, or one of another log, is refused', async () => {
+  it('by swapped or duplicated segments is refused', async () => {
     await prepare(Array.from({ length: 120 }, (_, i) => [entry(i + 1, 1, 400)]));
     const [one, two] = [join(dir, segmentName(1)), join(dir, segmentName(2))];
     const [first, second] = [readFileSync(one), readFileSync(two)];
@@ -264,7 +264,7 @@ describe('a log that is damaged', () => {
     expectRefused('copied');
   });
 
-  it('of a newer format is refused without calling it corrupt', async () => {
+  it('a newer format version is refused with ERR_STORAGE, not as corruption', async () => {
     await prepare([[entry(1)]]);
     const path = join(dir, segmentName(1));
     const bytes = fs.readFile(path);
@@ -279,7 +279,7 @@ describe('a log that is damaged', () => {
   });
 });
 
-it('a segment that seems to end too early is an error of the disk, never the end of the log', () => {
+it('a short read of a segment fails with ERR_STORAGE instead of truncating the log', () => {
   const disk = new MemoryDisk({ random: new SeededRandom(3), schedule: () => undefined });
   const log = new LogUnderTest(disk.files, '/log');
   for (let index = 1; index <= 20; index++) log.write({ entries: [entry(index, 1, 100)] });

@@ -24,7 +24,7 @@ function openToReplay(disk: MemoryDisk): LogToReplay {
 const segments = (disk: MemoryDisk): string[] => disk.files.readdir('/log').filter((name) => name.endsWith('.wal'));
 
 describe('a log that is loaded to be replayed', () => {
-  it('gives the entries behind an index, from whatever segment they are in', async () => {
+  it('yields the entries after an index, across segments', async () => {
     const disk = newDisk();
     await written(disk, 60);
     expect(segments(disk).length).toBeGreaterThan(3);
@@ -35,7 +35,7 @@ describe('a log that is loaded to be replayed', () => {
     }
   });
 
-  it('needs no segment that ends before them', async () => {
+  it('does not read segments that end before the requested entries', async () => {
     const disk = newDisk();
     await written(disk, 60);
     const log = openToReplay(disk);
@@ -54,7 +54,7 @@ describe('a log that is loaded to be replayed', () => {
     expect(disk.openFiles).toBe(before + 1);
   });
 
-  it('is refused where it reads differently a second time', async () => {
+  it('throws ERR_CORRUPT if a segment is damaged between loading and replay', async () => {
     const disk = newDisk();
     await written(disk, 60);
     const log = openToReplay(disk);
@@ -71,7 +71,7 @@ describe('a log that is loaded to be replayed', () => {
   });
 });
 
-describe('the bytes of a segment', () => {
+describe('SegmentBytes', () => {
   const file = Uint8Array.from({ length: 5000 }, (_, at) => (at < 3000 ? (at % 250) + 1 : 0));
   const read = (into: Uint8Array, at: number): number => {
     const found = file.subarray(at, at + into.length);
@@ -79,7 +79,7 @@ describe('the bytes of a segment', () => {
     return found.length;
   };
 
-  it.each([64, 1000, 8192])('are those of the file wherever a window of %i begins', (window) => {
+  it.each([64, 1000, 8192])('returns the file’s bytes for any range, with a window of %i bytes', (window) => {
     const content = new SegmentBytes('segment', file.length, read, window);
     for (const [from, to] of [
       [0, 24],
@@ -98,21 +98,21 @@ describe('the bytes of a segment', () => {
     ]);
   });
 
-  it('do not keep the memory of a long record', () => {
+  it('shrinks its buffer again after a long record', () => {
     const content = new SegmentBytes('segment', file.length, read, 64);
     content.at(0, 4000);
     content.at(4500, 4530);
     expect(content.bytes.buffer.byteLength).toBe(64);
   });
 
-  it('are not taken for shorter than the file', () => {
+  it('throws EIO if a read ends before the expected file size', () => {
     const short = new SegmentBytes('segment', 6000, read, 64);
     expect(() => short.at(4900, 5100)).toThrow(expect.objectContaining({ code: 'EIO' }) as Error);
   });
 });
 
-describe('runs of terms', () => {
-  it('say which entries there are after some took the place of others', () => {
+describe('TermRuns', () => {
+  it('returns the right terms and index range after entries are overwritten', () => {
     const runs = new TermRuns();
     expect([runs.first, runs.termAt(0), runs.termAt(1)]).toEqual([undefined, undefined, undefined]);
     for (const [index, term] of [

@@ -56,8 +56,8 @@ async function expectSameAsWhole(disk: MemoryDisk): Promise<void> {
   expect([found.termAt(whole.start.index - 1), found.termAt(last + 1)]).toEqual([undefined, undefined]);
 }
 
-describe('a log of which the end is loaded', () => {
-  it.each([1, 2, 3, 4, 5, 6])('is the same log, from wherever the state machine stands (seed %i)', async (seed) => {
+describe('loading only the end of a log', () => {
+  it.each([1, 2, 3, 4, 5, 6])('equals a full load, from any applied index (seed %i)', async (seed) => {
     const disk = newDisk();
     const random = new SeededRandom(seed);
     for (let life = 0; life < 40; life++) {
@@ -72,7 +72,7 @@ describe.each([
   { where: 'one segment', bytes: 4 },
   { where: 'many segments', bytes: 600 },
 ])('entries that a snapshot has replaced, in $where', ({ bytes }) => {
-  describe.each([0, 3, 30])('with %i entries behind its mark', (count) => {
+  describe.each([0, 3, 30])('with %i entries after the snapshot mark', (count) => {
     const behindMark = entries(11, count, 2, bytes);
 
     async function written(): Promise<MemoryDisk> {
@@ -85,7 +85,7 @@ describe.each([
       return disk;
     }
 
-    it('are not in the end of the log', async () => {
+    it('are not returned by loadEnd', async () => {
       const found = await open(await written()).loadEnd!(() => Promise.resolve());
       expect(shown((await found.from(10)).entries)).toBe(shown(behindMark));
     });

@@ -12,7 +12,7 @@ function pass(log: LogUnderTest, ms: number): void {
 }
 
 describe('a full disk', () => {
-  it('is told a segment ahead, while everything accepted still fits, and ends by itself', () => {
+  it('sets outOfSpace while accepted entries still fit, and clears it when space is free again', () => {
     const disk = newDisk();
     const log = new LogUnderTest(disk.files, '/log');
     disk.capacityBytes = 4096 + 100;
@@ -37,7 +37,7 @@ describe('a full disk', () => {
     expect(new LogUnderTest(disk.files, '/log').loaded.entries).toHaveLength(index);
   });
 
-  it('ends when a release makes room', () => {
+  it('clears outOfSpace once released segments free enough space', () => {
     const disk = newDisk();
     const log = new LogUnderTest(disk.files, '/log');
     disk.capacityBytes = 3 * 4096;
@@ -77,7 +77,7 @@ describe('a full disk', () => {
     expect(again.loaded.entries.slice(0, log.done.length)).toEqual(entries(1, log.done.length, 1, 100));
   });
 
-  it('does not let a log begin, and leaves nothing that looks like one', () => {
+  it('fails the creation of a log, and leaves no files', () => {
     const disk = newDisk();
     disk.capacityBytes = 1000;
     expect(() => new LogUnderTest(disk.files, '/log')).toThrow(expect.objectContaining({ code: 'ERR_STORAGE' }));
@@ -86,7 +86,7 @@ describe('a full disk', () => {
 });
 
 describe('a process that may open no more files', () => {
-  it('goes on in the segment that it has, and cuts it when it may', () => {
+  it('keeps appending to the current segment, and starts a new one once it can open files', () => {
     const disk = newDisk();
     const log = new LogUnderTest(disk.files, '/log');
     disk.saboteur = (operation) => (operation === 'open' ? { kind: 'error', code: 'EMFILE' } : undefined);
@@ -110,7 +110,7 @@ describe('a process that may open no more files', () => {
     expect(new LogUnderTest(disk.files, '/log').loaded.entries).toEqual(entries(1, index, 1, 100));
   });
 
-  it('does not lose its log by one such refusal at any moment', () => {
+  it('loses no entries if any single open fails with ENFILE', () => {
     for (let after = 0; after < 12; after++) {
       const disk = newDisk();
       const log = new LogUnderTest(disk.files, '/log');
@@ -125,15 +125,15 @@ describe('a process that may open no more files', () => {
     }
   });
 
-  it('does not let a log begin', () => {
+  it('cannot create a log, and the error names the lack of file descriptors', () => {
     const disk = newDisk();
     disk.failNext('open', 'EMFILE');
     expect(() => new LogUnderTest(disk.files, '/log')).toThrow(/no file descriptor/);
   });
 });
 
-describe('preparation', () => {
-  it('has the next segment ready before it is needed, with no zero-filling on the way of a commit', () => {
+describe('segment preallocation', () => {
+  it('fills the next segment before it is needed, so that commits do not wait for it', () => {
     const disk = newDisk();
     const log = new LogUnderTest(disk.files, '/log', { segmentBytes: 1 << 16 });
     let index = 0;

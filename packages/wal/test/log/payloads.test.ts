@@ -59,7 +59,7 @@ const batch: fc.Arbitrary<AppendBatch> = fc.record(
 );
 
 describe('a batch as records', () => {
-  it('is read back as it was written, in exactly the bytes that were asked for, over any garbage', () => {
+  it('round-trips in a buffer of batchBytes, whatever the buffer held before', () => {
     fc.assert(
       fc.property(batch, fc.nat({ max: 2 ** 32 - 1 }), (given, group) => {
         const bytes = new Uint8Array(batchBytes(given)).fill(0xee);
@@ -102,12 +102,12 @@ describe('the layout', () => {
     }
   });
 
-  it('reads more than it writes, and refuses to write more than that', () => {
+  it('has a higher payload limit for reading than for writing, and throws above the write limit', () => {
     expect(payloadBytesReadMax).toBeGreaterThan(payloadBytesMax);
     expect(() => beginRecord(viewOf(new Uint8Array(64)), 0, 3, 0, payloadBytesMax + 1)).toThrow(InvariantError);
   });
 
-  it('names segments so that their order is that of their names', () => {
+  it('names segments by a fixed-width sequence number, and does not recognize other names', () => {
     expect(segmentName(1)).toBe('0000000000000001.wal');
     expect(sequenceOf(segmentName(0xabcdef))).toBe(0xabcdef);
     for (const other of ['next.tmp', '1.wal', '000000000000000G.wal', '0000000000000001.wal.broken']) {

@@ -45,8 +45,8 @@ function unsealed(bytes: Uint8Array): Uint8Array {
   return bytes.slice().fill(0, 8, 24);
 }
 
-describe('the ring', () => {
-  it('hands over what was put in, in order, over its end and beside it, never more than fits', () => {
+describe('the ring buffer', () => {
+  it('delivers accepted batches intact and in order, including wrapped and oversized ones', () => {
     const random = new SeededRandom(11);
     const { consumer, lent, put } = newRing(1024);
     const waiting: Uint8Array[] = [];
@@ -78,7 +78,7 @@ describe('the ring', () => {
     for (const count of Object.values(counters)) expect(count).toBeGreaterThan(50);
   });
 
-  it('keeps its room until it is written, not until it is taken', () => {
+  it('frees a batch’s space when it is written, not when it is taken', () => {
     const { consumer, put } = newRing(1024);
     let count = 0;
     while (put(batchOf(++count, 40)));
@@ -88,7 +88,7 @@ describe('the ring', () => {
     expect(put(batchOf(count, 40))).toBe(true);
   });
 
-  it('stays in its front as long as everything is written before more comes', () => {
+  it('uses only the start of its buffer if each batch is written before the next arrives', () => {
     const { consumer, put } = newRing(64 * 1024);
     let end = 0;
     for (let i = 1; i <= 1000; i++) {
@@ -113,7 +113,7 @@ describe('the ring', () => {
     expect(consumer.take()).toMatchObject({ mustSync: true, batches: 3 });
   });
 
-  it('wakes the other side, and tells news that came before the wait', async () => {
+  it('wakes a waiting side, and does not wait if the change has already happened', async () => {
     const { producer, consumer, put } = newRing(1024);
     const early = producer.seen();
     const before = consumer.seen();

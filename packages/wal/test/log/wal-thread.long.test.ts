@@ -40,7 +40,7 @@ async function until(what: () => boolean): Promise<void> {
 }
 
 describe('the thread of the log', () => {
-  it('writes how far the log is committed with the next batch, and soon where none comes', async () => {
+  it('writes a lone commit index with the next batch, or after a timer if none follows', async () => {
     const wal = open();
     wal.load();
     const commit = { hardState: hardState(1, 1, 0), mustSync: false };
@@ -55,7 +55,7 @@ describe('the thread of the log', () => {
     await append(wal, commit);
   });
 
-  it('takes more of those than its memory holds, and all of them before it ends', async () => {
+  it('accepts more commit-index updates than its ring holds, and completes all of them on close', async () => {
     const wal = open();
     wal.load();
     // 64 bytes each; the ring has 4 MiB.
@@ -64,7 +64,7 @@ describe('the thread of the log', () => {
     await Promise.all(all);
   });
 
-  it('takes the memory of large batches again and again, however many there are', async () => {
+  it('reuses the buffers of large batches, so that memory stays bounded', async () => {
     const wal = open({ segmentBytes: 1 << 26 });
     wal.load();
     const mebibyte = 1 << 20;
@@ -151,7 +151,7 @@ describe('the thread of the log', () => {
     await wal.close();
   });
 
-  it('when it dies fails what is pending, and what was acknowledged is there', async () => {
+  it('fails pending appends when it dies, and keeps the acknowledged entries', async () => {
     let thread: Worker | undefined;
     process.once('worker', (worker) => (thread = worker));
     const wal = open();
@@ -187,7 +187,7 @@ describe('the thread of the log', () => {
     expect(await read()).toMatchObject({ code: 'ERR_STORAGE' });
   });
 
-  it('that cannot start is an error and not a hang', async () => {
+  it('reports ERR_STORAGE instead of hanging if it cannot start', async () => {
     const wal = open();
     wal.load();
     await wal.close();
@@ -204,7 +204,7 @@ describe('the thread of the log', () => {
     await runner.close();
   });
 
-  it('abandon does not wait', async () => {
+  it('abandon fails pending appends with ERR_CLOSED instead of waiting for them', async () => {
     const wal = open();
     wal.load();
     const pending = Promise.allSettled([append(wal, { entries: entries(1, 10) })]);
@@ -240,7 +240,7 @@ describe('a process with a log', () => {
     expect(run(`append(1, (error) => console.log('done', error));`)).toEqual({ output: 'done undefined\n', code: 0 });
   });
 
-  it('does not end while something is on its way to the disk', () => {
+  it('does not exit while appends are pending', () => {
     const program = `let left = 300; for (let i = 1; i <= 300; i++) append(i, () => { if (--left === 0) console.log('all'); });`;
     expect(run(program)).toEqual({ output: 'all\n', code: 0 });
     expect(run(`console.log(entries.length);`).output).toBe('300\n');

@@ -42,7 +42,7 @@ describe('group commit', () => {
     expect(log.wal.syncCount).toBe(2);
   });
 
-  it('never answers from inside append, and counts what is on its way', () => {
+  it('never calls back synchronously from append, and counts pending bytes in backlogBytes', () => {
     const log = open();
     log.append({ entries: [entry(1, 1, 1000)] });
     expect(log.done).toEqual([]);
@@ -62,7 +62,7 @@ it('a snapshot mark goes before the entries of its own batch and moves the commi
 });
 
 describe('release', () => {
-  it('removes whole segments below and lets the log start later', async () => {
+  it('deletes the segments below the released index, and advances the start of the log', async () => {
     let log = open();
     for (let i = 1; i <= 100; i++) log.write({ entries: [entry(i, 1, 300)], hardState: hardState(1, 1, i) });
     const before = segments();
@@ -89,7 +89,7 @@ describe('release', () => {
     expect((await reopen(log)).loaded.entries).toEqual(entries(101, 1));
   });
 
-  it('leaves nothing behind that only a removed segment said: hard state, start, configuration', async () => {
+  it('preserves the hard state, start and configuration that deleted segments recorded', async () => {
     let log = open();
     const conf = { ...noConf, voters: [8] };
     log.write({ snapshot: { index: 5, term: 3, conf, size: 1 }, hardState: hardState(3, 9, 5) });
@@ -119,7 +119,7 @@ describe('release', () => {
     expect(loaded.entries).toEqual(entries(2, 29, 1, 300));
   });
 
-  it('is kept up with by a log that never idles', async () => {
+  it('deletes segments even under continuous appends', async () => {
     const log = open();
     for (let i = 1; i <= 300; i++) {
       log.append({ entries: [entry(i, 1, 300)], hardState: hardState(1, 1, i) });
@@ -132,8 +132,8 @@ describe('release', () => {
   });
 });
 
-describe('what is refused', () => {
-  it('a log of another owner, untouched', async () => {
+describe('the log refuses', () => {
+  it('to open another owner’s directory, and leaves it intact', async () => {
     const log = open();
     log.write({ entries: entries(1, 1) });
     await log.close();
@@ -143,21 +143,21 @@ describe('what is refused', () => {
     expect(open().loaded.entries).toHaveLength(1);
   });
 
-  it('a log of another group', async () => {
+  it('to open the directory of another Raft group', async () => {
     const log = open({ group: 3 });
     log.write({ entries: entries(1, 1) });
     await log.close();
     expect(() => open()).toThrow(expect.objectContaining({ code: 'ERR_CORRUPT' }));
   });
 
-  it('a directory without a log where there must be one', () => {
+  it('to open a directory without a log if create is false', () => {
     expect(() => open({ create: false })).toThrow(expect.objectContaining({ code: 'ERR_STORAGE' }));
     fs.mkdir(dir);
     expect(() => open({ create: false })).toThrow(expect.objectContaining({ code: 'ERR_CORRUPT' }));
     expect(readdirSync(dir)).toEqual([]);
   });
 
-  it('a log with missing entries', async () => {
+  it('to open if there is a gap between entries', async () => {
     const log = open();
     log.write({ entries: entries(1, 3) });
     log.write({ entries: entries(5, 1) });
@@ -165,14 +165,14 @@ describe('what is refused', () => {
     expect(() => open()).toThrow(/lacks entries 4 to 4/);
   });
 
-  it('a log whose committed entries are missing', async () => {
+  it('to open if committed entries are missing', async () => {
     const log = open();
     log.write({ entries: entries(1, 3), hardState: hardState(1, 1, 7) });
     await log.close();
     expect(() => open()).toThrow(/lacks entries 4 to 7/);
   });
 
-  it('a log that lacks a segment at the beginning, in the middle', async () => {
+  it('to open if its first segment or a middle one is missing', async () => {
     const log = open();
     for (let i = 1; i <= 100; i++) log.write({ entries: [entry(i, 1, 300)] });
     await log.close();
@@ -187,7 +187,7 @@ describe('what is refused', () => {
     expect(open().loaded.entries).toHaveLength(100);
   });
 
-  it('arguments that make no sense', () => {
+  it('invalid values of segmentBytes, group and metadata', () => {
     const runner = new InlineWalRunner({ fs, schedule: () => undefined });
     const options = { dir, fs, runner, metadata: owner };
     for (const wrong of [
@@ -204,7 +204,7 @@ describe('what is refused', () => {
     }
   });
 
-  it('an entry beyond the limit, before anything is taken; a backlog beyond the bound is a broken invariant', () => {
+  it('an oversized entry with ERR_TOO_LARGE, and an oversized backlog with an invariant error', () => {
     const log = open();
     const huge = { index: 1, term: 1, kind: 'normal' as const, data: new Uint8Array(entryDataBytesMax + 1) };
     expect(() => log.append({ entries: [huge] })).toThrow(
@@ -217,7 +217,7 @@ describe('what is refused', () => {
 });
 
 describe('close', () => {
-  it('waits for what was given, refuses what comes later, and can be called again', async () => {
+  it('waits for pending appends, refuses later ones, and can be called twice', async () => {
     const log = open();
     log.append({ entries: entries(1, 5) });
     const closed = log.wal.close();
@@ -233,13 +233,13 @@ describe('close', () => {
     expect(open().loaded.entries).toEqual(entries(1, 5));
   });
 
-  it('without load does nothing', async () => {
+  it('creates no directory if the log was never loaded', async () => {
     const runner = new InlineWalRunner({ fs, schedule: () => undefined });
     await Wal.open({ dir, fs, runner, metadata: owner }).close();
     expect(fs.exists(dir)).toBe(false);
   });
 
-  it('abandon fails what is on its way and leaves the rest alone', () => {
+  it('abandon fails pending appends, and keeps the acknowledged entries', () => {
     const log = open();
     log.write({ entries: entries(1, 1) });
     log.append({ entries: entries(2, 1) });
