@@ -24,7 +24,7 @@ import { describeEntry, describeHardState, describePicture, describeSnapshot, pi
  * @property {boolean} leaseReads
  */
 
-/** Answers that etcd sends only after its storage has finished a write, though there be nothing to wait for. */
+/** Responses that etcd sends only after its storage has finished a write, even if they depend on none. */
 const afterAppend = new Set(['appendResponse', 'voteResponse', 'preVoteResponse']);
 
 const roles = {
@@ -70,7 +70,7 @@ export class TestNode {
     return this.core.id;
   }
 
-  /** The parts of the core that have no public face. */
+  /** The core's private state. */
   get inner() {
     return this.core['state'];
   }
@@ -82,7 +82,7 @@ export class TestNode {
   }
 
   /**
-   * Does something to the core, and notes what etcd's core would have said to itself.
+   * Runs an action on the core, and records the messages that etcd's core would have sent to itself.
    *
    * @template T
    * @param {() => T} action

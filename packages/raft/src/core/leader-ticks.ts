@@ -22,7 +22,7 @@ export function onLeaderTick(s: CoreState): void {
  * from helping to elect another (openraft #2080).
  */
 function reviewLeadership(s: CoreState): void {
-  // Chosen first, because only an active member qualifies, and the quorum check erases who was.
+  // Chosen first, because only an active member qualifies, and the quorum check resets `active`.
   const successor = preferredSuccessor(s);
   if (s.config.checkQuorum) {
     if (!s.members.quorumActive()) {

@@ -21,7 +21,7 @@ const successors: Readonly<Record<Role, readonly Role[]>> = {
   leader: ['follower'],
 };
 
-/** The fields that belong to one stay in a role, with the values that they start from. */
+/** The fields that are reset on a change of role, with their initial values. */
 const blankTenure = {
   electionElapsed: 0,
   heartbeatElapsed: 0,

@@ -33,7 +33,7 @@ const uncommittedEntriesMax = 1_024;
 /** The most entries created in one iteration, which share one append. */
 const entriesPerTurn = 8;
 
-/** While writes are delayed, so much passes per tick: the renewals and small writes of sessions without a burst. */
+/** The bytes per tick that bypass a write delay, for the renewals and small writes of sessions without a burst. */
 const passingBytes = 8 * 1024;
 
 const accepted: SubmitResult = Object.freeze({ ok: true });

@@ -14,7 +14,7 @@ interface Started {
   readonly dueMs: number;
 }
 
-/** What the log gets at least of a slow disk that it shares with a checkpoint, in bytes per ms. */
+/** The minimum write rate expected of a slow disk that the log shares with a checkpoint, in bytes per ms. */
 const rateMin = 250;
 /** The most time that a backlog adds before the disk counts as stalled, as a multiple of `stalledMs`. */
 const extensionMax = 3;

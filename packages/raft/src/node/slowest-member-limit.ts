@@ -16,7 +16,10 @@ const rateMin = 250;
 const stalledMs = 4_000;
 /** Nor for one that is silent for this share of an election timeout. */
 const silentShare = 0.4;
-/** A member that has slowed the majority for so long is reported, and then left behind. Other time repays that. */
+/**
+ * A member that has slowed the majority for so long is reported, and then left behind. Time in which it does not slow
+ * the majority is subtracted, multiplied by `recovery`.
+ */
 const slowedMsMax = { unreported: 10_000, awaited: 60_000, recovery: 1 / 4 };
 /** A learner is awaited only for this long after its last write or linearizable read. */
 const inUseMs = 15_000;

@@ -9,7 +9,7 @@ import type { RefusalReason, Role } from '../core/ready.js';
 export type RaftEvent =
   /** Role, term or known leader changed. */
   | { readonly type: 'role'; readonly role: Role; readonly term: Term; readonly leader: NodeId }
-  /** Term, vote and commit index that the own disk now holds. */
+  /** The term, vote and commit index that the local disk now holds. */
   | { readonly type: 'hardState'; readonly term: Term; readonly vote: NodeId; readonly commit: Index }
   /** A batch was given to the log, or is durable: entries `first` to `last`, the last one of `term`. */
   | {
@@ -21,14 +21,14 @@ export type RaftEvent =
       readonly term: Term;
       readonly mustSync: boolean;
     }
-  /** The own disk holds the log up to here, in its present form. Goes back when a new leader overwrites entries. */
+  /** The current log is durable locally up to this index. It decreases when a new leader overwrites entries. */
   | { readonly type: 'durable'; readonly index: Index }
   /** The commit index moved; `term` is of that entry. */
   | { readonly type: 'commit'; readonly index: Index; readonly term: Term }
   /** A configuration is in force. */
   | { readonly type: 'conf'; readonly index: Index; readonly conf: ConfState }
   | { readonly type: 'applied'; readonly index: Index }
-  /** A leader sends to a member in another way than before. */
+  /** A member's replication state has changed on this leader. */
   | {
       readonly type: 'progress';
       readonly peer: NodeId;
@@ -42,13 +42,13 @@ export type RaftEvent =
       readonly peer: NodeId;
       readonly index: Index;
     }
-  /** This leader hands over to a member, or no longer does: another one leads, or it gave up. */
+  /** A leadership transfer has begun, or has ended because another member leads or this one gave up. */
   | { readonly type: 'transfer'; readonly action: 'begun' | 'ended'; readonly to: NodeId }
   /** The leader has confirmed an index for `reads` reads of this member. */
   | { readonly type: 'readRound'; readonly index: Index; readonly reads: number }
   /**
-   * The core takes no commands at present, so many wait. They are proposed when it does, or dropped with a change of
-   * the leader; `removed`: dropped.
+   * The core refuses proposals for now, and `commands` commands are queued. They are proposed later, or dropped if the
+   * leader changes. With the reason `removed`, they are dropped.
    */
   | { readonly type: 'refused'; readonly reason: RefusalReason; readonly commands: number }
   /** The member has stopped itself. */

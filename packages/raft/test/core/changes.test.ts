@@ -32,7 +32,7 @@ describe('only one membership change may be pending', () => {
       ['normal', true],
     ]);
     expect(cluster.core(2).conf.learners).toEqual([4]);
-    // Committed is not enough: it is in force where it is applied.
+    // A change takes effect when it is applied, not when it is committed.
     expect(core.commit).toBe(4);
     expect(cluster.change(1, [{ op: 'addLearner', id: 5 }])).toMatchObject({ ok: false, reason: 'pending' });
     cluster.resumeApply(1);
@@ -81,13 +81,13 @@ describe('membership changes', () => {
     expect(after('remove', 2)).toEqual(confOf([1], { learners: [5] }));
     expect(after('remove', 5)).toEqual(confOf([1]));
     expect(cluster.propose(1)).toBe(core.lastIndex);
-    // The last voter stays: the proposal is refused, and what is committed all the same changes nothing.
+    // The last voter stays: the proposal is refused, and such a change is a no-op if it is committed anyway.
     for (const op of ['remove', 'addLearner'] as const) {
       expect(cluster.change(1, [{ op, id: 1 }])).toMatchObject({ ok: false, reason: 'noVoters' });
       const conf = core.applyConfChange({ transition: 'auto', steps: [{ op, id: 1 }] }, core.lastIndex + 1);
       expect(conf).toEqual(confOf([1]));
     }
-    // So does the end of a joint configuration where there is none.
+    // Leaving a joint configuration is also a no-op if there is none.
     expect(core.applyConfChange({ transition: 'auto', steps: [] }, core.lastIndex + 2)).toEqual(confOf([1]));
   });
 
@@ -99,7 +99,7 @@ describe('membership changes', () => {
     const index = cluster.propose(1);
     cluster.pump();
     expect(core.commit).toBe(1);
-    // The last word of 2 is about the change alone.
+    // The last response of 2 acknowledges only the change.
     core.step({ ...head, type: 'appendResponse', term: 1, index: 2, reject: false });
     cluster.pump();
     expect([core.conf, core.commit]).toEqual([confOf([1]), index]);
@@ -125,7 +125,7 @@ describe('membership changes', () => {
       cluster.resumeApply(1);
       const now = core.status();
       expect(now.conf).toEqual(conf);
-      // Those who answer have taken one entry more; who does not is where it was.
+      // The reachable members have one more entry, and the isolated one is unchanged.
       expect(now.progress.map(({ id, match, learner }) => ({ id, match, learner }))).toEqual(
         known.map((each) => ({ ...each, match: each.id === 3 ? each.match : each.match + 1 })),
       );
@@ -184,7 +184,7 @@ describe('a joint configuration', () => {
     for (const transition of ['auto', 'implicit', 'explicit'] as const) {
       const cluster = clusterOf(confOf([1, 2, 3]), 1, 2, 3);
       const core = cluster.elect(1);
-      // What 2 applies late it applies in the same order.
+      // Member 2 applies the changes late, but in the same order.
       cluster.holdApply(2);
       expect(cluster.change(1, steps, transition).ok).toBe(true);
       cluster.pump();

@@ -69,7 +69,7 @@ describe('a follower that hears its leader (thesis §4.2.3)', () => {
   test('still votes for the target of a leadership transfer', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
-    // Without the leader's wish nobody would have it.
+    // Without a transfer, no member votes for it.
     cluster.core(3).campaign();
     cluster.pump();
     expect([cluster.core(3).isLeader, cluster.core(1).isLeader]).toEqual([false, true]);

@@ -31,13 +31,13 @@ export interface MemberListener {
  */
 export class ClusterMember {
   core: RaftCore;
-  /** What a crash leaves. */
+  /** The state that survives a crash. */
   private hardState: HardState;
   private log: Entry[] = [];
   private start: { readonly index: number; readonly term: number };
   private checkpoint: MachineState;
   private received: MachineState | undefined;
-  /** What it takes away. */
+  /** The state that a crash loses. */
   private writes: AppendBatch[] = [];
   private toApply: Entry[] = [];
   private fetches: { readonly index: number; readonly term: number }[] = [];
@@ -78,7 +78,7 @@ export class ClusterMember {
     return this.machine.index;
   }
 
-  /** Does everything that the core wants done at once; disk and state machine only take notes. */
+  /** Handles all of the core's effects. Writes and applies are only queued. */
   drain(): void {
     while (this.core.hasReady()) {
       const ready = this.core.ready();

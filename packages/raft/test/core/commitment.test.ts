@@ -5,10 +5,7 @@ import { bytes, confOf, initOf, logOf, ScriptedCluster } from './scripted-cluste
 
 const head = { group: 0, from: 2, to: 1 } as const;
 
-/**
- * A leader with a log of `terms`, elected in term 3, and what the others acknowledge: its own first entry stands
- * behind them.
- */
+/** A leader with a log of `terms` is elected in term 3 and appends its empty entry. The others acknowledge `acks`. */
 test('a leader commits the index that a majority holds, but only if that entry is of its own term', () => {
   const table: readonly { terms: Term[]; acks: number[]; commit: number }[] = [
     // Alone: what the own disk holds is committed.
@@ -23,7 +20,7 @@ test('a leader commits the index that a majority holds, but only if that entry i
     { terms: [1, 2], acks: [2, 2], commit: 0 },
     { terms: [1, 2], acks: [3, 0], commit: 3 },
     { terms: [2, 2], acks: [0, 3], commit: 3 },
-    // Four: three of them, a half is none.
+    // Four: three are needed, because half is no majority.
     { terms: [1, 2], acks: [3, 0, 0], commit: 0 },
     { terms: [1, 2], acks: [3, 2, 2], commit: 0 },
     { terms: [1, 2], acks: [2, 3, 3], commit: 3 },

@@ -47,7 +47,7 @@ describe('divergent logs', () => {
           initOf(1, confOf([1]), { entries: logOf(...leaders), hardState }),
           initOf(2, conf, { entries: logOf(...followers), hardState }),
         );
-        // A leader of its own, whose member then gets to know it.
+        // Member 1 is elected as the only voter, and then adds member 2.
         cluster.elect(1);
         cluster.change(1, [{ op: 'addLearner', id: 2 }]);
         cluster.pump();
@@ -84,7 +84,7 @@ describe('divergent logs', () => {
   test('are probed at indexes that skip whole terms of both the leader and the follower', () => {
     const log = (runs: string): Term[] => runs.split('').map(Number);
     const table: readonly [ours: string, theirs: string, probes: number[], compacted?: number][] = [
-      // Nothing in the way.
+      // No conflict.
       ['', '', [0]],
       ['', '11', [0]],
       ['112', '112', [3]],

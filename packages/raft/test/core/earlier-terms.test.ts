@@ -70,7 +70,7 @@ describe('entries of earlier terms (Raft §5.4.2)', () => {
     cluster.heal();
     cluster.only((message) => {
       if (message.type !== 'append' || message.entries.every(({ term }) => passes(term))) return true;
-      // Probes pass, as long as the member lacks what comes before: it says so.
+      // A probe passes if the member lacks the previous entry, because it will reject it.
       return cluster.core(message.to).lastIndex === 1;
     });
     cluster.core(2).campaign();

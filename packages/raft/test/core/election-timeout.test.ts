@@ -50,7 +50,7 @@ describe('the election timeout (Raft §9.3)', () => {
     expect(core.role).toBe('candidate');
   });
 
-  // The earliest of five draws from ten is no one else's in 77 of 100 cases.
+  // The lowest of five draws from ten values is unique in 77 of 100 cases.
   test('expires first on several of five followers at once in under 30 percent of elections', () => {
     const random = new SeededRandom(3);
     expect(collisions(1000, () => five(random))).toBeLessThan(300);

@@ -237,7 +237,7 @@ describe('votes and the disk', () => {
   });
 
   test('a candidate with a majority becomes leader only when its term is durable', () => {
-    // Were it to lead before, it could lose the term with its power, win it again, and write other entries in it.
+    // If it led earlier, it could forget the term in a power loss, win it again, and write different entries in it.
     const cluster = ScriptedCluster.of(5);
     cluster.stallDisk(1);
     cluster.core(1).campaign();
@@ -274,7 +274,7 @@ describe('votes and the disk', () => {
     expect(cluster.core(1).role).toBe('follower');
     cluster.resumeDisk(1);
     expect(cluster.core(1).role).toBe('follower');
-    // Nor one whose own vote is all it needs: others know a configuration that it has not applied.
+    // The same holds if its self-vote is a quorum, because others may have a configuration that it has not applied.
     const alone = new ScriptedCluster(initOf(1, confOf([1]), { config: plain }));
     alone.stallDisk(1);
     alone.core(1).campaign();

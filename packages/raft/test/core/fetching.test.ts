@@ -18,7 +18,7 @@ function lagging(count: number): { cluster: ScriptedCluster; before: number } {
   return { cluster, before: cluster.sent.length };
 }
 
-/** The third member answers: from where on the leader wants to read. */
+/** Lets the third member respond, and returns the indexes from which the leader requests disk reads. */
 function wanted(cluster: ScriptedCluster): number[] {
   cluster.tickAll(1);
   return cluster

@@ -261,7 +261,7 @@ describe('flow control', () => {
       [2, 4],
       [3, 1],
     ]);
-    // Nor what one member holds and no quorum does.
+    // An entry that the follower holds, but no quorum does, is not reported as committed either.
     const five = ScriptedCluster.of(5);
     five.elect(1);
     five.cut([1, 2], [3, 4, 5]);

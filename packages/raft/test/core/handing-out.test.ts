@@ -38,7 +38,7 @@ test('ready() returns each entry for storage once, and replaced entries do not c
     const third = core.ready().append;
     expect(written(third)).toEqual([[from, 2]]);
     expect(core.lastIndex).toBe(from);
-    // What was replaced is not durable by the end of the write that it came with.
+    // A replaced entry does not count as durable when its original write completes.
     core.appendDurable(first?.seq ?? 0);
     expect(core.durableIndex).toBe(Math.min(2, from - 1));
     core.appendDurable(second?.seq ?? 0);
@@ -76,7 +76,7 @@ test('committed entries come in pages, each once, however late they are applied,
       [7, 8],
       [9, 10],
     ]);
-    // Another life goes on where the state machine is, not where the pages were.
+    // A restart resumes from the applied index, not from the last delivered page.
     const { applied } = core.status();
     const again = begin({ entries: log.entries, hardState: { term: 1, vote: 0, commit: 10 }, applied });
     expect(pagesOf(again, 0).flat()).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10].slice(applied));

@@ -6,7 +6,7 @@ import { bytes, confOf, initOf, ScriptedCluster, testConfig } from './scripted-c
 const promiseMs = 800;
 const takesLeases = { leasePromiseMs: promiseMs };
 
-/** Started long enough ago that no promise of an earlier life is stood by. */
+/** A cluster that has run long enough for lease promises from before the start to expire. */
 function started(size: number): ScriptedCluster {
   const cluster = ScriptedCluster.of(size, takesLeases);
   for (const id of cluster.cores.keys()) cluster.tick(id, 10);

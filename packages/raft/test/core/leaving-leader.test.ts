@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { encodeConfChange } from '../../src/core/conf-change.js';
 import { confOf, initOf, ScriptedCluster } from './scripted-cluster.js';
 
-/** Members 1 and 2 on their way to 2 alone, in the joint configuration of both. */
+/** A joint configuration that changes the voters from 1 and 2 to only 2. */
 function joint(autoLeave: boolean): ScriptedCluster {
   const conf = confOf([2], { votersOutgoing: [1, 2], autoLeave });
   return new ScriptedCluster(initOf(1, conf), initOf(2, conf));
@@ -11,7 +11,7 @@ function joint(autoLeave: boolean): ScriptedCluster {
 test('an outgoing leader hands over before leaving a joint configuration, so its vote is not needed later', () => {
   const cluster = joint(true);
   cluster.core(1).campaign();
-  // What would tell member 2 that the end of the joint configuration is committed is lost, and member 1 with it.
+  // Member 2 never learns that leaving the joint configuration is committed, and then member 1 is partitioned.
   cluster.only((message) => !(message.from === 1 && message.type === 'append' && message.commit >= 2));
   cluster.pump();
   cluster.tickAll(2);

@@ -69,7 +69,7 @@ describe('the log', () => {
     expect(log.sharedPage(2, 1e6)).toBe(page);
     log.append(entries(4, 1));
     expect(log.sharedPage(2, 1e6).map((entry) => entry.index)).toEqual([2, 3, 4]);
-    // As long as before, with other entries.
+    // The log keeps its length, but has different entries.
     log.append(entries(3, 2, 2));
     expect(log.sharedPage(2, 1e6).map((entry) => entry.term)).toEqual([1, 2, 2]);
   });
@@ -89,7 +89,7 @@ describe('the log', () => {
     log.evict(0, 19_000);
     expect([log.lastEvicted, log.firstIndex, log.bytes]).toEqual([19_000, 1, 200_030]);
     log.evict(0, 20_003);
-    // The last applied one stays, whatever it weighs.
+    // The last applied entry stays in memory, whatever its size.
     expect([log.lastEvicted, log.entryAt(20_001), log.entryAt(20_002)?.term]).toEqual([20_001, undefined, 3]);
     expect([1, 20_000, 20_001, 20_003, 20_004].map((index) => log.termAt(index))).toEqual([1, 1, 3, 5, undefined]);
     expect(log.hasChange(20_001, 20_003)).toBe(false);

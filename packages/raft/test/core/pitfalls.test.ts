@@ -137,7 +137,7 @@ describe('removed members', () => {
       cluster.tickAll(5);
     }
     expect([cluster.core(1).isLeader, cluster.core(1).term, cluster.core(2).term]).toEqual([true, 2, 2]);
-    // Nor by a vote in a later term, as one without pre-vote asks for.
+    // A vote request of a later term, as a member without pre-vote sends it, has no effect either.
     const vote = { type: 'vote', group: 0, from: 3, term: 99, lastIndex: 99, lastTerm: 98 } as const;
     for (const to of [1, 2]) cluster.core(to).step({ ...vote, to });
     cluster.tickAll(5);
@@ -220,7 +220,7 @@ describe('durability of acknowledged entries', () => {
 
   test('a follower rejects an empty append whose prevIndex is beyond its log, even with prevTerm 0', () => {
     const cluster = new ScriptedCluster(initOf(1, confOf([1, 2, 3])));
-    // Term 0 is what a sender says that does not know the term: it is no term of ours either.
+    // A sender uses term 0 for an unknown term. It must not match a missing entry.
     const head = { type: 'append', group: 0, from: 2, to: 1, term: 2, entries: [] } as const;
     cluster.core(1).step({ ...head, prevIndex: 5, prevTerm: 0, commit: 5 });
     cluster.pump();
@@ -242,7 +242,7 @@ describe('stalled replication', () => {
     cluster.heal();
     cluster.tickAll(3);
     expect(cluster.of(1).snapshotsTo).toEqual([2]);
-    // It catches up by the snapshot alone, and that is known, also when the word of its arrival is lost.
+    // The snapshot alone catches it up, and the leader learns that even if the acknowledgement is lost.
     const { conf, commit } = core;
     cluster.only((message) => message.type !== 'appendResponse');
     cluster.core(2).restoreSnapshot({ index: commit, term: 1, conf, size: 0 }, 1);
@@ -279,7 +279,7 @@ describe('stalled replication', () => {
       cluster.pump();
     }
     cluster.tickAll(30);
-    // Heard of all the time, and yet nowhere: match is what counts.
+    // The member is active, but its match index has not advanced.
     expect(core.status().progress[2]).toMatchObject({ recentActive: true, match: 1 });
     cluster.heal();
     cluster.tickAll(3);

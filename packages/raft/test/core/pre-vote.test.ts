@@ -228,7 +228,7 @@ describe('a cluster that enables pre-vote one member at a time', () => {
     cluster.isolate(3);
     cluster.propose(1);
     cluster.pump();
-    // Before, 3 had raised its term all by itself; now it asks only, in a term that nobody else has reached.
+    // Member 3 raised its term while isolated. It restarts with pre-vote, in a term that no other member has reached.
     cluster.add(initOf(3, conf, { entries: logOf(1), hardState: { term: 5, vote: 3, commit: 1 }, applied: 1 }));
     cluster.core(3).campaign();
     cluster.heal();

@@ -180,7 +180,7 @@ describe('a leader’s record of a follower’s progress', () => {
     expect(tells(7, 6)).toBe(true);
     member.recordAppend([], 8);
     expect(tells(9, 7)).toBe(false);
-    // What carried it may be lost once the member is probed again.
+    // The append that carried the commit index may have been lost once the member is probed again.
     member.restart(probing({ paused: false }));
     expect(member.announcedCommit).toBe(7);
     expect(tells(9, 8)).toBe(true);

@@ -113,7 +113,7 @@ describe('a simple or joint configuration', () => {
       if (votersOutgoing.length > 0) seen.joint++;
       seen[vote]++;
     }
-    // A few say it all.
+    // The first few failures are enough for a diagnosis.
     expect(wrong.slice(0, 5)).toEqual([]);
     expect(Object.values(seen).every((count) => count > 1000)).toBe(true);
   });

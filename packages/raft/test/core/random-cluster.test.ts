@@ -77,7 +77,7 @@ describe.each<{ name: string } & Omit<ClusterOptions, 'seed'>>([
       fetched += cluster.fetchedPages;
       if (options.removeLeaders !== true) recover(cluster, seed);
     }
-    // A cluster that does nothing keeps every promise.
+    // A cluster that does nothing is trivially safe, so check that it made progress.
     expect(committed).toBeGreaterThan(seeds * 20);
     expect(reads).toBeGreaterThan(seeds);
     expect(terms).toBeGreaterThan(seeds * 2);

@@ -246,7 +246,7 @@ export class RandomCluster implements MemberListener {
     }
   }
 
-  /** Checks what the member has become, then does what it wants done. */
+  /** Checks the member's new state, and then handles its effects. */
   private settle(member: ClusterMember): void {
     const { core } = member;
     if (core.isLeader) {

@@ -53,7 +53,7 @@ describe('reads without the log (thesis §6.4)', () => {
     cluster.heal();
     cluster.tickAll(2);
     expect(cluster.of(1).reads).toEqual([{ token: 7, index: 1 }]);
-    // Not even by a leader that is alone: what it knows to be committed may be less than what was.
+    // This also holds for a single-member cluster, whose commit index may be behind what was committed.
     const alone = ScriptedCluster.of(1);
     alone.core(1).campaign();
     alone.core(1).appendDurable(alone.core(1).ready().append?.seq ?? 0);
@@ -86,7 +86,7 @@ describe('reads without the log (thesis §6.4)', () => {
     core.step(answer(2, first));
     core.step(answer(3, first));
     core.step(answer(3, 0));
-    // Nor does one to a round that never was.
+    // A response for a round that was never started confirms nothing either.
     core.step(answer(3, first + 99));
     cluster.drain();
     expect(cluster.of(1).reads).toEqual([]);
@@ -145,7 +145,7 @@ describe('reads without the log (thesis §6.4)', () => {
     core.step(late[0] as Message);
     cluster.pump();
     expect(cluster.of(1).reads).toEqual([{ token: 7, index: 1 }]);
-    // The others elect and commit without it; what it reads now must not come from before.
+    // The others elect a leader and commit, so a read on the old leader would be stale.
     cluster.heal();
     cluster.isolate(1);
     for (const id of [2, 3]) cluster.core(id).forgetLeader();

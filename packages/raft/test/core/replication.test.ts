@@ -227,7 +227,7 @@ describe('acknowledgements and the disk', () => {
     rewritten(3, 4, 1);
     core.appendDurable(seqs[0] as number);
     turn();
-    // What it promised the leader of term 1 it may tell it; the leader of term 3 has to wait.
+    // The acknowledgement for the leader of term 1 may be sent. That for the leader of term 3 has to wait.
     expect(acks.map(({ to, term }) => [to, term])).toEqual([[2, 1]]);
     core.appendDurable(seqs[1] as number);
     turn();

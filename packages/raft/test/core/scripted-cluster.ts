@@ -46,8 +46,8 @@ export class Recorded {
 }
 
 /**
- * Cores joined by a network that the test holds in its hand. Disks and state machines work at once unless the test
- * stops them; nothing is random.
+ * Cores connected by a network that the test controls. Disks and state machines work at once unless the test stops
+ * them; nothing is random.
  */
 export class ScriptedCluster {
   readonly cores = new Map<NodeId, RaftCore>();
@@ -156,7 +156,7 @@ export class ScriptedCluster {
     throw new Error('the cluster does not come to rest');
   }
 
-  /** Throws away what is on its way. */
+  /** Drops all messages in flight. */
   dropAll(): void {
     this.drain();
     this.queue = [];
@@ -201,7 +201,7 @@ export class ScriptedCluster {
     return this.sent.slice(from).filter((message): message is Message & { type: T } => message.type === type);
   }
 
-  /** Does what a core wants done. */
+  /** Handles a core's effects. */
   handle(id: NodeId, ready: Ready): void {
     const record = this.of(id);
     for (const message of ready.send) {

@@ -7,7 +7,7 @@ import { bytes, confOf, initOf, logOf, ScriptedCluster } from './scripted-cluste
 
 const meta: SnapshotMeta = { index: 10, term: 3, conf: confOf([1, 2, 3], { learners: [4] }), size: 1 };
 
-/** A leader whose log begins behind what 3 has. */
+/** A leader that has compacted entries which member 3 lacks. */
 function compacted(config: Partial<CoreConfig> = {}): ScriptedCluster {
   const cluster = ScriptedCluster.of(3, config);
   cluster.elect(1);
@@ -71,7 +71,7 @@ describe('a leader that has compacted entries which a follower needs', () => {
   test('requests no snapshot until the follower responds', () => {
     const cluster = compacted();
     cluster.isolate(3);
-    // An election timeout without a word of it.
+    // The member is silent for more than an election timeout.
     cluster.tickAll(25);
     cluster.core(1).reportUnreachable(3);
     cluster.propose(1);
@@ -217,7 +217,7 @@ describe('a member that receives a snapshot', () => {
       [3, 1],
       [5, 1],
       [6, 2],
-      // Of another log: what is committed here is right.
+      // A snapshot with a conflicting term: the locally committed entry wins.
       [7, 3],
     ] as const) {
       expect(core.restoreSnapshot({ ...meta, index, term }, 2)).toBe(false);

@@ -1,15 +1,14 @@
 import type { TraceEvent, TraceMessage } from '../../src/core/trace-event.js';
 
 /**
- * Reads a trace as the trace validation of the published TLA+ specification does (etcd-io/raft, `tla/`): each line must
- * name an action that is possible where the members are, and lead to the state that the line tells. Written from what
- * its actions read and do; where several steps of the specification belong to one line they are taken in their only
- * order.
+ * Validates a trace against the published TLA+ specification (etcd-io/raft, `tla/`; see NOTICE). Each line must name an
+ * action that is enabled in the current state, and that leads to the state in the line. This class restates the
+ * conditions and effects of those actions. If one line covers several steps, they run in the only possible order.
  */
 export class Specification {
   readonly #servers = new Map<string, Server>();
   readonly #lines: readonly TraceEvent[];
-  /** Given out, and not ready to be received. */
+  /** Messages that were sent but cannot be received yet. */
   #pending: Sent[] = [];
   #messages: Sent[] = [];
 
@@ -29,7 +28,7 @@ export class Specification {
     return undefined;
   }
 
-  /** What every member tells before anything else is where it starts. @returns those lines */
+  /** Takes each member's initial state from its first lines. @returns those lines */
   #begin(): ReadonlySet<number> {
     const started = new Set<number>();
     const begun = new Set<string>();
@@ -99,7 +98,7 @@ export class Specification {
     }
   }
 
-  /** Part of how a message is received: the line tells nothing that has not happened by then. */
+  /** Part of receiving a message, so this line's effect has already happened. */
   #isOfMessage({ nid, state }: TraceEvent, at: number): boolean {
     const before = this.#lines.slice(0, at).findLast((line) => line.nid === nid);
     if (before?.msg === undefined || !before.name.startsWith('Receive') || before.msg.term !== state.term) return false;

@@ -22,7 +22,7 @@ const append = (term: Term, prevIndex: number, prevTerm: Term, entries: Entry[] 
   return { ...head, type: 'append', term, prevIndex, prevTerm, commit, entries };
 };
 
-/** Whatever can come in a term, each made so that it would change something in its own. */
+/** Messages of each type, built so that each would have an effect if its term were current. */
 const messagesOf = (term: Term): readonly Message[] => [
   append(term, 0, 0, [entryOf(term, 1), entryOf(term, 2), entryOf(term, 3)], 3),
   heartbeat(term),
@@ -105,7 +105,7 @@ describe('a message with an earlier term', () => {
       for (const message of messagesOf(roleTerm - 1)) {
         const cluster = memberInRole(role);
         const core = cluster.core(1);
-        // Something for it to move: an entry that is not acknowledged, and a read that is not answered.
+        // State that the message could affect: an unacknowledged entry and a pending read.
         if (role === 'leader') cluster.propose(1);
         core.readIndex(7);
         cluster.drain();

@@ -8,7 +8,7 @@ import { formatTraceEvent, SeededRandom } from '../../src/testing/index.js';
 import { bytes, confOf, initOf, ScriptedCluster, testConfig } from './scripted-cluster.js';
 import { Specification } from './specification.js';
 
-/** A cluster whose members tell one trace, without what the specification does not know. */
+/** A cluster whose members write one trace, without the features that the specification lacks. */
 function traced(size: number): { readonly cluster: ScriptedCluster; readonly events: TraceEvent[] } {
   const events: TraceEvent[] = [];
   const ids = Array.from({ length: size }, (_, i) => i + 1);
@@ -146,7 +146,7 @@ test('pre-votes are not traced, and a pre-candidate is traced as a follower', ()
   cluster.drain();
   expect(new Set(events.map(({ name }) => name))).toEqual(new Set(['InitState', 'Ready']));
   expect(events.every(({ role }) => role === 'StateFollower')).toBe(true);
-  // Back from a question that was not answered, it follows as before.
+  // After an unanswered pre-vote, it is a follower as before.
   cluster.dropAll();
   cluster.core(2).campaign();
   cluster.pump();
@@ -231,7 +231,7 @@ test('a candidate that returns to pre-vote is traced as a follower, and the spec
   cluster.core(1).campaign();
   cluster.heal();
   cluster.only(({ type }) => type !== 'vote' && type !== 'append');
-  // It wins the question, nobody hears that it campaigns, and it asks again.
+  // It wins the pre-vote, its vote requests are lost, and it starts another pre-vote.
   for (let i = 0; i < 3; i++) {
     cluster.core(1).campaign();
     cluster.pump();
@@ -239,7 +239,7 @@ test('a candidate that returns to pre-vote is traced as a follower, and the spec
   const names = cluster.events.filter(({ nid }) => nid === '1').map(({ name }) => name);
   expect(names.filter((name) => name === 'BecomeCandidate').length).toBeGreaterThan(1);
   expect(names.slice(names.indexOf('BecomeCandidate'))).toContain('BecomeFollower');
-  // The others refuse a question of an old term, and tell theirs.
+  // The others reject a pre-vote for an old term, and report their own term.
   cluster.heal();
   cluster.core(2).campaign();
   cluster.pump();
@@ -297,7 +297,8 @@ function run(seed: number, preVote: boolean): Founded {
     else if (act === 2) cluster.heal();
     else if (act === 3) cluster.only(() => random.chance(0.7));
     else if (act === 4) {
-      // A term learned by a pre-vote is told with the next message of it: before that, a log that has it says too much.
+      // A term learned from a pre-vote is traced only with the next message of that term. Until then, the stored term
+      // is ahead of the trace.
       const told = cluster.events.findLast(({ nid }) => nid === String(id))?.state.term;
       if (told === core.term) cluster.restart(id);
     } else if (act === 5 && leader !== undefined) core.transferLeadership(id);

@@ -132,7 +132,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(core.status().transferee).toBe(3);
     cluster.tickAll(1);
     expect(core.status().transferee).toBe(0);
-    // Begun anew it has its full time again, and so has another target.
+    // A new transfer gets the full timeout again, as does a change of target.
     cluster.only((message) => message.type !== 'timeoutNow');
     for (const to of [3, 2, 3]) {
       expect(core.transferLeadership(to)).toBe(true);

@@ -23,7 +23,7 @@ describe('MemoryLogStorage', () => {
     log.crash();
     expect(log.load().entries).toEqual([entry(1)]);
     expect(log.backlogBytes).toBe(0);
-    // The turn that the dead life had asked for takes nothing of the new one.
+    // The callback deferred before the crash must not complete a later append.
     log.append({ seq: 3, entries: [entry(2)], mustSync: true }, () => done.push(3));
     deferred.splice(0, 1).forEach((fn) => fn());
     expect(done).toEqual([1]);

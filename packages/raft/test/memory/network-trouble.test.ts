@@ -75,7 +75,7 @@ describe('faults of a memory network', () => {
     const { time, run, a, b } = world({ meanExtraMs: 10, reconnect: 1 });
     for (let i = 0; i < 1000; i++) a.beat(b, 1);
     run(10);
-    // 1 - 1/e of them by the mean; far from both ends of what chance can do to a thousand.
+    // A share of 1 - 1/e arrives within the mean. The bounds are wide for a thousand samples.
     expect(b.heard.length).toBeGreaterThan(550);
     expect(b.heard.length).toBeLessThan(720);
     const slow = world({ minLatencyMs: 1, maxLatencyMs: 1, tail: 1 });

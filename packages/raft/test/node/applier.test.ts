@@ -8,7 +8,7 @@ function entry(index: number): Entry {
   return { term: 1, index, kind: 'normal', data };
 }
 
-/** A machine whose entries wait for what they read until somebody says that it has come. */
+/** A state machine whose entries wait for their data until the test reports it as loaded. */
 function world(
   applyMs = 0,
   isLeader = false,

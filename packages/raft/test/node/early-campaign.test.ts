@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { command, DriverWorld } from './driver-world.js';
 
 const seeds = Array.from({ length: 20 }, (_, i) => i + 1);
-/** Long beside the moments that are drawn for a campaign, well below an election timeout. */
+/** Long compared to the random delay of a campaign, but well below an election timeout. */
 const syncMs = 100;
 
 function world(seed: number): DriverWorld {
@@ -24,7 +24,7 @@ describe('members whose votes take a while, as their disks are slow', () => {
     for (const seed of seeds) {
       const members = world(seed);
       members.leader();
-      // Beyond the time in which whoever was started looks for a leader.
+      // Past the period in which a newly started member looks for a leader.
       members.run(4_000 + seed);
       const [died, leader] = [members.time.now, members.leader()];
       members.kill(leader);

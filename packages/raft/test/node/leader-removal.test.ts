@@ -20,7 +20,7 @@ describe('a change that removes the leader', () => {
     world.until('the other one leads', () => second.node.isLeader);
     world.run(500);
     expect(second.node.changeMembership(without(first.id), []).ok).toBe(true);
-    // As soon as it is committed the one who left is gone, whatever the other has heard.
+    // The removed member dies right after the change, whatever the other one has received.
     world.until('applied', () => second.node.status().conf.voters.length === 1);
     world.kill(first);
     world.run(5000);

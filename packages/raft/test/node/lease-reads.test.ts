@@ -111,7 +111,7 @@ describe('lease reads', () => {
       world.run(1000);
       const [quick, deaf] = others(world, leader) as [TestMember, TestMember];
       world.network.partition([leader.id], [deaf.id]);
-      // What the deaf one promised is over.
+      // The lease promise of the partitioned follower expires.
       world.run(990);
       cutOff(world, leader);
       world.kill(quick);
@@ -149,7 +149,7 @@ describe('lease reads', () => {
   });
 });
 
-/** One world of faults; how often a lease was seen to stand, and how many leaders there were. */
+/** Runs one cluster under faults, and counts the observed leases and the leaders. */
 function faultyWorld(seed: number): { readonly held: number; readonly terms: number } {
   const count = seed % 2 === 0 ? 3 : 5;
   const mixed = seed % 3 === 0;

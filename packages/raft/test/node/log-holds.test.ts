@@ -63,7 +63,7 @@ describe('log retention for a lagging member', () => {
     leader.answers(3, 60);
     leader.checkpoints(90, 100);
     expect(leader.released).toEqual([60]);
-    // It goes on, and what it has passed is let go of.
+    // As the member advances, the entries that it has acknowledged are released.
     leader.answers(3, 75);
     leader.release.sweep();
     leader.answers(3, 100);

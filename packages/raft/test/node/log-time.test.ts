@@ -42,7 +42,7 @@ describe('log time', () => {
     const { stampMs, atMs } = stamped(world, second);
     expect(last.stampMs).toBeGreaterThanOrEqual(5000);
     expect(stampMs).toBeGreaterThanOrEqual(last.stampMs);
-    // What it has led for, an election timeout at most of it before all had heard of it.
+    // Only its time as leader counts, including at most an election timeout before all members knew of it.
     expect(stampMs).toBeLessThanOrEqual(last.stampMs + (atMs - sinceMs) + 1000);
   });
 
@@ -68,7 +68,7 @@ describe('log time', () => {
     const last = stamped(world, world.leader());
     const passedMs = world.time.now - first.atMs;
     expect(last.stampMs - first.stampMs).toBeLessThanOrEqual(passedMs);
-    // A heartbeat or two each time: what a follower heard last.
+    // Each change of leader loses the time since the follower's last message: a heartbeat or two.
     expect(last.stampMs - first.stampMs).toBeGreaterThanOrEqual(passedMs - unledMs - 6 * 300);
   });
 
@@ -102,7 +102,7 @@ describe('log time', () => {
     world.run(3000);
     expect(node.commitIndex).toBe(commitIndex + 1);
     expect(machine.logTimeMs()).toBeGreaterThan(passedMs);
-    // From here on everybody has it from there: a next leader stamps at once, and a quiet one writes nothing.
+    // All members now count from that stamp, so the next leader stamps at once, and an idle one writes nothing.
     world.run(3_600_000);
     expect(node.commitIndex).toBe(commitIndex + 1);
     const next = world.members.find((each) => !each.node.isLeader)!;

@@ -44,7 +44,7 @@ describe('a store or a transport that never answers', () => {
           attempts++;
           return never;
         },
-        // Asked to heed the signal, and to nothing else.
+        // It never settles, except that it honors the abort signal.
         sendSnapshot: (_to, _meta, _source, { signal }) => {
           attempts++;
           return new Promise((_, reject) => signal.addEventListener('abort', () => reject(new Error('aborted'))));
@@ -186,7 +186,7 @@ class LoneNode {
     }
   }
 
-  /** Twice, so that the log in front of the first one goes. */
+  /** Two checkpoints, so that the log before the first is released. */
   checkpoint(): void {
     const at = { index: this.node.appliedIndex, term: this.node.term };
     this.#checkpointed!(at);

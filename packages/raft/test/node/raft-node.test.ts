@@ -91,7 +91,7 @@ describe('the driver of a member', () => {
     world.run(500);
     expect([...follower.machine.commands].sort()).toEqual(['a', 'b', 'c', 'd']);
 
-    // In a new term the one who leads cannot know what of the old one will stay.
+    // A new leader cannot know which commands of the previous term will survive.
     expect(leader.node.transferLeadership(follower.id)).toBe(true);
     world.until('handed over', () => follower.node.isLeader);
     world.run(500);

@@ -64,7 +64,7 @@ test('an incoming snapshot is aborted if its sender falls silent, so that anothe
   await wait(2_000);
   expect(store.done).toEqual(['write', 'abort']);
   const second = await transfers.receive(3, meta);
-  // What the first sender still says is not for the second one's sink.
+  // Late calls of the first sender must not reach the second sender's sink.
   await expect(first.write(new Uint8Array(1))).rejects.toThrow('given up');
   await expect(first.commit()).rejects.toThrow('given up');
   await first.abort();

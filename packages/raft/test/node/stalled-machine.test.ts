@@ -102,7 +102,7 @@ describe('a leader whose state machine stalls', () => {
       .filter((member) => member !== leader)
       .sort((a, b) => Number(b.node.isLeader) - Number(a.node.isLeader));
     world.kill(now!);
-    // Of the two that are left it is the other one that leads, and with this vote.
+    // The other surviving member becomes leader, with the stalled member's vote.
     world.until('the other leads', () => other!.node.isLeader);
     other!.node.submit([command('more')]);
     world.run(500);

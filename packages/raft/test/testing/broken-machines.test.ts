@@ -48,7 +48,7 @@ function folding<S>(initial: () => S, fold: (state: S, command: Uint8Array) => S
   return () => stateMachineSuite(maker);
 }
 
-/** Passes everything on but for what a host would hear. */
+/** Delegates everything except the calls to the host. */
 const hosting = (host: (real: StateMachineHost, machine: Register) => StateMachineHost) => () =>
   suiteOf((machine) => ({
     attach: (real) => machine.attach(host(real, machine)),

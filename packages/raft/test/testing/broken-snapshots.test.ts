@@ -56,7 +56,7 @@ const receiving =
       },
     }));
 
-/** Says that all of what a transfer brought is here, and has thrown it away. */
+/** Claims to have kept a transfer's data, but has discarded it. */
 const forgetful = (sameOnly: boolean) => () =>
   suiteOf((store) => {
     let last: { readonly meta: SnapshotMeta; offset: number } | undefined;

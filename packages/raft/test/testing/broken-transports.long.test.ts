@@ -117,7 +117,7 @@ const table: Broken[] = [
     test: 'bounds what waits for a peer that does not read, and says so',
     suite: () =>
       suiteOf((transport) => {
-        // Says so, and keeps all of it.
+        // Reports an overflow, but still queues everything.
         let handler: TransportHandler | undefined;
         return {
           start: (given) => transport.start((handler = given)),

@@ -8,7 +8,7 @@ export interface Broken {
   suite(): Suite;
 }
 
-/** The same object, but for what is changed. */
+/** The same object, with some members overridden. */
 export function changed<T extends object>(target: T, changes: Partial<T>): T {
   return new Proxy(target, {
     get(from, name) {
@@ -25,7 +25,7 @@ function run(suite: Suite, name: string): Promise<void> {
   return test.run();
 }
 
-/** Each of them is rejected by its test, and the healthy one is not. */
+/** Checks that each broken implementation fails its test, and that the correct one passes. */
 export function rejects(table: readonly Broken[], healthy: () => Suite): void {
   it.concurrent.each(table)('planted bug "$breaks" fails the suite’s "$test"', async ({ test, suite }) => {
     await expect(run(suite(), test)).rejects.toThrow();

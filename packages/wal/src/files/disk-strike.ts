@@ -1,11 +1,11 @@
 import type { Random } from '@coterie/raft';
 import type { FileSystem } from './file-system.js';
 
-/** What a simulated disk is asked to do. */
+/** An operation of a simulated disk. */
 export type DiskOperation = keyof FileSystem;
 
 /**
- * What befalls one operation of a simulated disk instead of its going well.
+ * A fault injected into one operation of a simulated disk.
  *
  * - `stop`: the process dies before the operation, in the middle of it or right after it. `struck` is called when that
  *   moment has come; what it does (a kill or a power loss) is done before anything else runs.
@@ -15,17 +15,17 @@ export type DiskOperation = keyof FileSystem;
  * - `short`: a read says that the file ends before it does.
  * - `flip`: a read shows one wrong bit; the disk holds the right one.
  *
- * The last three befall only reads and writes; any other operation goes on as if nothing were the matter.
+ * The last three affect only reads and writes. Other operations run normally.
  */
 export type DiskStrike =
   | { readonly kind: 'stop'; readonly when: 'before' | 'middle' | 'after'; readonly struck: () => void }
   | { readonly kind: 'error'; readonly code: string }
   | { readonly kind: 'misdirect' | 'short' | 'flip' };
 
-/** Asked at every operation; `path` names a file or directory. Left out: nothing befalls anything. */
+/** Chooses the fault for each operation, if any. `path` names a file or directory. */
 export type DiskSaboteur = (operation: DiskOperation, path: string) => DiskStrike | undefined;
 
-/** One wrong bit in a part that holds something, if any part does: a file is mostly zeros that nobody reads. */
+/** Flips a random bit, in a non-zero part if there is one, because most of a file is zeros that are never read. */
 export function flipSomeBit(bytes: Uint8Array, random: Random): number | undefined {
   if (bytes.length === 0) return undefined;
   let at = random.nextInt(bytes.length);

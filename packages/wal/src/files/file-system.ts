@@ -13,15 +13,15 @@ export type FileHandle = number;
 export type OpenMode = 'read' | 'write' | 'create';
 
 /**
- * The few things that durable code asks of a file system, each done when the call returns.
+ * The synchronous file operations that durable storage needs. Use them on threads that may block: the log's own, and
+ * any thread at startup. On a running event loop, use {@link BackgroundFiles}.
  *
- * For threads that may wait: the log's own, and any thread at start-up. Work beside a running event loop goes through
- * {@link BackgroundFiles}. Failures are system errors as `node:fs` throws them, with a `code` such as `ENOENT`, `EIO`
- * or `ENOSPC`. A call may wait briefly for a file that another program has open, and then fails with `EBUSY`. With
- * `whenBusy: 'fail'`, it does not wait.
+ * Failures are system errors as `node:fs` throws them, with a `code` such as `ENOENT`, `EIO` or `ENOSPC`. A call may
+ * wait briefly for a file that another program has open, and then fails with `EBUSY`. With `whenBusy: 'fail'`, it does
+ * not wait.
  *
- * What survives a power loss: bytes after {@link datasync} of their file; a new, renamed or removed name after
- * {@link syncDirectory} of the directory that holds it (POSIX promises neither of the other).
+ * Data survives a power loss after {@link datasync} of its file. A created, renamed or removed name survives after
+ * {@link syncDirectory} of its directory. In POSIX, neither implies the other.
  */
 export interface FileSystem {
   open(path: string, mode: OpenMode, whenBusy?: 'fail'): FileHandle;
@@ -33,9 +33,7 @@ export interface FileSystem {
   read(file: FileHandle, into: Uint8Array, position: number): number;
   /** Writes all of `bytes`, or throws; the file grows (with zeros before `position`) where it must. */
   write(file: FileHandle, bytes: Uint8Array, position: number): void;
-  /**
-   * Makes contents and size durable. After it failed nothing is known of what it covered, whatever a second call says.
-   */
+  /** Makes contents and size durable. After a failure, the data's state is unknown even if a second call succeeds. */
   datasync(file: FileHandle): void;
   /** {@link datasync} and all other metadata. */
   sync(file: FileHandle): void;
@@ -56,7 +54,7 @@ export interface FileSystem {
   syncDirectory(path: string): void;
   /**
    * Opens a directory, so that {@link sync} of it does what {@link syncDirectory} does, and needs no further
-   * descriptor. Left out: a directory cannot be held open.
+   * descriptor. Omitted if a directory cannot be held open.
    */
   openDirectory?(path: string): FileHandle;
 }
@@ -80,7 +78,7 @@ export function removeUnlessBusy(fs: FileSystem, path: string): boolean {
 /** Writes `bytes` under `path` so that a crash leaves the old file or the new one, whole, and never neither. */
 export function writeFileAtomically(fs: FileSystem, path: string, bytes: Uint8Array): void {
   const temporary = `${path}.tmp`;
-  // What an earlier crash left half done. Nothing ever reads a temporary name.
+  // The leftover of an earlier crash. Temporary files are never read.
   if (fs.exists(temporary)) fs.unlink(temporary);
   const file = fs.open(temporary, 'create');
   try {

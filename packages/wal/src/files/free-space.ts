@@ -3,18 +3,18 @@ import { closeSync, openSync, statfs, type StatsFs } from 'node:fs';
 import type { FileResult } from './background-files.js';
 import { isOutOfDescriptors } from './storage-error.js';
 
-/** What Node tells; `frsize` only in newer versions. */
+/** The result of Node's `statfs`. Only newer versions report `frsize`. */
 type Told = Pick<StatsFs, 'type' | 'blocks' | 'bavail' | 'bsize'> & { readonly frsize?: number };
 
-/** Up to here the two sizes of a block are the same, or so near that nothing depends on it: a page of memory. */
+/** Up to the size of a memory page, `bsize` and `frsize` are equal or close enough. */
 const plainBlockBytes = 4096;
-/** A file system that does not answer must not leave a program behind. */
+/** A hung file system must not leave the `stat` process running. */
 const askedMsMax = 5000;
 /** Mounted file systems whose blocks are known. */
 const mountsMax = 64;
 const blockBytesOf = new Map<string, number>();
 
-/** Bytes that this process may still write where a directory is. */
+/** The free bytes available to this process on a directory's file system. */
 export function freeBytes(path: string, done: FileResult<number>): void {
   statfs(path, (error, found) => {
     if (error === null) roomOf(path, found, (bytes) => done(undefined, bytes));
@@ -22,7 +22,7 @@ export function freeBytes(path: string, done: FileResult<number>): void {
   });
 }
 
-/** Bytes of which statfs(2) tells. @param path a name in that file system */
+/** Converts a result of statfs(2) to free bytes. @param path any path in that file system */
 export function roomOf(path: string, told: Told, done: (bytes: number) => void): void {
   blockBytes(path, told, (bytes) => done(told.bavail * bytes));
 }
@@ -46,7 +46,7 @@ export function blockBytes(path: string, told: Told, done: (bytes: number) => vo
     execFile('stat', ['-f', '-c', '%S', '--', path], { cwd: '/', timeout: askedMsMax }, (error, said) => {
       const bytes = error === null && Number(said) > 0 ? Number(said) : bsize;
       if (blockBytesOf.size >= mountsMax) blockBytesOf.clear();
-      // Without a descriptor for the program it is asked again.
+      // If `stat` could not start for lack of a file descriptor, the next call tries again.
       if (!isOutOfDescriptors(error)) blockBytesOf.set(mount, bytes);
       done(bytes);
     });
@@ -60,7 +60,7 @@ export function mayOpen(files: number): boolean {
     while (opened.length < files) opened.push(openSync('/', 'r'));
     return true;
   } catch (error) {
-    // Where a directory cannot be opened, nothing is known against it.
+    // Other errors, as on systems that cannot open a directory, do not indicate a lack of descriptors.
     return !isOutOfDescriptors(error);
   } finally {
     for (const file of opened) closeSync(file);

@@ -5,7 +5,7 @@ import { happens, sectorBytes, type MemoryInode } from './memory-inode.js';
 import { MemoryNames, systemError } from './memory-names.js';
 import { flipSomeBit, type DiskOperation, type DiskSaboteur, type DiskStrike } from './disk-strike.js';
 
-/** Chances from 0 to 1, drawn at each operation; all default to 0. */
+/** Fault probabilities from 0 to 1, per operation. All default to 0. */
 export interface DiskFaults {
   /** A write puts a part of its bytes and fails with EIO. */
   readonly writeError: number;
@@ -13,9 +13,9 @@ export interface DiskFaults {
   readonly syncError: number;
 }
 
-/** What a {@link MemoryDisk} stands on, and how it behaves. */
+/** The dependencies and settings of a {@link MemoryDisk}. */
 export interface MemoryDiskOptions {
-  /** The only source of chance. */
+  /** The only source of randomness. */
   readonly random: Random;
   /** Virtual time: calls `fn` once, `latencyMs` later. */
   readonly schedule: (latencyMs: number, fn: () => void) => void;
@@ -44,12 +44,12 @@ export interface DiskCounters {
   shortReads: number;
 }
 
-/** What every call throws once the process was stopped in the middle of one: nothing may catch it and go on. */
+/** Thrown by every call once the simulated process has been stopped. Callers must not catch it and continue. */
 export class SimulatedStop extends Error {
   override readonly name = 'SimulatedStop';
 }
 
-/** What a strike does to a read or a write that goes on. */
+/** How a fault alters a read or write that still succeeds. */
 type Twist = Exclude<DiskStrike['kind'], 'stop' | 'error'>;
 
 interface OpenFile {
@@ -59,13 +59,12 @@ interface OpenFile {
 }
 
 /**
- * A disk in memory that forgets what was not synced, in the time that it is given.
+ * An in-memory disk that runs in injected time and can lose unsynced data. It implements both file ports. A store
+ * without a directory uses one without faults. Tests make it crash, fail and fill up.
  *
- * Both file ports stand on it. A store without a directory has one that nothing ever happens to; tests let it crash,
- * fail and fill up. {@link crash} is a power loss: of every unsynced 512-byte sector one of its contents
- * since the last sync survives, of every unsynced name either state. {@link kill} is the death of the process alone:
- * the page cache stays. After either the disk goes on as a fresh process finds it: handles are gone and callbacks of
- * the old process are never called.
+ * {@link crash} is a power loss: each unsynced 512-byte sector keeps any one of its contents since the last sync, and
+ * each unsynced name its old or new state. {@link kill} ends only the process, so the page cache survives. After
+ * either, handles are invalid, and the old process's callbacks are never called.
  */
 export class MemoryDisk {
   readonly counters: DiskCounters = {
@@ -139,7 +138,7 @@ export class MemoryDisk {
     this.#forgetProcess();
     this.counters.powerLosses++;
     this.counters.lostNames += this.#names.crash(this.#random);
-    // A file can stand under two names when one half of what happened to its name was lost.
+    // A file can have two names if only half of a rename survived.
     for (const node of new Set([...this.#names.files()].map((file) => file.node)))
       this.counters.lostSectors += node.crash(this.#random);
   }
@@ -151,7 +150,8 @@ export class MemoryDisk {
   }
 
   /**
-   * Damages one bit of a file at rest; left out, a random one of what is not zeros, where there is such.
+   * Flips one stored bit of a file. The default is a random bit, in a non-zero part if there is one.
+   *
    * @returns the bit, counted from the start of the file
    */
   flipBit(path: string, bit?: number): number {
@@ -256,7 +256,7 @@ export class MemoryDisk {
     this.#run('write', path, whole, part);
   }
 
-  /** Another place of the same alignment, in the file or right behind it. */
+  /** Another offset with the same alignment, in the file or just past its end. */
   #elsewhere(node: MemoryInode, position: number): number {
     const sectors = Math.ceil(node.size / sectorBytes) + 1;
     const shift = 1 + this.#random.nextInt(Math.max(1, sectors - 1));
@@ -342,7 +342,7 @@ export class MemoryDisk {
       try {
         act();
       } catch {
-        // The process that would have been told is gone.
+        // The process that would get the callback is dead.
       }
     };
     this.#inFlight.add(effect);

@@ -1,19 +1,16 @@
 import type { Random } from '@coterie/raft';
 
-/** What a disk writes or does not write as one: everything that a crash can tear, it tears here. */
+/** The unit of an atomic disk write. A crash tears writes only at these boundaries. */
 export const sectorBytes = 512;
 
 const chancesOfASector = [0, 1, 0.1, 0.5, 0.9] as const;
 
-/** Whether something happens that has this chance (0 to 1). */
+/** Returns true with the given probability, from 0 to 1. */
 export function happens(random: Random, chance: number): boolean {
   return chance > 0 && random.nextInt(1_000_000) < chance * 1_000_000;
 }
 
-/**
- * The content of a simulated file: as processes see it, as the platter holds it, and everything that may be on its way
- * between the two.
- */
+/** A simulated file: the content that processes see, the durable content, and the unsynced writes. */
 export class MemoryInode {
   #cached = new Uint8Array(sectorBytes);
   #durable = new Uint8Array(sectorBytes);
@@ -87,7 +84,7 @@ export class MemoryInode {
     return lost;
   }
 
-  /** Damage at rest: reads see it at once and no sync mends it. */
+  /** Corrupts stored data. Reads see it at once, and no sync repairs it. */
   flipBit(bit: number): void {
     const at = bit >>> 3;
     for (const content of [this.#cached, this.#durable])
@@ -126,7 +123,7 @@ export class MemoryInode {
   }
 }
 
-/** At least `size` bytes, in whole sectors; zeros behind what there was. */
+/** Grows to at least `size` bytes, in whole sectors, padded with zeros. */
 function grown(content: Uint8Array<ArrayBuffer>, size: number): Uint8Array<ArrayBuffer> {
   if (size <= content.length) return content;
   const larger = new Uint8Array(Math.ceil(Math.max(size, content.length * 2) / sectorBytes) * sectorBytes);

@@ -1,7 +1,7 @@
 import type { Random } from '@coterie/raft';
 import { MemoryInode } from './memory-inode.js';
 
-/** A simulated directory: the names as processes see them and as the platter holds them. */
+/** A simulated directory: the names that processes see, and the durable ones. */
 export class MemoryDirectory {
   cached = new Map<string, MemoryNode>();
   durable = new Map<string, MemoryNode>();
@@ -118,7 +118,7 @@ export class MemoryNames {
     return lost;
   }
 
-  /** Takes over everything that processes see in another tree, as if it had always been on this platter. */
+  /** Copies everything that processes see in another tree, as durable content. */
   copyFrom(other: MemoryNames): void {
     for (const { path, node } of other.#walk('cached')) {
       if (node instanceof MemoryDirectory) {

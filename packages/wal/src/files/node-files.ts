@@ -68,8 +68,8 @@ function readFully(file: FileHandle, into: Uint8Array, position: number): number
 }
 
 function writeFully(file: FileHandle, bytes: Uint8Array, position: number): void {
-  // A write may be cut short without an error (a signal, a nearly full disk): the rest is asked for again, and then it
-  // says why.
+  // A signal or a nearly full disk can cause a short write without an error. Writing the rest then succeeds or reports
+  // the cause.
   for (let put = 0; put < bytes.length;) put += writeSync(file, bytes, put, bytes.length - put, position + put);
 }
 
@@ -148,12 +148,12 @@ function makeDirectory(path: string): void {
   try {
     mkdirSync(path, directoryPermissions);
   } catch (error) {
-    // Somebody else was first.
+    // Another caller created it first.
     if (systemErrorCode(error) !== 'EEXIST') throw error;
   }
 }
 
-/** The name of a directory that was there before. One in a directory that we may not read was not made by us. */
+/** Syncs the name of an existing directory. If its parent is unreadable, we did not create it. */
 function syncNameOf(existing: string): void {
   try {
     syncDirectory(dirname(existing));
@@ -187,7 +187,7 @@ export const nodeFileSystem: FileSystem = {
   ...(directoriesSync ? { openDirectory: (path: string) => openSync(path, constants.O_RDONLY) } : {}),
 };
 
-/** Node says "no error" with null, the port by leaving it out. */
+/** Node reports success with null, and the port with undefined. */
 const plain =
   (done: FileDone) =>
   (error: Error | null): void =>

@@ -12,18 +12,18 @@ export function isOutOfSpace(error: unknown): boolean {
   return code === 'ENOSPC' || code === 'EDQUOT';
 }
 
-/** Whether nothing was done because this process, or the whole machine, has as many files open as it may. */
+/** Whether an operation failed because the process or the system has reached its limit of open files. */
 export function isOutOfDescriptors(error: unknown): boolean {
   const code = systemErrorCode(error);
   return code === 'EMFILE' || code === 'ENFILE';
 }
 
-/** What is not done because the disk is full, and can be done when it is not. */
+/** The error for an operation that a full disk prevents. It can be retried once there is free space. */
 export function noSpaceError(message: string, cause?: unknown): CoterieError {
   return new CoterieError('ERR_NO_SPACE', { message, ...(cause === undefined ? {} : { cause }) });
 }
 
-/** What a failed file operation becomes at the border of a part that stores things. A CoterieError passes as it is. */
+/** Wraps a failed file operation in ERR_STORAGE for the storage's caller. A CoterieError is returned unchanged. */
 export function storageError(doing: string, cause: unknown): Error {
   if (cause instanceof CoterieError) return cause;
   const text = cause instanceof Error ? cause.message : describeThrown(cause);
@@ -31,8 +31,8 @@ export function storageError(doing: string, cause: unknown): Error {
 }
 
 /**
- * As {@link storageError}, of a read of the stored state. What a disk cannot give back (a bad sector) is as damaged as
- * what it gives back wrong, and another member has it: ERR_CORRUPT.
+ * Like {@link storageError}, for a read of the stored state. EIO becomes ERR_CORRUPT: an unreadable sector is damage
+ * just as wrong bytes are, and another member has a copy.
  */
 export function readError(doing: string, cause: unknown): Error {
   if (systemErrorCode(cause) !== 'EIO') return storageError(doing, cause);

@@ -1,14 +1,14 @@
-/** All entries from `index` on stand behind this place, in the form in which the log holds them. */
+/** A file position at or after which the current versions of all entries from `index` on are stored. */
 export interface EntryPlace {
   readonly index: number;
   readonly sequence: number;
   readonly offset: number;
 }
 
-/** How far apart places of one segment are: what a reader passes over at the most. */
+/** The distance between indexed positions in a segment, and so the most that a reader has to skip. */
 const betweenBytes = 64 * 1024;
 
-/** Where in its segments a log has its entries, roughly. */
+/** A sparse index from entries to their positions in the segments. */
 export class EntryPlaces {
   /** Ascending by index and by place. */
   #places: EntryPlace[];
@@ -21,7 +21,7 @@ export class EntryPlaces {
     return this.#places;
   }
 
-  /** An entry is written here: it takes the place of what had its index, and of everything behind that. */
+  /** Records an entry's position. The entry replaces the one at its index and all later ones. */
   note(index: number, sequence: number, offset: number): void {
     let last = this.#places.at(-1);
     while (last !== undefined && last.index >= index) {

@@ -8,7 +8,7 @@ import { stepBytes, type Steps } from './steps.js';
 import { SegmentBytes } from './segment-bytes.js';
 import { corrupt, readAgain } from './segment-reader.js';
 
-/** A segment that was read and found to be sound. */
+/** A segment that has been read and validated. */
 export interface ReadSegment {
   readonly path: string;
   readonly sequence: number;
@@ -22,7 +22,8 @@ export interface ReadSegment {
 export type WrittenSegment = Pick<ReadSegment, 'path' | 'sequence' | 'end'>;
 
 /**
- * The entries of a segment, checked again as they are read, from a record on. Their bytes are others with the next one.
+ * The entries of a segment, checked again as they are read, from a record on. An entry's bytes are valid only until the
+ * next one is read.
  *
  * @param window memory to read into
  * @throws CoterieError ERR_CORRUPT; Error as a file system throws it
@@ -65,7 +66,7 @@ export class EntryReader {
     this.#places = places;
   }
 
-  /** How many bytes of the log there are, about, up to some of its entries. */
+  /** The approximate cumulative size of the log at some of its entries. */
   get weights(): readonly { readonly index: number; readonly bytes: number }[] {
     let before = 0;
     const begins = new Map(this.#segments.map(({ sequence, end }) => [sequence, (before += end) - end]));
@@ -73,9 +74,9 @@ export class EntryReader {
   }
 
   /**
-   * All entries behind an index at once: the last form of each, as another leader may have replaced it.
+   * Reads all entries after an index, each in its latest version, because a later leader may have replaced it.
    *
-   * @throws CoterieError ERR_CORRUPT when they are not those that were found then; Error as a file system throws it
+   * @throws CoterieError ERR_CORRUPT if they have changed since loading; or the file system's error
    */
   *end(index: number): Steps<readonly Entry[]> {
     const entries: Entry[] = [];
@@ -98,11 +99,10 @@ export class EntryReader {
   }
 
   /**
-   * The entries behind an index, one after the other, to the end that the log had when it was loaded: of a log of which
-   * every entry is committed, so that none takes the place of another. A segment that ends before them may be gone
-   * meanwhile.
+   * Yields the entries after an index, up to the log's end when it was loaded. All entries must be committed, so that
+   * none replaces another. Segments that end before them may have been removed.
    *
-   * @throws CoterieError ERR_CORRUPT when they are not those that were found then; Error as a file system throws it
+   * @throws CoterieError ERR_CORRUPT if they have changed since loading; or the file system's error
    */
   *behind(index: number): Generator<Entry, void> {
     let last = index;
@@ -119,8 +119,8 @@ export class EntryReader {
   }
 
   /**
-   * Where the entries behind an index are. Readers here pass over snapshot marks, which is safe as they begin at a
-   * place: every place lies behind the last mark that replaced entries.
+   * Locates the entries after an index. These readers skip snapshot marks. That is safe because they start at an
+   * indexed position, and all of those come after the last mark that replaced entries.
    */
   #partsBehind(index: number): { readonly segment: ReadSegment; readonly offset: number }[] {
     const place = this.#places.of(index + 1);

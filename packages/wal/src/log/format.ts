@@ -18,7 +18,7 @@ import { crc32c } from '../files/crc32c.js';
  * a record can be told from damage. Bytes 0-6 are filled in by whoever encodes the record, the others by the one writer
  * that knows the place.
  */
-/** Before the payload of each record. */
+/** The size of the header before each record's payload. */
 export const headerBytes = 24;
 export const alignmentBytes = 8;
 export const formatVersion = 1;
@@ -36,7 +36,7 @@ export const recordTypes = {
   snapshot: 5,
   /** Entries up to here are no longer needed. */
   release: 6,
-  /** Keeps the place of a batch that holds nothing. */
+  /** A placeholder for an empty batch. */
   nothing: 7,
 } as const;
 
@@ -65,8 +65,9 @@ export function recordBytes(payloadBytes: number): number {
 }
 
 /**
- * Begins a record at `at`, all but what the writer seals. The caller fills the payload behind the header.
- * @returns its end
+ * Starts a record at `at`, except for the fields that sealing sets. The caller writes the payload after the header.
+ *
+ * @returns the record's end
  */
 export function beginRecord(view: DataView, at: number, type: number, flag: number, payloadBytes: number): number {
   invariant(payloadBytes <= payloadBytesMax, 'a record is within the limit of the writer', { payloadBytes });
@@ -86,9 +87,7 @@ export const syncedAt = (view: DataView, at: number): number => view.getUint32(a
 export const previousAt = (view: DataView, at: number): number => view.getUint32(at + 12, true);
 export const runningAt = (view: DataView, at: number): number => view.getUint32(at + 16, true);
 
-/**
- * Where a record lies. It is part of the header's check, so that a record found in another place is not taken for one.
- */
+/** A record's position. The header's checksum covers it, so that a misplaced record is invalid. */
 export interface Place {
   readonly sequence: number;
   readonly offset: number;
@@ -120,19 +119,19 @@ export function sealRecord(
   return running;
 }
 
-/** Whether a header stands here that was written for this place: its length and its other fields can be believed. */
+/** Whether the header is valid for this position, so that its length and other fields can be trusted. */
 export function headerIsSound(bytes: Uint8Array, view: DataView, at: number, place: Place): boolean {
   return view.getUint32(at + 20, true) === headerCheck(bytes, at, place);
 }
 
-/** Whether payload and padding are what the (sound) header says. */
+/** Whether payload and padding match the header, which must be valid. */
 export function contentIsSound(bytes: Uint8Array, view: DataView, at: number): boolean {
   const end = at + recordBytes(lengthAt(view, at));
   for (let pad = at + headerBytes + lengthAt(view, at); pad < end - 1; pad++) if (bytes[pad] !== 0) return false;
   return bytes[end - 1] === endMark && runningOf(bytes, view, at, previousAt(view, at)) === runningAt(view, at);
 }
 
-/** The same bytes as numbers. */
+/** A `DataView` of the same bytes. */
 export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }

@@ -5,7 +5,7 @@ import { outOfSpaceRetryMs, SegmentWriter, type WriterInit } from './segment-wri
 import type { LogPosition } from './payloads.js';
 import type { PageRead, Reservation, WalRunner, WalRunnerHost } from './wal-runner.js';
 
-/** Disk and time of a log that is written in this thread. */
+/** The file system and scheduler of a log that is written on the calling thread. */
 export interface InlineWalRunnerOptions {
   readonly fs: FileSystem;
   /** Calls `fn` once, `latencyMs` later, never from inside the call. */

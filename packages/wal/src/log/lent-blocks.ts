@@ -2,15 +2,15 @@ import { receiveMessageOnPort, type MessagePort } from 'node:worker_threads';
 
 /** Blocks are made in steps of this many bytes, so that one serves batches of many sizes. */
 const blockStep = 1024 * 1024;
-/** How many bytes of blocks stay for the next batches. */
+/** The most bytes of blocks that are kept for reuse. */
 const keptBytesMax = 8 * 1024 * 1024;
 
 /**
- * Memory for batches that are large for the ring. The event loop lends it to the log's thread, which gives it back once
- * it is written.
+ * Buffers for batches that are too large for the ring. The event loop lends one to the log's thread, which returns it
+ * after the write.
  *
- * It changes hands, and is not shared: V8 counts no shared memory when it decides whether to collect
- * (`BackingStore::PerIsolateAccountingLength`), and that of a thousand large batches would stay taken.
+ * They are transferred, not shared. V8 ignores shared memory when it schedules garbage collection
+ * (`BackingStore::PerIsolateAccountingLength`), so the buffers of a thousand large batches would stay allocated.
  */
 export class LentBlocks {
   readonly #port: MessagePort;
@@ -37,7 +37,7 @@ export class LentBlocks {
     this.#port.close();
   }
 
-  /** Takes back what the thread has written. The smallest stay, as far as they may. */
+  /** Collects the blocks that the thread has written, and keeps the smallest ones up to the limit. */
   collect(): void {
     if (this.#lent === 0) return;
     for (let block = received(this.#port); block !== undefined; block = received(this.#port)) {

@@ -13,7 +13,7 @@ import { corrupt, readAgain, readingSegment, type RecordTaker, type SegmentConte
 import type { Steps } from './steps.js';
 import { createFirstSegment, type FullSegment, type WriterInit } from './segment-writer.js';
 
-/** A new log begins with a small segment: a peer starts at once, and one that writes little takes little. */
+/** A new log begins with a small segment, so that a peer starts quickly and uses little space if it writes little. */
 const firstSegmentBytes = 4 * 1024 * 1024;
 
 export interface LoadOptions {
@@ -22,13 +22,13 @@ export interface LoadOptions {
   readonly metadata: Uint8Array;
   readonly segmentBytes: number;
   readonly group: number;
-  /** Whether an empty directory becomes a new log; otherwise it is one that lost everything. */
+  /** Whether an empty directory becomes a new log. Otherwise it counts as a log that has lost all its data. */
   readonly create: boolean;
   /** Whether the entries are taken into memory. */
   readonly keepEntries: boolean;
 }
 
-/** What was found, and where writing goes on. */
+/** The loaded log, and the position at which writing resumes. */
 export interface LoadResult {
   /** Without entries where they are not kept. */
   readonly log: LoadedLog;
@@ -198,7 +198,7 @@ class SegmentTaker implements RecordTaker {
       this.#changes.push(() => {
         this.#takeState(type, copy);
         change();
-        // Not at every snapshot mark: one that a head repeats replaces nothing.
+        // Not at every snapshot mark, because one that a segment head repeats replaces no entries.
         if (this.#log.isEmpty) this.#places.clear();
       });
       return;
@@ -242,7 +242,7 @@ class SegmentTaker implements RecordTaker {
 const clearBytes = 1024 * 1024;
 
 /**
- * Makes the end of the log what it was read as: durable, with zeros behind it.
+ * Makes the log's tail durable as it was read, and zeroes everything after it.
  *
  * What was written after the last known sync is written again, not only synced: after a sync that failed, the kernel
  * may hold pages that it takes for clean and that never reached the disk
@@ -266,9 +266,9 @@ function settle(fs: FileSystem, { path, sequence, content }: LastSegment): void 
 }
 
 /**
- * Where the clearing of a segment begins: at the last byte of the first header that is not zero. One that stops
- * anywhere then leaves a header that ends in zeros, which a reader takes for the end, and never one of which only the
- * front is gone, which he takes for damage.
+ * Where zeroing a torn tail starts: at the last non-zero byte of its first header. If zeroing is interrupted, that
+ * header then ends in zeros, which a reader treats as the end of the log. A header with only its front zeroed would
+ * look like corruption.
  */
 function lastOfHeader(bytes: SegmentBytes, end: number, used: number): number {
   const to = Math.min(end + headerBytes, used);

@@ -6,23 +6,21 @@ import { entryRecords, type WrittenSegment } from './entry-reader.js';
 import { viewOf } from './format.js';
 import { entryHeadBytes, entryWith, type LogPosition } from './payloads.js';
 
-/** What stands before each entry of a page: the length of its payload. */
+/** The size of the length prefix before each entry of a page. */
 const lengthBytes = 4;
-/** What an entry counts beside its data: whoever is sent a page of small ones has to take each of them. */
+/** The cost of an entry besides its data, because the receiver of a page has to process each one. */
 const entryOverheadBytes = 256;
 /** How much of a segment is read at a time. */
 const windowBytes = 256 * 1024;
 
 /**
- * Memory for the segment and for the page, made with the first read and shared by all, which are synchronous. Memory of
- * their own would be thrice of all that is read, and V8 lets tens of megabytes of it gather before it collects.
+ * Buffers for the segment and the page. The first read allocates them, and all reads share them, which is safe because
+ * they are synchronous. Separate buffers would take three times the bytes read, and V8 lets tens of megabytes
+ * accumulate before it collects garbage.
  */
 let scratch: { readonly window: Uint8Array; readonly page: Uint8Array } | undefined;
 
-/**
- * Entries one after the other as the log has them, to be handed from thread to thread in one piece. Grows with what is
- * put in.
- */
+/** A growing buffer of consecutive entries in the log's encoding, which is passed between threads in one piece. */
 class Page {
   #bytes: Uint8Array;
   #view: DataView;
@@ -46,7 +44,7 @@ class Page {
     this.#length = length;
   }
 
-  /** As large as what is in it: the page may be kept for a while. */
+  /** Sized to its content, because the page may be kept for a while. */
   finish(): Uint8Array {
     return this.#bytes.slice(0, this.#length);
   }

@@ -10,7 +10,7 @@ import { beginRecord, flags, formatVersion, headerBytes, payloadBytesMax, record
  *   release    group u32, 0 u32, index u64, term u64
  *   carry      "coterlog", version u32, length of the segment's head u32
  */
-/** What stands before the data of an entry. */
+/** The size of the fields before an entry's data. */
 export const entryHeadBytes = 24;
 /** The most data one entry can have in the log, in bytes. */
 export const entryDataBytesMax = payloadBytesMax - entryHeadBytes;
@@ -148,7 +148,7 @@ export function decodeCarry(
   return { version: view.getUint32(8, true), headLength: view.getUint32(12, true) };
 }
 
-/** Undefined where there is no room for one. */
+/** Undefined if the payload is too short. */
 export function groupOf(view: DataView): number | undefined {
   return view.byteLength < 8 ? undefined : view.getUint32(0, true);
 }
@@ -158,7 +158,7 @@ export function entryIndexAt(view: DataView, at: number): number {
   return integerAt(view, at + 16);
 }
 
-/** Index and term of an entry; undefined where its payload is none. */
+/** An entry's index and term, or undefined if the payload is not an entry. */
 export function entryPosition(view: DataView, at = 0, length = view.byteLength): LogPosition | undefined {
   if (length < entryHeadBytes || kinds[view.getUint8(at + 4)] === undefined) return undefined;
   return { index: integerAt(view, at + 16), term: integerAt(view, at + 8) };
@@ -175,7 +175,7 @@ export function entryWith(data: Uint8Array, view: DataView, at: number): Entry |
   return kind && { term: integerAt(view, at + 8), index: integerAt(view, at + 16), kind, data };
 }
 
-/** @returns undefined for a payload of another shape, as all that follow */
+/** @returns undefined for a malformed payload, like the decoders below */
 export function decodeHardState(view: DataView): HardState | undefined {
   if (view.byteLength !== hardStateBytes) return undefined;
   return { term: integerAt(view, 8), vote: integerAt(view, 16), commit: integerAt(view, 24) };

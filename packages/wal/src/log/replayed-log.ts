@@ -46,15 +46,15 @@ export class ReplayedLog {
     return this.#runs.first === undefined;
   }
 
-  /** From which entry on the log is of which term. */
+  /** The index at which each term starts. */
   get terms(): TermRuns['list'] {
     return this.#runs.list;
   }
 
   /**
-   * Reads a record, keeping none of its bytes.
+   * Decodes a record without retaining its bytes.
    *
-   * @returns what makes it count, for when its batch is known to be whole; undefined for what this log cannot hold
+   * @returns a function that applies it, to be called once its batch is complete; undefined for an invalid record
    */
   decode(type: number, payload: Uint8Array, view: DataView): (() => void) | undefined {
     if (type === recordTypes.carry || type === recordTypes.metadata || type === recordTypes.nothing) return noChange;
@@ -117,8 +117,7 @@ export class ReplayedLog {
   }
 
   /**
-   * A received snapshot: whatever log there was, it goes on from here. Heads repeat the mark, which then is behind the
-   * start or at it.
+   * A received snapshot replaces the log. Segment heads repeat its mark, and the log may have moved past it by then.
    */
   #restart({ index, term, conf }: LogPosition & { readonly conf: ConfState }): void {
     if (index <= this.#start.index && this.#conf !== undefined) return;

@@ -15,9 +15,9 @@ const unitBytes = 8;
 const skipWord = 0xffffffff;
 const blockWord = 0xfffffffe;
 
-/** The ring's size in bytes; a power of two. A batch larger than a quarter of it goes beside the ring. */
+/** The ring's size in bytes, a power of two. A batch larger than a quarter of it uses a separate block. */
 const ringBytes = 4 * 1024 * 1024;
-/** What part of the ring is written before an empty one is begun again. */
+/** How much of the ring is used before an empty ring restarts at its front. */
 const frontShare = 16;
 
 /** Cells of the control block. */
@@ -30,14 +30,14 @@ const cells = {
   completed: 2,
   /** By the event loop. */
   state: 3,
-  /** Counts what the thread must look at. By the event loop. */
+  /** Counts notifications for the thread. Written by the event loop. */
   toThread: 4,
-  /** Counts what the event loop must look at. By the thread, and by the event loop to end its own wait. */
+  /** Counts notifications for the event loop. Written by the thread, and by the event loop to end its own wait. */
   toLoop: 5,
   /** How many syncs are done, wrapping. By the thread. */
   syncs: 6,
   outOfSpace: 7,
-  /** Counts the questions that were posted to the thread. By the event loop. */
+  /** Counts the read requests posted to the thread. Written by the event loop. */
   questions: 8,
 } as const;
 const cellCount = 9;
@@ -108,11 +108,11 @@ export class RingProducer {
     };
   }
 
-  /** @param wake whether the thread is to look now; what it was not woken for it finds when it looks next */
+  /** @param wake whether to wake the thread now. Otherwise it finds the batch when it next wakes */
   publish(wake: boolean): void {
     const { units, block } = this.#reserved as { units: number; block?: ArrayBuffer };
     this.#reserved = undefined;
-    // Before its place in the ring is published: whoever comes there takes it.
+    // Posted before its slot in the ring is published, so that the thread finds the block when it reaches the slot.
     if (block !== undefined) this.#blocks.lend(block);
     this.#head = (this.#head + units) | 0;
     Atomics.store(this.#control, cells.head, this.#head);
@@ -125,30 +125,30 @@ export class RingProducer {
     this.wakeThread();
   }
 
-  /** Remembers what was seen, to be given to {@link changed} after looking at everything. */
+  /** The notification counter. Read it before checking for work, and then pass it to {@link changed}. */
   seen(): number {
     return Atomics.load(this.#control, cells.toLoop);
   }
 
-  /** @returns undefined if there is news since `seen` already */
+  /** @returns undefined if there has already been a notification since `seen` */
   changed(seen: number): Promise<unknown> | undefined {
     const wait = waitAsync(this.#control, cells.toLoop, seen);
     return wait.async ? wait.value : undefined;
   }
 
-  /** Ends a wait of this side whose news will not come. */
+  /** Ends this side's wait when no notification will come. */
   stopWaiting(): void {
     Atomics.add(this.#control, cells.toLoop, 1);
     Atomics.notify(this.#control, cells.toLoop);
   }
 
-  /** A question to the thread was posted. */
+  /** Notifies the thread of a posted read request. */
   asked(): void {
     Atomics.add(this.#control, cells.questions, 1);
     this.wakeThread();
   }
 
-  /** The thread shall look at what is published. */
+  /** Wakes the thread to process the published batches. */
   wakeThread(): void {
     Atomics.add(this.#control, cells.toThread, 1);
     Atomics.notify(this.#control, cells.toThread);
@@ -164,10 +164,10 @@ export class RingProducer {
   }
 
   /**
-   * Finds contiguous room, skipping the end of the ring where it is too short. And where everything is written, as it
-   * mostly is: then the front is used again, and the rest of the ring never takes memory.
+   * Finds contiguous space. It wraps around if the rest of the ring is too short, and also if the ring is empty, as it
+   * usually is. Reusing the front means that the rest never takes physical memory.
    *
-   * @returns where it begins, in bytes
+   * @returns the offset in bytes
    */
   #room(units: number): number | undefined {
     const free = this.#units - ((this.#head - Atomics.load(this.#control, cells.tail)) | 0);
@@ -187,7 +187,7 @@ export interface RingGroup {
   readonly regions: readonly Uint8Array[];
   readonly batches: number;
   readonly mustSync: boolean;
-  /** What lies beside the ring. */
+  /** The blocks of batches that were too large for the ring. */
   readonly blocks: readonly ArrayBuffer[];
   /** Where the ring is free up to, once the regions are written. */
   readonly tail: number;
@@ -215,7 +215,7 @@ export class RingConsumer {
     return Atomics.load(this.#control, cells.toThread);
   }
 
-  /** How many questions were posted, wrapping: to look for one costs more than to look here. */
+  /** The number of posted read requests, wrapping. Reading it is cheaper than polling for a message. */
   get questions(): number {
     return Atomics.load(this.#control, cells.questions);
   }
@@ -224,7 +224,7 @@ export class RingConsumer {
     return Atomics.load(this.#control, cells.state) === ringStates.closing;
   }
 
-  /** Blocks until there is news since `seen`, or the time is over. */
+  /** Blocks until there is a notification after `seen`, or until the timeout. */
   wait(seen: number, timeoutMs: number): void {
     Atomics.wait(this.#control, cells.toThread, seen, timeoutMs);
   }
@@ -256,7 +256,7 @@ export class RingConsumer {
     return { regions, ...count, blocks, tail: this.#tail };
   }
 
-  /** The regions of a group are in the file: their room is free. */
+  /** Frees a group's space once its regions are written to the file. */
   written(group: RingGroup): void {
     for (const block of group.blocks) this.#blocks.giveBack(block);
     Atomics.store(this.#control, cells.tail, group.tail);

@@ -10,10 +10,8 @@ const nothing = new Uint8Array(0);
 export type ReadAt = (into: Uint8Array, position: number) => number;
 
 /**
- * The bytes of a segment, of which a window is in memory: a log is as long as two checkpoints apart, and whoever opens
- * it should not need that much memory for it.
- *
- * `bytes` and `view` are those of the window, valid until the next call.
+ * Reads a segment through a window in memory. A log spans two checkpoints, and opening it should not need that much
+ * memory. `bytes` and `view` refer to the window, and are valid until the next call.
  */
 export class SegmentBytes {
   readonly size: number;
@@ -63,7 +61,7 @@ export class SegmentBytes {
 
   #move(from: number, needed: number): void {
     const wanted = Math.min(this.size - from, Math.max(needed, this.#window));
-    // One record may be longer than the window: what it needs goes again with it.
+    // A record may be longer than the window. Its larger buffer is not kept afterwards.
     if (this.#buffer.length < wanted || this.#buffer.length > Math.max(this.#window, needed)) {
       this.#buffer = new Uint8Array(wanted);
     }
@@ -87,7 +85,7 @@ export function segmentBytes(fs: FileSystem, file: FileHandle, path: string): Se
 
 const zeros = Buffer.alloc(64 * 1024);
 
-/** Most of a segment that was just begun: compared by the block, not by the byte. */
+/** A new segment is mostly zeros, so they are compared in blocks instead of byte by byte. */
 function isZero(bytes: Uint8Array): boolean {
   for (let at = 0; at < bytes.length; at += zeros.length) {
     const piece = bytes.subarray(at, at + zeros.length);

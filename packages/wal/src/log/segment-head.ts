@@ -1,7 +1,7 @@
 import { beginRecord, flags, headerBytes, recordBytes, recordTypes, sealRecord, viewOf } from './format.js';
 import { carryBytes, encodeCarry } from './payloads.js';
 
-/** What every segment repeats at its head, so that the segments before it can go. Payloads, as they were written. */
+/** The encoded payloads that each segment repeats in its head, so that earlier segments can be removed. */
 export interface HeadState {
   readonly metadata: Uint8Array;
   hardState?: Uint8Array | undefined;

@@ -23,11 +23,11 @@ import { decodeCarry } from './payloads.js';
 import type { SegmentBytes } from './segment-bytes.js';
 import { atOnce, stepBytes, type Steps } from './steps.js';
 
-/** What takes the records of a segment, in order. */
+/** Receives the records of a segment, in order. */
 export interface RecordTaker {
-  /** One record, at a byte of the segment; it counts when its batch is whole. The bytes are others after the call. */
+  /** One record and its offset. It counts once its batch is complete. The bytes are valid only during the call. */
   record(type: number, payload: Uint8Array, view: DataView, at: number): void;
-  /** The batch of the records since the last one is whole. */
+  /** The records since the previous call form a complete batch. */
   batchEnd(): void;
 }
 
@@ -39,13 +39,13 @@ export interface SegmentContent {
   readonly running: number;
   /** The end of the last whole batch. */
   readonly end: number;
-  /** Where the zeros begin. Between `end` and here lies what a crash left of batches that nobody was promised. */
+  /** Where the zeros begin. The bytes from `end` to here are unacknowledged batches that a crash has torn. */
   readonly used: number;
   /** Up to here the segment is known to have been synced; what follows may stand in a page cache only. */
   readonly synced: number;
 }
 
-/** The bytes of a segment, and where it stands in the order. */
+/** A segment's bytes and its position in the sequence of segments. */
 export interface SegmentSource {
   readonly path: string;
   readonly sequence: number;
@@ -171,7 +171,7 @@ class SegmentReader {
     this.#runningAtEnd = this.#running;
   }
 
-  /** A record that is not sound: an end that a crash can have made, or not. */
+  /** Decides whether an invalid record is a tail torn by a crash, or corruption. */
   #damaged(at: number, end: number): false {
     if (!this.#source.last) throw corrupt(this.#source.path, at, 'a record is damaged, and later segments follow');
     if (!this.#crashLeaves(at, end)) throw corrupt(this.#source.path, at, 'a record is damaged, not torn');
@@ -179,8 +179,8 @@ class SegmentReader {
   }
 
   /**
-   * Whether a lost sector or a write that stopped explains what is between `at` and `end`. No sound record is or ends
-   * in such zeros.
+   * Whether a lost sector or an interrupted write explains the bytes from `at` to `end`. No valid record consists of
+   * such zeros or ends in them.
    */
   #crashLeaves(at: number, end: number): boolean {
     if (end > this.#content.size || this.#isZero(end - 1, end)) return true;
@@ -192,7 +192,7 @@ class SegmentReader {
     return false;
   }
 
-  /** Checks that what lies behind the last whole batch may be there. @returns where it ends */
+  /** Checks that a crash explains the bytes after the last complete batch. @returns where they end */
   #checkRest(): number {
     const { path, last } = this.#source;
     if (this.#end < this.#headLength) throw corrupt(path, this.#at, 'the head is damaged');
@@ -247,12 +247,12 @@ function payloadAt(bytes: Uint8Array, view: DataView, at: number): [Uint8Array, 
   return [payload, viewOf(payload)];
 }
 
-/** A record of a segment that was read before. Its bytes are others when the next one is asked for. */
+/** A record of a previously validated segment. Its bytes are valid only until the next record is read. */
 export interface SoundRecord {
   readonly at: number;
   readonly next: number;
   readonly type: number;
-  /** Where its payload stands in the window of the segment: views of each would cost more than checking it. */
+  /** The payload's offset in the segment's window. Creating a view per record would cost more than checking it. */
   readonly payloadAt: number;
   readonly length: number;
 }

@@ -24,11 +24,11 @@ import { SegmentPreparer } from './segment-preparer.js';
 export interface FullSegment {
   readonly sequence: number;
   readonly lastIndex: number;
-  /** Where its last batch ends. Left out: nothing of it is read back. */
+  /** Where its last batch ends. If omitted, the segment is never read back. */
   readonly end?: number;
 }
 
-/** Where writing goes on. Structured-cloneable: it crosses to the log's thread. */
+/** The state from which writing resumes. It is structured-cloneable, because it is sent to the log's thread. */
 export interface WriterInit {
   readonly dir: string;
   readonly segmentBytes: number;
@@ -45,7 +45,7 @@ export interface WriterInit {
   readonly full: readonly FullSegment[];
   /** Entries up to here are not needed. */
   readonly released: number;
-  /** Where entries stand. Left out: those that are there already are not read back. */
+  /** The positions of existing entries. If omitted, those entries cannot be read back. */
   readonly places?: readonly EntryPlace[];
 }
 
@@ -63,8 +63,8 @@ export const outOfSpaceRetryMs = 1000;
  */
 const growthFactor = 4;
 /**
- * A log that is closed and of which nothing is needed goes on in a segment of at most this part of segmentBytes: the
- * next start reads all of the last segment, whatever is in it.
+ * On close, a fully released log starts a new segment of at most this fraction of segmentBytes, because the next start
+ * reads the whole last segment, whatever it contains.
  */
 const closedShare = 1 / 16;
 /** How much of segmentBytes a segment grows before a busy file is tried again, so that commits do not pay for it. */
@@ -133,7 +133,7 @@ export class SegmentWriter {
     return this.#syncCount;
   }
 
-  /** The disk had no room for the next segment. Ends by itself once it has. */
+  /** The disk had no space for the next segment. It is cleared automatically once there is space. */
   get outOfSpace(): boolean {
     return this.#outOfSpace;
   }
@@ -202,7 +202,7 @@ export class SegmentWriter {
   close(): void {
     this.sync();
     this.#shrink();
-    // A short life may never have been idle.
+    // A short-lived process may never have been idle.
     while (this.#removeOldest());
     this.#fs.close(this.#file);
     this.#preparer.discard();
@@ -232,7 +232,7 @@ export class SegmentWriter {
     }
   }
 
-  /** Keeps what heads repeat, and what decides when a segment may go. */
+  /** Records what segment heads repeat, and what decides when a segment can be removed. */
   #note(region: Uint8Array, view: DataView, at: number, offset: number): void {
     const payload = at + headerBytes;
     const type = typeAt(view, at);
@@ -298,11 +298,11 @@ export class SegmentWriter {
     this.#running = head.running;
     this.#lastIndex = 0;
     this.#outOfSpace = false;
-    // A log that never idles would otherwise never give anything back: two for one, so that it catches up.
+    // A log that is never idle would otherwise never free space. Two removals per new segment let it catch up.
     for (let i = 0; i < 2; i++) this.#removeOldest();
   }
 
-  /** Leaves a small segment behind, where nothing is needed of what there is. A full disk only keeps more of it. */
+  /** Leaves only a small segment if all entries are released. On a full disk, the existing segments are kept. */
   #shrink(): void {
     const capacity = Math.max(segmentBytesMin, Math.floor(this.#segmentBytes * closedShare));
     const needed = this.#lastIndex > this.#released || this.#full.some(({ lastIndex }) => lastIndex > this.#released);

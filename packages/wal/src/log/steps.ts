@@ -1,13 +1,10 @@
-/**
- * Work that is done a step at a time: each `yield` is a place where the event loop may be given back. Some milliseconds
- * lie between two of them.
- */
+/** Incremental work. At each `yield`, a few milliseconds apart, the caller may yield to the event loop. */
 export type Steps<T> = Generator<undefined, T, undefined>;
 
 /** Bytes of a log that are read in one step. */
 export const stepBytes = 1024 * 1024;
 
-/** Does all of it at once. */
+/** Runs all steps without a pause. */
 export function atOnce<T>(steps: Steps<T>): T {
   for (;;) {
     const { done, value } = steps.next();
@@ -15,7 +12,7 @@ export function atOnce<T>(steps: Steps<T>): T {
   }
 }
 
-/** Does it with `pause` between two steps. */
+/** Runs the steps, and awaits `pause` between them. */
 export async function withPauses<T>(steps: Steps<T>, pause: () => Promise<void>): Promise<T> {
   for (;;) {
     const { done, value } = steps.next();

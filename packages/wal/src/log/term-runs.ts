@@ -3,7 +3,7 @@ interface Run {
   readonly term: number;
 }
 
-/** Which entries a log holds and of which terms, without them: one note for each change of the term. */
+/** A log's index range and terms, stored as one record per change of term. */
 export class TermRuns {
   #runs: Run[] = [];
   #last = 0;
@@ -22,12 +22,12 @@ export class TermRuns {
     return this.#last;
   }
 
-  /** Undefined where the log does not reach. */
+  /** Undefined for an index outside the log. */
   termAt(index: number): number | undefined {
     return index > this.#last ? undefined : this.#runs.findLast(({ from }) => from <= index)?.term;
   }
 
-  /** Takes an entry for the one of its index and everything behind it. */
+  /** Records an entry, which replaces the one at its index and all later ones. */
   put(index: number, term: number): void {
     while (this.#runs.length > 0 && this.#runs.at(-1)!.from >= index) this.#runs.pop();
     if (this.#runs.at(-1)?.term !== term) this.#runs.push({ from: index, term });

@@ -1,6 +1,5 @@
 /**
- * The program of the log's thread as text. The bundle of this package has it here (`scripts/bundle`): then there is no
- * second file to find, and an application may be bundled in its turn, packed into one file or copied elsewhere.
- * Undefined where the modules run as they are compiled; the thread's own file is beside them then.
+ * The source text of the log's thread. `scripts/bundle` inserts it, so that no second file is needed, and an
+ * application can itself be bundled or moved. Undefined in unbundled modules, where the thread's file is next to them.
  */
 export const threadProgram: string | undefined = undefined;

@@ -11,12 +11,12 @@ import { threadProgram } from './thread-program.js';
 import type { PageRead, Reservation, WalRunner, WalRunnerHost } from './wal-runner.js';
 import { setTimeout } from '@coterie/system';
 
-/** Where the thread's program is a file of its own: by its public name, which the sources find as well. */
+/** Locates the unbundled thread's file by its public name, which also resolves when running from source. */
 const threadModule = '@coterie/wal/wal-thread';
 
 /**
- * How long a batch that nobody waits for may wait for another one: a moment beside the time after which a disk counts
- * as one that stands still.
+ * How long a batch that nothing waits for may be delayed to join the next one. It is far below the time after which a
+ * disk counts as stalled.
  */
 const companyMs = 20;
 
@@ -75,7 +75,7 @@ export class ThreadWalRunner implements WalRunner {
       workerData: { ...workerData, dataDir: this.#dataDir },
       transferList: [port2, reads.port2],
       name: 'coterie-wal',
-      // Loaders and hooks of the application have no business on this thread.
+      // The application's loaders and hooks must not run on this thread.
       execArgv: [],
       env: {},
       resourceLimits: { maxYoungGenerationSizeMb: youngGenerationMiB },
@@ -106,14 +106,14 @@ export class ThreadWalRunner implements WalRunner {
   reserve(bytes: number): Reservation | undefined {
     const ring = this.#ring as RingProducer;
     this.#reserved = ring.reserve(bytes);
-    // What makes no room may be waiting for company.
+    // The ring may be full of delayed batches, for which the thread has not been woken.
     if (this.#reserved === undefined) ring.wakeThread();
     return this.#reserved;
   }
 
   /**
-   * After every commit its index is to be written, which nobody waits for. The thread would be woken for that alone,
-   * and wake the event loop to say that it is done: it goes with the next entries.
+   * Each commit causes a write of the commit index, which nothing waits for. It joins the next entries, which saves
+   * waking the thread and then the event loop.
    */
   publish(): void {
     const urgent = isUrgent((this.#reserved as Reservation).view);
@@ -160,7 +160,7 @@ export class ThreadWalRunner implements WalRunner {
     }, companyMs).unref();
   }
 
-  /** Waits for news of the thread, one wait at a time. */
+  /** Waits for the thread's notifications, one wait at a time. */
   #listen(): void {
     if (this.#listening) return;
     this.#listening = true;
@@ -206,7 +206,7 @@ function errorOf({ code, message }: WalThreadFailure): Error {
   return Object.assign(new Error(message), { code });
 }
 
-/** Of a batch without a sync somebody waits for its entries, which come first in it. */
+/** A batch without a sync is still waited for if it has entries, which come first in it. */
 function isUrgent(batch: DataView): boolean {
   const type = typeAt(batch, 0);
   return (flagsAt(batch, 0) & flags.mustSync) !== 0 || type === recordTypes.entry || type === recordTypes.snapshot;

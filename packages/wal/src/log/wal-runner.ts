@@ -1,12 +1,9 @@
 import type { LogPosition } from './payloads.js';
 import type { WriterInit } from './segment-writer.js';
 
-/** What a runner tells the log that it runs. */
+/** The callbacks through which a runner notifies its log. */
 export interface WalRunnerHost {
-  /**
-   * So many more batches are done, in the order in which they were published. Never called from inside a call of the
-   * log.
-   */
+  /** This many more batches have completed, in order of publication. Never called from inside a call of the log. */
   completed(batches: number): void;
   /** Called once: nothing published and not completed is known to be durable, and nothing more is accepted. */
   failed(error: Error): void;
@@ -21,19 +18,20 @@ export interface Reservation {
   readonly view: DataView;
 }
 
-/** Who calls the segment writer: a thread of its own, or virtual time. Serves one log. */
+/** Drives the segment writer of one log, on a dedicated thread or in virtual time. */
 export interface WalRunner {
   start(init: WriterInit, host: WalRunnerHost): void;
   /**
-   * Room for one batch, to be filled and published before the next is asked for.
-   * @returns undefined while there is none
+   * Reserves space for one batch. Fill and publish it before reserving more.
+   *
+   * @returns undefined if there is no space
    */
   reserve(bytes: number): Reservation | undefined;
   /** Hands the reserved batch over. */
   publish(): void;
   /**
    * Reads published entries back between two groups. `done` is called once, later: with a page for `decodePage`,
-   * undefined where they were released, or with what went wrong. Left out: the log must be kept in memory.
+   * undefined where they were released, or with an error. Without this method, the log must be kept in memory.
    */
   read?(from: LogPosition, maxBytes: number, done: PageRead): void;
   readonly syncCount: number;

@@ -29,7 +29,7 @@ export interface ReadRequest {
   readonly maxBytes: number;
 }
 
-/** Its answers, in the order of the questions: a page, or why there is none; see {@link WalRunner.read}. */
+/** The thread's responses, in request order: a page, or why there is none. See {@link WalRunner.read}. */
 export interface ReadAnswer {
   readonly page?: Uint8Array | undefined;
   readonly error?: WalThreadFailure;
@@ -41,9 +41,7 @@ export interface WalThreadFailure {
   readonly message: string;
 }
 
-/**
- * How often the files of the log are opened while no file descriptor is left, and the rest between: a minute in all.
- */
+/** The attempts to open the log's files while no descriptor is free, and the pause between them: a minute in all. */
 const openTriesMax = 600;
 const openRestMs = 100;
 
@@ -60,7 +58,7 @@ function openWriter(init: WriterInit): SegmentWriter {
   }
 }
 
-/** @returns whether there was a question */
+/** @returns whether there was a read request */
 function answerRead(writer: SegmentWriter, reads: MessagePort, port: MessagePort): boolean {
   const asked = receiveMessageOnPort(reads) as { message: ReadRequest } | undefined;
   if (asked === undefined) return false;
@@ -78,15 +76,15 @@ function run(ring: RingConsumer, { init, reads, dataDir }: WalThreadData, port: 
   if (dataDir !== undefined) guard.watch(dataDir);
   const writer = openWriter(init);
   let answered = 0;
-  /** One question at a time: batches wait for it. @returns whether there was one */
+  /** Serves one read request at a time, because batches wait meanwhile. @returns whether there was one */
   const answerOne = (): boolean => {
     if (ring.questions === answered || !answerRead(writer, reads, port)) return false;
     answered = (answered + 1) | 0;
     return true;
   };
   for (;;) {
-    // Both before looking for work: what comes later wakes the wait, and what was published before a close is still
-    // written.
+    // Both are read before checking for work, so that a later batch ends the wait, and batches published before a close
+    // are still written.
     const seen = ring.seen();
     const closing = ring.closing;
     const group = ring.take();

@@ -16,9 +16,9 @@ import {
 import { atOnce, withPauses, type Steps } from './steps.js';
 import type { WalRunner } from './wal-runner.js';
 
-/** How many bytes may be given and not be done. Whoever appends stays well below, by {@link Wal.backlogBytes}. */
+/** The limit on pending bytes. Callers must stay well below it by watching {@link Wal.backlogBytes}. */
 export const backlogBytesMax = 64 * 1024 * 1024;
-/** A start reads segments whole: what is released of one costs time too. */
+/** Startup reads whole segments, so their released entries cost time too. */
 const defaultSegmentBytes = 16 * 1024 * 1024;
 const metadataBytesMax = 64 * 1024;
 
@@ -27,7 +27,7 @@ export interface WalOptions {
   /** A directory for the log alone. */
   readonly dir: string;
   readonly fs: FileSystem;
-  /** Who writes: a {@link ThreadWalRunner} or an {@link InlineWalRunner}, of this log alone. */
+  /** A {@link ThreadWalRunner} or an {@link InlineWalRunner}, which must not be shared with another log. */
   readonly runner: WalRunner;
   /** Who owns this log; opaque, at most 64 KiB. A log of another owner is refused. */
   readonly metadata: Uint8Array;
@@ -35,7 +35,7 @@ export interface WalOptions {
   readonly segmentBytes?: number;
   /** The raft group, an unsigned 32-bit integer. Default: 0. */
   readonly group?: number;
-  /** Whether a missing log is a new one. Give false where one must be there: then it is ERR_CORRUPT. Default: true. */
+  /** Whether to create a missing log. If false, a missing log is ERR_CORRUPT. Default: true. */
   readonly create?: boolean;
 }
 
@@ -43,18 +43,18 @@ export interface WalOptions {
 export interface LogToReplay {
   /** The last entry before the log's first. */
   readonly start: LogPosition;
-  /** Of the last entry; the start's where there is none. */
+  /** The index of the last entry, or that of `start` if the log is empty. */
   readonly lastIndex: number;
-  /** The entries behind an index, to the last one. To be read before anything is appended. */
+  /** The entries after an index, up to the last one. Read them before appending anything. */
   behind(index: number): Generator<Entry, void>;
 }
 
-/** A log of which the end is read when it is known where the state machine stands. */
+/** A log whose tail is read once the state machine's applied index is known. */
 export interface LogToResume {
   /** The last entry before the log's first. */
   readonly start: LogPosition;
   readonly lastIndex: number;
-  /** Undefined where the log does not reach. */
+  /** Undefined for an index outside the log. */
   termAt(index: number): number | undefined;
   /** The log for a state machine that holds everything up to `applied`. */
   from(applied: number): Promise<LoadedLog>;
@@ -81,7 +81,7 @@ export class Wal implements LogStorage {
   readonly #options: WalOptions;
   readonly #runner: WalRunner;
   readonly #group: number;
-  /** With the runner, in order. */
+  /** Batches submitted to the runner, in order. */
   #published: Batch[] = [];
   /** Batches that the runner has no room for yet, in order. */
   #waiting: Batch[] = [];
@@ -126,10 +126,10 @@ export class Wal implements LogStorage {
   }
 
   /**
-   * As {@link load}, for a member whose state machine holds most of the log: checks all of it, and takes only the end
-   * into memory that is asked for, once, before anything is appended.
+   * Like {@link load}, for a member whose state machine has applied most of the log. It validates the whole log, but
+   * loads only the requested tail. Request that once, before appending anything.
    *
-   * @param pause called every few milliseconds of it, so that the application beside it goes on
+   * @param pause called every few milliseconds, so that the application keeps running
    * @throws CoterieError as load
    */
   readonly loadEnd?: (pause: () => Promise<void>) => Promise<LogToResume> = async (pause) => {
@@ -219,14 +219,14 @@ export class Wal implements LogStorage {
     this.#submit({ bytes: releaseBatchBytes, encode, done: () => undefined });
   }
 
-  /** Left out where {@link WalOptions.runner} cannot read back. */
+  /** Undefined if {@link WalOptions.runner} cannot read entries back. */
   readonly read?: NonNullable<LogStorage['read']>;
 
   get syncCount(): number {
     return this.#runner.syncCount;
   }
 
-  /** Bytes that were given and are not done: refuse proposals before this comes near `backlogBytesMax`. */
+  /** The bytes of pending appends. Refuse proposals before this approaches `backlogBytesMax`. */
   get backlogBytes(): number {
     return this.#backlogBytes;
   }
@@ -271,7 +271,7 @@ export class Wal implements LogStorage {
   #submit(batch: Batch): void {
     this.#backlogBytes += batch.bytes;
     this.#waiting.push(batch);
-    // Behind others that wait, or there is room now.
+    // Queued if other batches are waiting or the runner has no space.
     if (this.#waiting.length === 1) this.#publish();
   }
 
@@ -293,7 +293,7 @@ export class Wal implements LogStorage {
     const completed = this.#published.splice(0, batches);
     invariant(completed.length === batches, 'only published batches complete', { batches });
     for (const { bytes } of completed) this.#backlogBytes -= bytes;
-    // First the runner's work, then what the completed batches set off.
+    // Refill the runner before running the callbacks of the completed batches.
     this.#publish();
     settleAll(completed, undefined);
     this.#wakeCloser();
@@ -315,7 +315,7 @@ export class Wal implements LogStorage {
   }
 }
 
-/** Every batch is answered, even if the answer of an earlier one throws. */
+/** Every batch's callback runs, even if an earlier one throws. */
 function settleAll(batches: readonly Batch[], error: Error | undefined): void {
   let thrown: { readonly error: unknown } | undefined;
   for (const { done } of batches) {

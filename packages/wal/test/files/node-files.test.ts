@@ -53,7 +53,7 @@ describe('nodeFileSystem', () => {
   });
 
   it.skipIf(lacks('linux'))('throws ENOENT instead of hanging when mkdir is called under /proc', () => {
-    // Made recursively by Node 20 this never came back.
+    // A recursive mkdir of this path hangs on Node 20.
     expect(() => fs.mkdir('/proc/nowhere/inside')).toThrow(/ENOENT/);
   });
 
@@ -92,7 +92,7 @@ describe('free space', () => {
     const said = Number(execFileSync('stat', ['-f', '-c', '%S', dir]));
     for (let again = 0; again < 2; again++)
       expect(await new Promise((resolve) => roomOf(dir, { ...plain, bsize: 1 << 20 }, resolve))).toBe(1000 * said);
-    // Without an answer it is what Node says.
+    // If `stat` fails, the block size from Node is used.
     const nowhere = join(dir, 'nowhere');
     expect(await new Promise((resolve) => roomOf(nowhere, { ...plain, bsize: 1 << 21 }, resolve))).toBe(1000 * 2 ** 21);
   });

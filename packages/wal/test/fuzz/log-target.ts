@@ -60,7 +60,7 @@ function readFrom(input: Uint8Array, into: Uint8Array, at: number): number {
 function load(input: Uint8Array): LoadedLog {
   const replayed = new ReplayedLog(0);
   const changes: (() => void)[] = [];
-  // As the loader does, with a window that every other record lies across the end of.
+  // Reads as the loader does, with a window so small that every other record crosses its end.
   const content = new SegmentBytes('fuzzed', input.length, (into, at) => readFrom(input, into, at), windowBytes);
   readSegment(
     { path: 'fuzzed', sequence: 1, content, last: true },
@@ -80,7 +80,7 @@ function load(input: Uint8Array): LoadedLog {
   return replayed.finish();
 }
 
-/** The end may be missing, whole batches of it, if nothing sound shows that more was there. */
+/** Whole batches may be missing at the end, unless a valid record proves that they existed. */
 function checkLog(input: Uint8Array, sample: Uint8Array, repaired: boolean): void {
   const loaded = load(input);
   if (repaired) return;
@@ -90,7 +90,7 @@ function checkLog(input: Uint8Array, sample: Uint8Array, repaired: boolean): voi
   const { state, end } = states[count] as Segment['states'][number];
   expectEntries(loaded.entries, state.entries);
   const next = states[count + 2];
-  // A batch that stands where it was written says how far the log was synced: up to it nothing may be missing.
+  // An intact batch records how far the log was synced. Nothing before that may be missing.
   if (next !== undefined && holds(input, sample, (states[count + 1] as Segment['states'][number]).end, next.end))
     expect.fail(`the log ends at byte ${end} although a later batch is there`);
 }

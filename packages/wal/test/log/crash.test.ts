@@ -8,7 +8,7 @@ import { after, emptyState, expectEntries, expectPrefix, expectSameLog, type Mod
 
 type CrashKind = 'crash' | 'kill';
 
-/** One life of a process with a log, doing what a seed says until it is through or the disk stops it. */
+/** One run of a process with a log. It performs seeded operations until it finishes or the disk stops it. */
 class Life {
   readonly submitted: AppendBatch[] = [];
   released = 0;
@@ -35,7 +35,7 @@ class Life {
     } catch (error) {
       if (!(error instanceof SimulatedStop) && !disk.stopped) throw error;
     }
-    // What a stopped process would still have done, it does not do.
+    // A stopped process performs no further work.
     this.log?.runner.abandon();
   }
 
@@ -105,13 +105,13 @@ class Life {
 
 const steps = 50;
 
-/** How many calls of the file system an undisturbed life makes. */
+/** The number of file system calls in a run without faults. */
 function callsOf(seed: number): number {
   const disk = new MemoryDisk({ random: new SeededRandom(seed), schedule: () => undefined });
   const life = new Life(new SeededRandom(seed + 1), emptyState);
   life.run(disk, steps);
   expect(life.log?.errors).toEqual([]);
-  // Segments were filled, and the first ones removed: both of which a crash then falls into.
+  // Segments were both filled and removed, so crashes cover both operations.
   const names = disk.files.readdir('/log').filter((name) => name.endsWith('.wal'));
   expect(sequenceOf(names.at(-1) as string)).toBeGreaterThan(3);
   expect(sequenceOf(names[0] as string)).toBeGreaterThan(1);
@@ -136,7 +136,7 @@ function crashAt(seed: number, call: number, kind: CrashKind): MemoryDisk {
 
   const second = new LogUnderTest(disk.files, '/log');
   const { state } = expectPrefix(second.loaded, life.submitted, life.promised, life.released);
-  // What load returned is durable now, also what nobody had been promised before, and so is what follows it.
+  // Everything that load returned is now durable, even unacknowledged batches, and so are later writes.
   const term = state.hardState.term + 1;
   const next = second.loaded.start.index + second.loaded.entries.length + 1;
   const little = call % 3 === 0 ? [] : [entry(next, term, 10)];

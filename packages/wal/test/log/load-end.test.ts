@@ -48,7 +48,7 @@ async function expectSameAsWhole(disk: MemoryDisk): Promise<void> {
     expect(found.termAt(index)).toBe(terms[index - whole.start.index]);
     const { entries: end, front, ...rest } = await found.from(index);
     expect({ ...rest, entries: [] }).toEqual(head);
-    // The entry where the state machine stands is there too.
+    // The entry at the applied index is included.
     const behind = Math.max(index - 1, whole.start.index);
     expect(shown(end)).toBe(shown(whole.entries.slice(behind - whole.start.index)));
     expect(front?.last ?? whole.start.index).toBe(behind);

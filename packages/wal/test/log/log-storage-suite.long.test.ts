@@ -22,7 +22,7 @@ describe('Wal on its thread', () => {
 describe('Wal without a thread', () => {
   logStorageSuite(async () => {
     let life = 0;
-    /** What a life has due ends with it. */
+    /** Pending callbacks end with the simulated process. */
     const schedule = (_ms: number, fn: () => void): void => {
       const mine = life;
       setImmediate(() => mine === life && fn());

@@ -140,7 +140,7 @@ describe('segment preallocation', () => {
     while (!disk.files.exists('/log/0000000000000002.wal')) {
       log.append({ entries: [entry(++index, 1, 1000)] });
       const next = '/log/next.tmp';
-      // Half used: all of it is there.
+      // The current segment is half used, and the next one is fully allocated.
       if (index === 40) expect(disk.files.readFile(next).length).toBe(1 << 16);
       log.time.run();
     }

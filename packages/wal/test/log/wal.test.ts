@@ -79,7 +79,7 @@ describe('release', () => {
       start: { index: 60, term: 1 },
       entries: entries(61, 40, 1, 300),
     });
-    // Again in the next life, to the very end of the log.
+    // After a restart, release up to the very end of the log.
     log.wal.release({ index: 100, term: 1 });
     log.time.run();
     expect(segments()).toHaveLength(1);
