@@ -15,8 +15,20 @@ test('nothing that comes from the network makes a core throw', () => {
   });
   const message = fc.record({
     type: fc.constantFrom(
-      ...['append', 'appendResponse', 'heartbeat', 'heartbeatResponse', 'vote', 'preVote', 'voteResponse'],
-      ...['preVoteResponse', 'propose', 'readIndex', 'readIndexResponse', 'timeoutNow', 'transferLeader', 'nonsense'],
+      'append',
+      'appendResponse',
+      'heartbeat',
+      'heartbeatResponse',
+      'vote',
+      'preVote',
+      'voteResponse',
+      'preVoteResponse',
+      'propose',
+      'readIndex',
+      'readIndexResponse',
+      'timeoutNow',
+      'transferLeader',
+      'nonsense',
     ),
     group: fc.constantFrom(0, 0, 0, 1),
     from: fc.oneof(fc.integer({ min: 1, max: 4 }), wild),

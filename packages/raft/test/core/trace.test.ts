@@ -194,7 +194,11 @@ test('the trace of a bootstrapping member has the initial configuration before i
   const { events, refusal } = new Founded();
   const first = events.filter(({ nid }) => nid === '2').slice(0, 5);
   expect(first.map(({ name }) => name)).toEqual([
-    ...['InitState', 'ApplyConfChange', 'ApplyConfChange', 'ApplyConfChange', 'Ready'],
+    'InitState',
+    'ApplyConfChange',
+    'ApplyConfChange',
+    'ApplyConfChange',
+    'Ready',
   ]);
   expect(first[3]).toMatchObject({ log: 3, state: { term: 1, commit: 3 }, prop: { cc: { newconf: ['1', '2', '3'] } } });
   expect(refusal).toBeUndefined();

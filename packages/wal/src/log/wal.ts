@@ -137,7 +137,8 @@ export class Wal implements LogStorage {
     const termAt = (index: number): number | undefined =>
       index > lastIndex || index < log.start.index ? undefined : terms.findLast(({ from }) => from <= index)?.term;
     return {
-      ...{ start: log.start, lastIndex },
+      start: log.start,
+      lastIndex,
       termAt: (index) => (index === log.start.index ? log.start.term : termAt(index)),
       from: async (applied) => {
         const last = Math.min(Math.max(applied - 1, log.start.index), lastIndex);
