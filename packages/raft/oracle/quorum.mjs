@@ -74,7 +74,8 @@ function run(stanza) {
   if (stanza.command === 'vote') {
     const votes = assign(ids, valuesOf(stanza, 'votes') ?? []);
     return ask(incoming, outgoing, (members) => {
-      for (const member of members.all) if (votes.has(member.id)) member.vote = votes.get(member.id) === 'y' ? 1 : 2;
+      for (const member of members.all)
+        if (votes.has(member.id)) member.vote = votes.get(member.id) === 'y' ? 'granted' : 'rejected';
       return verdicts[members.voteResult()];
     });
   }

@@ -173,22 +173,22 @@ export function onVoteResponse(s: CoreState, message: VoteResponse): void {
 export function selfVoteDurable(s: CoreState): void {
   if (s.role !== 'candidate') return;
   if (s.durability.term !== s.term || s.durability.vote !== s.id) return;
-  if (s.members.get(s.id)?.vote === 0) traceOwnVote(s, 'Receive');
+  if (s.members.get(s.id)?.vote === 'pending') traceOwnVote(s, 'Receive');
   recordVote(s, s.id, true);
 }
 
 function recordVote(s: CoreState, from: NodeId, granted: boolean): void {
   const member = s.members.get(from);
   // Only a member's first response counts.
-  if (member === undefined || member.vote !== 0) return;
-  member.vote = granted ? 1 : 2;
+  if (member === undefined || member.vote !== 'pending') return;
+  member.vote = granted ? 'granted' : 'rejected';
   const result = s.members.voteResult();
   if (result === 'lost') {
     stepDown(s);
   } else if (result === 'won') {
     if (s.role === 'preCandidate') {
       campaign(s, 'real');
-    } else if (s.members.get(s.id)?.vote === 1) {
+    } else if (s.members.get(s.id)?.vote === 'granted') {
       // A candidate must not lead before its term is durable. After a power loss it could win the same term again and
       // write different entries, which would be indistinguishable from the first ones.
       invariant(!hasUnappliedConfChange(s, s.log.commit), 'an election is won in the newest committed configuration', {

@@ -40,8 +40,8 @@ export class Member {
   /** Whether it has responded since the last quorum check. */
   active = false;
   priority = 0;
-  /** 0: no response yet; 1: granted; 2: rejected. */
-  vote: 0 | 1 | 2 = 0;
+  /** Its response in the current election or pre-vote. */
+  vote: 'pending' | 'granted' | 'rejected' = 'pending';
   /** The newest read position that it has confirmed, and the newest that came with a lease promise. */
   readAck = 0;
   promiseAck = 0;

@@ -55,8 +55,8 @@ export class Members {
   }
 
   voteResult(): 'won' | 'lost' | 'pending' {
-    if (this.electorate.agrees(({ vote }) => vote === 1)) return 'won';
-    return this.electorate.vetoes(({ vote }) => vote === 2) ? 'lost' : 'pending';
+    if (this.electorate.agrees(({ vote }) => vote === 'granted')) return 'won';
+    return this.electorate.vetoes(({ vote }) => vote === 'rejected') ? 'lost' : 'pending';
   }
 
   /** Whether a quorum has been active since the last check. */

@@ -45,7 +45,7 @@ export function changeRole(s: CoreState, change: RoleChange): void {
 
   dropReads(s);
   // A pre-vote is only a poll, so a pre-candidate keeps its timers and any acknowledgement that it owes.
-  if (role === 'preCandidate') for (const member of s.members.all) member.vote = 0;
+  if (role === 'preCandidate') for (const member of s.members.all) member.vote = 'pending';
   else beginTenure(s);
 
   if (role === 'leader') takeOffice(s);

@@ -189,7 +189,7 @@ describe('a leader’s record of a follower’s progress', () => {
   test('is reset when the leader steps down', () => {
     const { s, member } = leaderWith('replicate', 5, 6, 6);
     member.active = true;
-    member.vote = 1;
+    member.vote = 'granted';
     member.readAck = 9;
     member.recordAppend(entriesOf(1), 5);
     stepDown(s);
@@ -202,6 +202,6 @@ describe('a leader’s record of a follower’s progress', () => {
       paused: false,
       inflightMessages: 0,
     });
-    expect([after.vote, after.readAck]).toEqual([0, 0]);
+    expect([after.vote, after.readAck]).toEqual(['pending', 0]);
   });
 });

@@ -27,8 +27,8 @@ function majorityIndex(matches: readonly number[], voters: number): number {
 
 function majorityVote(granted: number, rejected: number, total: number): string {
   const members = membersOf(total, total);
-  for (const member of members.all.slice(0, granted)) member.vote = 1;
-  for (const member of members.all.slice(granted, granted + rejected)) member.vote = 2;
+  for (const member of members.all.slice(0, granted)) member.vote = 'granted';
+  for (const member of members.all.slice(granted, granted + rejected)) member.vote = 'rejected';
   return members.voteResult();
 }
 
@@ -89,7 +89,7 @@ describe('a simple or joint configuration', () => {
       members.switchTo(confOf(voters, { votersOutgoing }), 1);
       for (const progress of members.all) {
         progress.match = random.nextInt(12);
-        progress.vote = random.pick([0, 1, 2] as const);
+        progress.vote = random.pick(['pending', 'granted', 'rejected'] as const);
         progress.active = random.chance(0.6);
         progress.readAck = random.nextInt(4);
       }
@@ -100,9 +100,9 @@ describe('a simple or joint configuration', () => {
       const reached = Array.from({ length: 13 }, (_, index) => index).filter((index) =>
         inAll((id) => of(id).match >= index),
       );
-      const won = inAll((id) => of(id).vote === 1);
+      const won = inAll((id) => of(id).vote === 'granted');
       // Lost when not even a yes of everybody who has not answered would do.
-      const lost = !inAll((id) => of(id).vote !== 2);
+      const lost = !inAll((id) => of(id).vote !== 'rejected');
       const vote = won ? 'won' : lost ? 'lost' : 'pending';
       const right =
         members.quorumIndex() === Math.max(...reached) &&
