@@ -7,6 +7,19 @@ import { SendWindow, type WindowLimits } from './send-window.js';
 /**
  * How entries get to a member. While `paused`, it gets only heartbeats. A change of state replaces the whole value, so
  * no pause or window outlives its state.
+ *
+ * ```
+ *   ┌───────┐ ─────── append acknowledged ───────> ┌───────────┐
+ *   │ probe │                                      │ replicate │
+ *   └───────┘ <───── rejected or unreachable ───── └───────────┘
+ *     │   ^                                            ^   │
+ *     │   └─ transfer ended ─┬──────────┬── caught up ─┘   │
+ *     │                      │ snapshot │                  │
+ *     └─── entries gone ───> └──────────┘ <─ entries gone ─┘
+ * ```
+ *
+ * "Entries gone": those from `next` on are compacted or unreadable. "Caught up": the member has acknowledged an index
+ * from which the leader's log continues.
  */
 export type Flow =
   /** `next` is a guess, which is tested with one append at a time. */
