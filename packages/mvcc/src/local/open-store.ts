@@ -18,11 +18,12 @@ import type { Durability } from './local-log.js';
 import { resolveStoreLimits } from './local-limits.js';
 import { LocalStore, type KvStore } from './local-store.js';
 import { StoreEngine } from './store-engine.js';
+import type { StoreLimitsOption } from './store-limits-option.js';
 import { resolveMemory } from '@coterie/store';
 import { inRootContext, memoryLimitBytes, SystemClock, systemRandom, systemWall } from '@coterie/system';
 
 /** Options of {@link openStore}. `undefined` selects the default. */
-export interface OpenStoreOptions {
+export interface OpenStoreOptions extends StoreLimitsOption {
   /**
    * The data directory, created if it does not exist. One process can use it at a time. Without it, all data is in
    * memory.
@@ -57,8 +58,6 @@ export interface OpenStoreOptions {
   readonly logger?: Logger | undefined;
   /** Monotonic time, in ms. Default: `performance.now` and timers. */
   readonly clock?: Clock | undefined;
-  /** See `docs/reference/limits.md`. */
-  readonly limits?: Readonly<Record<string, number | undefined>> | undefined;
 }
 
 const known: Readonly<Record<keyof OpenStoreOptions, true>> = {

@@ -7,6 +7,7 @@ import type { SecureContextOptions } from 'node:tls';
 import type { AutopilotOptions } from './autopilot-options.js';
 import type { ClientAccount } from './client-accounts.js';
 import type { DiscoveryService } from './discovery-options.js';
+import type { PeerLimitsOption } from './peer-limits-option.js';
 
 interface ClusterBase {
   /** The cluster's name. Peers with another id are refused. */
@@ -86,7 +87,7 @@ export interface ThreadOptions {
 }
 
 /** Options of {@link openPeer}. `undefined` selects the default. */
-export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStreams> {
+export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStreams> extends PeerLimitsOption {
   /** The member's name. It must be unique in the cluster and stable across restarts. */
   name: string;
   /** The data directory. Without it, all data is in memory, and a restart wipes this member. */
@@ -154,7 +155,6 @@ export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStrea
   /** Without one, what needs a person becomes a process warning. `false` turns those off. */
   logger?: Logger | undefined;
   clock?: Clock | undefined;
-  limits?: Readonly<Record<string, number | undefined>> | undefined;
   /**
    * Maintains the set of voters, and removes dead members (`docs/operations/cluster-formation.md`). Default: on with
    * `cluster.dns` and `cluster.discovery`, otherwise off. With a static list, invalid values only cause a warning.
