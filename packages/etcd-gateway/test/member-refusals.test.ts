@@ -1,0 +1,46 @@
+// The gateway chooses etcd's error by the text of the leader's refusal. These tests fail if that text is reworded.
+import { describe, expect, it } from 'vitest';
+import { planChange } from '../../peer/src/membership/change-plan.js';
+import type { TrackedMember } from '../../peer/src/membership/member-states.js';
+import type { Call } from '../src/call.js';
+import { promoteMember, removeMember } from '../src/services/cluster-service.js';
+import { etcdError } from '../src/wire/status.js';
+
+function member(id: number, state: Partial<TrackedMember> = {}): TrackedMember {
+  const identity = { id, name: `n${id}`, url: `ws://n${id}`, incarnation: 'first' };
+  const health = { healthy: true, caughtUp: true, lag: 0, silentMs: 0, stalledMs: 0 };
+  return { ...identity, ...health, voter: true, leader: id === 1, ...state };
+}
+
+/** A call whose changes go to the leader's planner. A real cluster would wait before it refuses them. */
+function callWith(members: TrackedMember[]): Call {
+  const change = (kind: 'remove' | 'promote') => (name: string) => {
+    const plan = planChange({ kind, name }, members, []);
+    return 'refusal' in plan ? Promise.reject(plan.refusal) : Promise.resolve();
+  };
+  return {
+    user: () => ({}),
+    engine: { roster: () => Promise.resolve({ result: { members }, position: {} }) },
+    peer: { members: { remove: change('remove'), promote: change('promote') } },
+  } as unknown as Call;
+}
+
+describe("MemberRemove fails with etcd's error for an unhealthy cluster", () => {
+  it.each([
+    ['the member is the last voter', [member(1)]],
+    ['the remaining voters have no quorum', [member(1), member(2), member(3, { healthy: false })]],
+  ])('if %s', async (_, members) => {
+    await expect(removeMember({ ID: 1 }, callWith(members))).rejects.toEqual(etcdError('unhealthy'));
+  });
+});
+
+describe("MemberPromote fails with etcd's error for a learner that is not ready", () => {
+  it.each([
+    ['has not started', { incarnation: '', healthy: false }],
+    ['lags', { lag: 5_000 }],
+    ['is down', { healthy: false }],
+  ])('if the learner %s', async (_, state) => {
+    const call = callWith([member(1), member(2, { voter: false, caughtUp: false, ...state })]);
+    await expect(promoteMember({ ID: 2 }, call)).rejects.toEqual(etcdError('learnerNotReady'));
+  });
+});
