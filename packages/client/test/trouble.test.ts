@@ -23,7 +23,7 @@ describe('a client of a lagging member', () => {
       whyRefuse: () => overloadedError(1, 1),
       take: () => expect.unreachable(),
     });
-    const write = queue.write({ type: 'put', key: 'k', value: new Uint8Array() }, { timeoutMs: 1 });
+    const write = queue.write({ kind: 'put', key: 'k', value: new Uint8Array(), prev: false }, { timeoutMs: 1 });
     expect(await write.catch((error: unknown) => withCause(error, pool))).toMatchObject(withLag);
   });
 

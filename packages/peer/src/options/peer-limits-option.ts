@@ -1,17 +1,20 @@
 import type { OpenStoreOptions } from '@coterie/mvcc';
 
 /**
- * The same type as a store's limits have.
+ * An application's declaration files expand a private alias, instead of importing `@coterie/mvcc`.
  *
  * @inline
  */
-type Limit = NonNullable<OpenStoreOptions['limits']>['keyBytes'];
+type StoreLimits = NonNullable<OpenStoreOptions['limits']>;
+
+/** @inline */
+type Limit = StoreLimits['keyBytes'];
 
 /** The `limits` of a peer. Their type has no name, so that an application's declaration files need not import one. */
 export interface PeerLimitsOption {
   /** Each limit is a positive integer. Unknown names are refused. See `docs/reference/limits.md`. */
   limits?:
-    | (NonNullable<OpenStoreOptions['limits']> & {
+    | (StoreLimits & {
         /** The maximum number of linearizable reads that wait for the leader. Default 100,000. */
         readonly reads?: Limit;
         /** The time to receive each 64 MiB of a snapshot, and again to catch up after it. Default 600,000. */
