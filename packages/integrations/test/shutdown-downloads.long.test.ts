@@ -100,7 +100,7 @@ function connect(server: net.Server, secure: boolean) {
   };
 }
 
-async function scene(kind: Kind, drainTimeoutMs = Infinity) {
+async function scene(kind: Kind, drainTimeoutMs = Infinity, timeoutMs = Infinity) {
   const responses: http.ServerResponse[] = [];
   const hooks: string[] = [];
   const { thing, server } = await listen(kind, (_request, response) => responses.push(response), drainTimeoutMs, hooks);
@@ -114,10 +114,11 @@ async function scene(kind: Kind, drainTimeoutMs = Infinity) {
   }));
   const things = [kind.wrapped ? { close: () => thing.close() } : thing, ...later];
   const list =
-    kind.drainMs === undefined ? undefined : new CloseInOrder(things, loggerFor(false), Infinity, kind.drainMs);
+    kind.drainMs === undefined ? undefined : new CloseInOrder(things, loggerFor(false), timeoutMs, kind.drainMs);
   const exit = vi.fn();
   return {
     list,
+    responses,
     hooks,
     steps,
     exit,
@@ -193,6 +194,32 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
     expect(await download.read()).toEqual([[200, body.length]]);
     await closed;
   });
+
+  test('a download runs its listeners once, before the store closes, and takes no further request', async () => {
+    const { visit, stop, steps, responses } = await scene(kind);
+    const download = await visit();
+    const events: string[] = [];
+    for (const event of ['finish', 'close'])
+      download.response.on(event, () => events.push(steps.includes('store closing') ? 'late' : event));
+    download.response.end(body);
+    const { closed } = await stop();
+    expect(events).toEqual(['finish', 'close']);
+    download.request();
+    await passPolls();
+    expect(await download.read()).toEqual([[200, body.length]]);
+    await closed;
+    expect([events, responses.length]).toEqual([['finish', 'close'], 0]);
+  });
+
+  if (!kind.framework) {
+    test('cuts a stalled download at the timeout of its list, so that it holds up no other list', async () => {
+      const { visit, stop } = await scene(kind, Infinity, 200);
+      const download = await visit();
+      download.response.end(body);
+      await stop();
+      await vi.waitFor(() => expect(download.response.req.socket.destroyed).toBe(true), patience);
+    });
+  }
 
   if (!kind.plugin) return;
 

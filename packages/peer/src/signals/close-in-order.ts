@@ -79,10 +79,15 @@ export class CloseInOrder implements Neighbor {
     barriers: ReadonlyMap<Closing, Promise<unknown>>,
     drains: readonly KeepAliveDrain[] = CloseInOrder.startDrains([this]),
   ): Promise<void> {
+    const untilMs = performance.now() + this.timeoutMs;
     downloads.closingLists++;
     try {
       await this.#closeAll(barriers, drains);
-      while (downloads.tcpSockets.size > 0) await nextPoll();
+      while (downloads.tcpSockets.size > 0) {
+        // Otherwise a list with a longer timeout would go on waiting for them.
+        if (performance.now() >= untilMs) for (const { tracker } of this.#things) tracker?.destroyDownloads();
+        await nextPoll();
+      }
     } finally {
       downloads.closingLists--;
     }

@@ -74,12 +74,15 @@ export class OpenResponses {
     const responses = this.#bySocket.get(socket) ?? new Set();
     this.#bySocket.set(socket, responses.add(response));
     response.once('close', () => {
+      // A download must be spared until its socket closes.
+      if (isDownload(socket)) return;
       if (responses.delete(response) && responses.size === 0) this.#bySocket.delete(socket);
     });
   }
 
   destroy(): void {
     for (const responses of this.#bySocket.values()) for (const response of responses) response.destroy();
+    for (const socket of this.#bySocket.keys()) if (isDownload(socket)) socket.destroy();
     this.#bySocket.clear();
   }
 
@@ -87,8 +90,7 @@ export class OpenResponses {
   #detachIfAnswered(socket: Closable): void {
     const responses = [...(this.#bySocket.get(socket) ?? [])];
     if (isDownload(socket) || !responses.every((response) => response.writableEnded)) return;
-    responses.at(-1)?.once('close', () => socket.destroy());
-    detachDownload(socket);
+    detachDownload(socket, responses);
   }
 
   /** A method of its own, so that the listener does not retain the socket's first response. */
