@@ -16,12 +16,18 @@ export interface Wait<V> {
 /** How a wait's keys are followed. */
 export type WaitLoop = Omit<Following, 'signal'>;
 
+interface Member<V> {
+  readonly state: State<V>;
+  readonly end: (isOver: boolean) => void;
+  readonly fail: (error: unknown) => void;
+}
+
 const covers = (target: Target, key: string): boolean =>
   typeof target === 'string' ? key === target : key.startsWith(target.prefix);
 
 /** Waits that begin together, and share one watch until the last of them has left. */
 export class WaitGroup<V> {
-  readonly #members = new Map<Wait<V>, { readonly state: State<V>; readonly end: (isOver: boolean) => void }>();
+  readonly #members = new Map<Wait<V>, Member<V>>();
   #empty: AbortController | undefined;
 
   get size(): number {
@@ -34,7 +40,7 @@ export class WaitGroup<V> {
    * @returns true once the wait is over or has left, and false if it must go on alone
    */
   join(wait: Wait<V>): Promise<boolean> {
-    return new Promise((end) => this.#members.set(wait, { state: new State(), end }));
+    return new Promise((end, fail) => this.#members.set(wait, { state: new State(), end, fail }));
   }
 
   leave(wait: Wait<V>): void {
@@ -59,10 +65,15 @@ export class WaitGroup<V> {
   }
 
   #deliver(change: Change<V>): void {
-    for (const [wait, { state }] of this.#members) {
+    for (const [wait, { state, fail }] of this.#members) {
       const events = change.events.filter(({ entry }) => wait.targets.some((target) => covers(target, entry.key)));
       if (!change.isWhole && events.length === 0) continue;
-      if (wait.isOver(state.apply({ ...change, events }))) this.leave(wait);
+      try {
+        if (!wait.isOver(state.apply({ ...change, events }))) continue;
+      } catch (error) {
+        fail(error);
+      }
+      this.leave(wait);
     }
   }
 }

@@ -5,13 +5,16 @@ import { placeIn } from './unfenced.js';
 import { WaitGroup, type Wait, type WaitLoop } from './wait-group.js';
 import { sleep } from './waiting.js';
 
-/** Up to this many watches, each wait has its own. Further waits share theirs. */
-const ownWatchesMax = 128;
+/**
+ * So many waits may be reading their first state, each by itself. Further ones share a watch. That is only for bursts,
+ * because a group gets its first state a round trip later, when the caller's next writes may have changed it.
+ */
+const startingMax = 128;
 /** A wait has at most two targets, and by default a watch has at most 128. */
 const groupWaitsMax = 64;
 /**
- * Half of the streams that a client may open. From here on, a group gathers for `gatherMs` instead of one event-loop
- * iteration, so that it also fills if the waits begin one by one.
+ * Half of the streams that a client may open. From here on, all waits share. A group then gathers for `gatherMs`
+ * instead of one event-loop iteration, so that it also fills if the waits begin one by one.
  */
 const crowdedWatches = 8_192;
 const gatherMs = 50;
@@ -23,20 +26,26 @@ const gatherMs = 50;
  */
 class WaitWatches {
   #open = 0;
+  readonly #starting = new Set<object>();
   /** The groups that can still be joined, by {@link groupName}. */
   readonly #gathering = new Map<string, WaitGroup<unknown>>();
 
   /** Resolves when the wait is over, the signal aborts or the store closes. */
   async follow<V>(kv: Kv<string, V>, wait: Wait<V>, loop: WaitLoop, signal: AbortSignal): Promise<void> {
-    if (this.#open >= ownWatchesMax) {
+    if (this.#starting.size >= startingMax || this.#open >= crowdedWatches) {
       const group = this.#groupFor(kv, wait, loop);
       onceAborted(signal, () => group.leave(wait));
       if (await group.join(wait)) return;
     }
     this.#open++;
+    this.#starting.add(wait);
     try {
-      for await (const state of statesOf(kv, wait.targets, { ...loop, signal })) if (wait.isOver(state)) return;
+      for await (const state of statesOf(kv, wait.targets, { ...loop, signal })) {
+        this.#starting.delete(wait);
+        if (wait.isOver(state)) return;
+      }
     } finally {
+      this.#starting.delete(wait);
       this.#open--;
     }
   }

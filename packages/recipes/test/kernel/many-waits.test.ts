@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import type { CallOptions, Kv } from '@coterie/kv';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { createBarriers, createQueue } from '../../src/index.js';
 import { threeProcesses } from '../world.js';
 
@@ -35,28 +35,30 @@ const kinds: Record<string, Kind> = {
 const alone = 128;
 const names = Array.from({ length: 70 }, (_, n) => `n${n}`);
 
-/** The process `a` has used up its unshared watches. */
-async function crowded() {
+/** After `crowd()`, further waits of the same event-loop iteration share their watches. */
+async function setUp() {
   const { world, a, b } = threeProcesses();
   const barrier = createBarriers(a.kv).barrier('crowd');
   await barrier.hold();
-  for (let n = 0; n < alone; n++) barrier.wait().catch(() => undefined);
-  await expect.poll(() => a.openWatches, { interval: 1, timeout: 30_000 }).toBe(alone);
+  const crowd = () => {
+    for (let n = 0; n < alone; n++) barrier.wait().catch(() => undefined);
+  };
   const ended = new Map<string, unknown>();
   const track = (name: string, wait: Promise<unknown>) =>
     void wait.then(
       (result) => ended.set(name, result ?? 'done'),
       (error) => ended.set(name, error.code),
     );
-  return { world, a, b, ended, track };
+  return { world, a, b, ended, track, crowd };
 }
 
 const all = (chosen: string[], outcome: string) => new Map(chosen.map((name) => [name, outcome]));
 
 describe.each(Object.entries(kinds))('many waits for %s', (_, { begin, wait, end }) => {
   async function waiting(opts: (name: string) => CallOptions = () => ({})) {
-    const scene = await crowded();
+    const scene = await setUp();
     await Promise.all(names.map((name) => begin(scene.b.kv, name)));
+    scene.crowd();
     for (const name of names) scene.track(name, wait(scene.a.kv, name, opts(name)));
     return scene;
   }
@@ -95,9 +97,23 @@ describe.each(Object.entries(kinds))('many waits for %s', (_, { begin, wait, end
     expect(ended).toEqual(all(names, 'ERR_CLOSED'));
   });
 
+  it('do not delay a later wait, which must see its key before the next writes of its process', async () => {
+    const { world, a, ended, track } = await waiting();
+    await world.settle();
+    await begin(a.kv, 'later');
+    const range = vi.spyOn(world.engine, 'range');
+    track('later', wait(a.kv, 'later'));
+    await end(a.kv, 'later');
+    await world.settle();
+    // A group reads only to be up to date, and takes its state from a watch that opens after that.
+    expect(range.mock.calls.filter(([request]) => request.limit === 1 && request.keysOnly)).toEqual([]);
+    expect(ended).toEqual(all(['later'], 'done'));
+  });
+
   it('keep equal names in two namespaces apart', async () => {
-    const { world, a, b, ended, track } = await crowded();
+    const { world, a, b, ended, track, crowd } = await setUp();
     for (const space of ['x/', 'y/']) await begin(b.kv.namespace(space), 'n');
+    crowd();
     for (const space of ['x/', 'y/']) track(space, wait(a.kv.namespace(space), 'n'));
     await world.settle();
     await end(b.kv.namespace('y/'), 'n');
@@ -108,8 +124,9 @@ describe.each(Object.entries(kinds))('many waits for %s', (_, { begin, wait, end
 
 describe('waits that share a watch', () => {
   it('get results that expire before the watch delivers them', async () => {
-    const { world, a, b, ended, track } = await crowded();
+    const { world, a, b, ended, track, crowd } = await setUp();
     await queueIn(b.kv).addBulk(names.map((id) => ({ id, data: id })));
+    crowd();
     for (const id of names) track(id, queueIn(a.kv).result(id));
     await world.settle();
     a.cut = true;
@@ -122,10 +139,11 @@ describe('waits that share a watch', () => {
   });
 
   it("are not held up by another wait's unreadable value", async () => {
-    const { world, a, b, ended, track } = await crowded();
+    const { world, a, b, ended, track, crowd } = await setUp();
     const { begin, wait, end } = kinds['latches']!;
     await b.kv.put('~recipes/latch/bad', 'no JSON');
     await begin(b.kv, 'good');
+    crowd();
     for (const name of ['bad', 'good']) track(name, wait(a.kv, name));
     await world.settle();
     await end(b.kv, 'good');
