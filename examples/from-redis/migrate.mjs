@@ -55,6 +55,8 @@ async function moveJob(job, from, to) {
   const isTaken = ['waiting', 'delayed', 'active'].includes((await to.get(id))?.state ?? '');
   if (isTaken && !(await kv.get(prefix.markers + marker))) return 'an unfinished job on Coterie has its id';
   await once(marker, add);
+  // BullMQ 5 would release the deduplication id, even if a later job holds it.
+  if (id !== job.deduplicationId) await redis.hdel(from.toKey(String(job.id)), 'deid');
   await job.remove();
   return undefined;
 }
