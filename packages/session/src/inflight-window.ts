@@ -100,8 +100,8 @@ export class InflightWindow {
   }
 
   /** @see WindowPacer.protectLeases */
-  protectLeases(): void {
-    this.#pacer.protectLeases();
+  protectLeases(nowMs: number): void {
+    this.#pacer.protectLeases(nowMs);
   }
 
   lost(): void {

@@ -5,6 +5,8 @@ import { RenewalWindow, type SessionFlight } from './renewal-window.js';
 const idleMs = 500;
 /** A blocked event loop counts for at most this long. A narrower window would not shorten that wait. */
 const blockedMsMax = 100;
+/** Without a grant or renewal for this long, a session has no lease, or one that can wait twice as long. */
+const renewalIntervalMsMax = 15_000;
 /** The first window, and the narrowest. */
 const bytesMin = 128 * 1024;
 /** What an idle session keeps. It may have measured alone, and many sessions can resume together. */
@@ -22,7 +24,7 @@ const bytesMax = 8 * 1024 * 1024;
 export class WindowPacer {
   readonly #flushBytes: number;
   readonly #renewals = new RenewalWindow();
-  #hasLeases = false;
+  #leasesUntilMs = -Infinity;
   #windowBytes = bytesMin;
   /** Lower than `bytesMax` after a loss. */
   #ceilingBytes = bytesMax;
@@ -40,7 +42,7 @@ export class WindowPacer {
   }
 
   get limitBytes(): number {
-    const renewalBytes = this.#hasLeases ? this.#renewals.limitBytes : Infinity;
+    const renewalBytes = this.#tickedMs < this.#leasesUntilMs ? this.#renewals.limitBytes : Infinity;
     return Math.min(this.#flushBytes, renewalBytes, Math.max(bytesMin, this.#windowBytes));
   }
 
@@ -54,8 +56,8 @@ export class WindowPacer {
   }
 
   /** Only a session with leases pays for their safety beside a blocked event loop, with slower bulk writes. */
-  protectLeases(): void {
-    this.#hasLeases = true;
+  protectLeases(clockMs: number): void {
+    this.#leasesUntilMs = clockMs + renewalIntervalMsMax;
   }
 
   endSlowStart(): void {

@@ -59,16 +59,23 @@ test.each([
   ['blocks of a second', 3_000, 1_000, [256, 512, 512, 512]],
 ])('with leases and %s, the window grows only while its writes take under 2 s', (_, ms, tickMs, windows) => {
   const { pacer, rounds } = session();
-  pacer.protectLeases();
+  pacer.protectLeases(0);
   expect(rounds(4, ms, { tickMs })).toEqual(windows);
 });
 
 test('with leases, the long tick after a pause is not taken for a block', () => {
   const { pacer, round, rounds, wait } = session();
-  pacer.protectLeases();
+  pacer.protectLeases(0);
   rounds(3, 100);
   wait(1_000);
   expect(round(10_000, { tickMs: 10_000 })).toBe(2048);
+});
+
+test('once the renewals have ended, blocks do not limit the window', () => {
+  const { pacer, rounds, wait } = session();
+  pacer.protectLeases(0);
+  wait(15_000);
+  expect(rounds(3, 3_000, { tickMs: 1_000 })).toEqual([256, 512, 1024]);
 });
 
 test('after a loss it is halved, and widens slowly', () => {
