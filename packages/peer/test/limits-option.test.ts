@@ -11,7 +11,7 @@ function matchesIn(file: string, pattern: RegExp): string[] {
   return fs.readFileSync(new URL(file, import.meta.url), 'utf8').match(pattern) ?? [];
 }
 
-const documentedField = /(?<=\*\/\s+readonly )\w+(?=\?: Limit;)/g;
+const documentedField = /(?<=\*\/\s+readonly )\w+(?=\?: number;)/g;
 const storeFields = matchesIn('../../mvcc/src/local/store-limits-option.ts', documentedField);
 const peerFields = [...storeFields, ...matchesIn('../src/options/peer-limits-option.ts', documentedField)];
 
