@@ -1,8 +1,43 @@
 import type { WatchRequest } from '@coterie/kv';
+import { inRange, keyAlone, type KeyRange } from '@coterie/kv/commands';
 import type { StoreView } from '@coterie/store';
 import { expect, test } from 'vitest';
 import { InitialState, SharedViews } from '../../src/watch/initial-state.js';
 import { settle } from '../machine/virtual-clock.js';
+import { WatchWorld } from './watch-world.js';
+
+/** The keys of each page of a watch's initial state. */
+async function initialPages(keys: string[], value: string, ranges: KeyRange[]): Promise<string[][]> {
+  const world = new WatchWorld();
+  for (const key of keys) world.put(key, value);
+  world.publish();
+  const { batches } = await world.watch({ initial: true, ranges }).drain();
+  expect(batches.at(-1)?.kind).toBe('synced');
+  return batches
+    .filter(({ kind }) => kind === 'initial')
+    .map(({ events }) => events.map((event) => (event.type === 'put' ? event.entry.key : event.key)));
+}
+
+test.each([3, 4, 5])('the initial state of %i keys and ranges is complete, whichever are empty', async (count) => {
+  const names = ['a', 'b', 'c', 'd', 'e'].slice(0, count);
+  const ranges = names.map((name, at) => (at % 2 === 0 ? keyAlone(name) : { start: name, end: `${name}3` }));
+  for (let subset = 0; subset < 2 ** count; subset++) {
+    const present = names.filter((_, at) => (subset & (1 << at)) !== 0);
+    const keys = present.flatMap((name) => [name, `${name}1`, `${name}2`, `${name}3`]);
+    const pages = await initialPages(keys, '', ranges);
+    expect(pages.flat()).toEqual(keys.filter((key) => ranges.some((range) => inRange(key, range))));
+  }
+});
+
+test.each([
+  { valueBytes: 10, pageLengths: [8] },
+  { valueBytes: 100_000, pageLengths: [3, 3, 2] },
+])('keys with $valueBytes-byte values share a page until it is full', async ({ valueBytes, pageLengths }) => {
+  const keys = Array.from({ length: 8 }, (_, at) => `k${at}`);
+  const pages = await initialPages(keys, 'x'.repeat(valueBytes), keys.map(keyAlone));
+  expect(pages.flat()).toEqual(keys);
+  expect(pages.map((page) => page.length)).toEqual(pageLengths);
+});
 
 test('a closed initial state ends its scan, although other watches keep the view open', async () => {
   const record = { value: new Uint8Array(1), createRevision: 1, modRevision: 1, version: 1, lease: 0, crc32c: 0 };

@@ -123,6 +123,42 @@ describe.each(Object.entries(kinds))('many waits for %s', (_, { begin, wait, end
 });
 
 describe('waits that share a watch', () => {
+  it.each(['results', 'barriers'])('for %s do not end on the old state of a member that lags', async (kind) => {
+    const { world, a, b, ended, track, crowd } = await setUp();
+    const { begin, wait, end } = kinds[kind]!;
+    // The engine acts as a member that has yet to apply `begin`. Only reads through the leader wait for that.
+    let catchUp = (): void => undefined;
+    const caughtUp = new Promise<void>((resolve) => (catchUp = resolve));
+    const range = world.engine.range.bind(world.engine);
+    vi.spyOn(world.engine, 'range').mockImplementation(async (request, control) => {
+      if (request.consistency !== 'serializable') await caughtUp;
+      return range(request, control);
+    });
+    crowd();
+    for (const name of ['x', 'y']) track(name, wait(a.kv, name));
+    await world.settle();
+    for (const name of ['x', 'y']) await begin(b.kv, name);
+    catchUp();
+    await world.settle();
+    expect(ended).toEqual(new Map());
+    expect(a.openWatches).toBe(alone + 1);
+    await end(b.kv, 'y');
+    await world.settle();
+    expect(ended).toEqual(all(['y'], 'done'));
+  });
+
+  it('decode their values as their own recipe does', async () => {
+    const { world, a, b, ended, track, crowd } = await setUp();
+    const mixed = Object.entries(kinds);
+    for (const [name, { begin }] of mixed) await begin(b.kv, name);
+    crowd();
+    for (const [name, { wait }] of mixed) track(name, wait(a.kv, name));
+    await world.settle();
+    for (const [name, { end }] of mixed) await end(b.kv, name);
+    await world.settle();
+    expect(ended).toEqual(all(Object.keys(kinds), 'done'));
+  });
+
   it('get results that expire before the watch delivers them', async () => {
     const { world, a, b, ended, track, crowd } = await setUp();
     await queueIn(b.kv).addBulk(names.map((id) => ({ id, data: id })));
