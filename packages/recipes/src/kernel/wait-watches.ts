@@ -3,7 +3,6 @@ import { nextTurn, pauseOf } from './pacing.js';
 import { statesOf } from './states.js';
 import { placeIn } from './unfenced.js';
 import { WaitGroup, type Wait, type WaitLoop } from './wait-group.js';
-import { sleep } from './waiting.js';
 
 /**
  * So many waits may be reading their first state, each by itself. Further ones share a watch. That is only for bursts,
@@ -12,12 +11,6 @@ import { sleep } from './waiting.js';
 const startingMax = 128;
 /** A wait has at most two targets, and by default a watch has at most 128. */
 const groupWaitsMax = 64;
-/**
- * Half of the streams that a client may open. From here on, all waits share. A group then gathers for `gatherMs`
- * instead of one event-loop iteration, so that it also fills if the waits begin one by one.
- */
-const crowdedWatches = 8_192;
-const gatherMs = 50;
 
 /**
  * The watches of one store's waits. With two reads and a watch for each of 20,000 waits, a client would reach its
@@ -25,19 +18,17 @@ const gatherMs = 50;
  * because one that starts late can miss its state, such as a job's result that has expired.
  */
 class WaitWatches {
-  #open = 0;
   readonly #starting = new Set<object>();
   /** The groups that can still be joined, by {@link groupName}. */
   readonly #gathering = new Map<string, WaitGroup<unknown>>();
 
   /** Resolves when the wait is over, the signal aborts or the store closes. */
   async follow<V>(kv: Kv<string, V>, wait: Wait<V>, loop: WaitLoop, signal: AbortSignal): Promise<void> {
-    if (this.#starting.size >= startingMax || this.#open >= crowdedWatches) {
+    if (this.#starting.size >= startingMax) {
       const group = this.#groupFor(kv, wait, loop);
       onceAborted(signal, () => group.leave(wait));
       if (await group.join(wait)) return;
     }
-    this.#open++;
     this.#starting.add(wait);
     try {
       for await (const state of statesOf(kv, wait.targets, { ...loop, signal })) {
@@ -46,7 +37,6 @@ class WaitWatches {
       }
     } finally {
       this.#starting.delete(wait);
-      this.#open--;
     }
   }
 
@@ -55,18 +45,16 @@ class WaitWatches {
     const gathering = this.#gathering.get(name) as WaitGroup<V> | undefined;
     if (gathering !== undefined && gathering.size < groupWaitsMax) return gathering;
     const group = new WaitGroup<V>();
-    this.#gathering.set(name, group as WaitGroup<unknown>);
+    this.#gathering.set(name, group);
     void this.#run(name, group, kv, loop);
     return group;
   }
 
   async #run<V>(name: string, group: WaitGroup<V>, kv: Kv<string, V>, loop: WaitLoop): Promise<void> {
-    this.#open++;
-    await (this.#open > crowdedWatches ? sleep(gatherMs, loop.clock, new AbortController().signal) : nextTurn(kv));
+    await nextTurn(kv);
     await pauseOf(kv);
     if (this.#gathering.get(name) === group) this.#gathering.delete(name);
     await group.run(kv, loop);
-    this.#open--;
   }
 }
 
