@@ -108,11 +108,11 @@ export class CloseInOrder implements Neighbor {
       // Only a plain server can stop listening and still answer. The last requests may need anything else, and a
       // framework that is closing would fail them, as Fastify does with 503.
       if (serverOf(thing) !== thing && !isEarlyWorker) while (isDraining()) await nextPoll();
-      if (tracker !== undefined) tracker.keepsIdle = isDraining();
+      const restore = isDraining() ? tracker?.spareIdle() : undefined;
       this.#reach.get(thing)?.();
       const barrier = tracker === undefined ? barriers.get(thing) : undefined;
       const done = this.#close(thing, name, barrier, () => open.add(name)).then(() => void open.delete(name));
-      if (tracker !== undefined) tracker.keepsIdle = false;
+      restore?.();
       closing.push(done);
       if (tracker === undefined) alone.push(done);
       while (tracker?.drain.isDone === false && isDraining()) await nextPoll();

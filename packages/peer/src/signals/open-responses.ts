@@ -42,14 +42,11 @@ export class OpenResponses {
    * From now on, the server's `closeIdleConnections`, which its `close` also calls, turns the connections that are
    * sending into downloads. Node counts a connection as idle from `response.end()` on, and destroys it with its unsent
    * bytes. Node must still choose them, because only its parser knows whether a request has begun to arrive.
-   *
-   * @param keepsIdle while it returns true, the method does nothing
    */
-  spareSending(server: IdleCloser, keepsIdle?: () => boolean): void {
+  spareSending(server: IdleCloser): void {
     const closeIdle = server.closeIdleConnections?.bind(server);
     if (closeIdle === undefined) return;
     server.closeIdleConnections = () => {
-      if (keepsIdle?.()) return;
       const originals = new Map<Closable, unknown>();
       for (const [socket, [first]] of this.#bySocket) {
         if (!first?.writableEnded || first.req?.httpVersionMajor !== 1) continue;

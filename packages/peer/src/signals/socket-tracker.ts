@@ -32,8 +32,6 @@ export class SocketTracker {
   readonly drain: KeepAliveDrain = new KeepAliveDrain(
     (socket) => this.#responses.lastOf(socket) as ServerResponse | undefined,
   );
-  /** After `spareSending`, this makes the server's `close` only stop listening. Node has no option for that. */
-  keepsIdle = false;
   readonly #server: AnyServer;
   readonly #sockets = new Set<Socket>();
   readonly #sessions = new Set<{ close(): void }>();
@@ -67,13 +65,24 @@ export class SocketTracker {
     return !this.#server.listening && this.#responses.areAnswered && this.#server.closeIdleConnections !== undefined;
   }
 
+  /**
+   * Makes `close` only stop listening. Node has no option for that, but `close` calls the server's own method.
+   *
+   * @returns a function that undoes it
+   */
+  spareIdle(): () => void {
+    const closeIdleConnections: unknown = Reflect.get(this.#server, 'closeIdleConnections');
+    this.#server.closeIdleConnections = () => undefined;
+    return () => void Object.assign(this.#server, { closeIdleConnections });
+  }
+
   get hasDownloads(): boolean {
     return [...this.#sockets].some(isDownload);
   }
 
   /** From now on, closing the server or its idle connections does not cut a response that has ended. */
   spareSending(): void {
-    this.#responses.spareSending(this.#server, () => this.keepsIdle);
+    this.#responses.spareSending(this.#server);
   }
 
   destroyDownloads(): void {
