@@ -34,7 +34,7 @@ export function publishedPage(dir, file) {
     .replace(' (Coterie is not on npm yet)', '')
     .replace(/^npm install --allow-git=root git\+\S+( pm2)? #.*/gm, 'npm install coterie$1')
     .replace(/^(node \S+) +#/m, '$1 #')
-    .replace(/^npm 12 needs that flag[^]*?\n\n/m, '')
+    .replace(/^Replace `HOST\/PATH`[^]*?\n\n/m, '')
     .replace(/^A git install compiles.*\n\n/m, '')
     .replace(' --allow-git=root', '')
     .replace(/\[([^\]]+)\]\(([^):#\s]+)[^):]*\)/g, (link, text, target) =>

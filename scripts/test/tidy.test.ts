@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { publishedPage } from '../release/tarball.mjs';
 import { fileRules, limits } from '../tidy/file-rules.js';
 import {
   anchorsOf,
@@ -16,7 +17,7 @@ import {
   unknownCodes,
 } from '../tidy/page-rules.js';
 import { leadsTo, missingEntries, reachable, unreachableSources } from '../tidy/reachability.js';
-import { codeFiles, configurationFiles, pages, read } from '../tidy/source-tree.js';
+import { codeFiles, configurationFiles, pages, read, root } from '../tidy/source-tree.js';
 
 const lines = (count: number, line: string): string => `${line}\n`.repeat(count);
 const inSrc = 'packages/raft/src/node/sample.ts';
@@ -172,6 +173,10 @@ describe('the tree keeps the rules', () => {
       ({ file }) => !file.endsWith('/tidy.test.ts'),
     );
     expect(deadMentions(sources, pages())).toEqual([]);
+  });
+
+  it('has only pages that a release can rewrite for an install from npm', () => {
+    for (const { file } of pages()) expect(publishedPage(root, file)).not.toContain('allow-git');
   });
 
   it('lists every page in the index', () => {
