@@ -5,7 +5,14 @@ import type { OpenStoreOptions } from '@coterie/mvcc';
  *
  * @inline
  */
-type StoreLimits = NonNullable<OpenStoreOptions['limits']>;
+type StoreLimits = WithFields<NonNullable<OpenStoreOptions['limits']>>;
+
+/**
+ * Selects the member of a union that names the limits, and drops the plain record.
+ *
+ * @inline
+ */
+type WithFields<T> = T extends unknown ? (Required<T> extends { readonly keyBytes: number } ? T : never) : never;
 
 /** The `limits` of a peer. Their type has no name, so that an application's declaration files need not import one. */
 export interface PeerLimitsOption {
