@@ -12,12 +12,15 @@ export interface EverydayCall {
   readonly release?: (scene: Scene) => Promise<unknown>;
   /** The error that the manual promises beyond so many pending calls. */
   readonly limit?: { readonly calls: number; readonly code: ErrorCode };
+  /** The same, but only in a shared peer's process. */
+  readonly sharedLimit?: EverydayCall['limit'];
   /** The function that a warning about too many handles must name. */
   readonly factory?: string;
 }
 
 const hourMs = 3_600_000;
 const lockLimit = { calls: 10_000, code: 'ERR_TOO_LARGE' } as const;
+const sharedLimit = { calls: 16_384, code: 'ERR_OVERLOADED' } as const;
 const seed = ({ kv, keys }: Scene): Promise<unknown> => fill(keys, (n) => kv.put(keyOf(n), '1'));
 const queueOf = ({ coterie, kv }: Scene) =>
   coterie.createQueue<number, number>(kv, { name: 'jobs', resultRetentionMs: hourMs });
@@ -42,17 +45,20 @@ function using<H>(
 /** The calls, by name. They use only the public API, so that they run on released builds too. */
 export const everydayCalls: Readonly<Record<string, EverydayCall>> = {
   put: callKinds.put,
-  get: { ...callKinds.get, seed },
+  get: { ...callKinds.get, seed, sharedLimit },
   txn: { ...callKinds.txn, seed },
   range: {
+    sharedLimit,
     seed,
     prepare: using(view, async (kv, n, opts) => (await kv.range({ prefix: keyOf(n) }, opts)).entries.length === 1),
   },
   update: {
+    sharedLimit,
     prepare: using(view, async (kv, n, opts) => (await kv.update(keyOf(n), (old = '') => `${old}.`, opts)).changed),
   },
-  expire: { seed, prepare: using(view, (kv, n, opts) => kv.expire(keyOf(n), { ...opts, ttlMs: hourMs })) },
+  expire: { seed, sharedLimit, prepare: using(view, (kv, n, opts) => kv.expire(keyOf(n), { ...opts, ttlMs: hourMs })) },
   watch: {
+    sharedLimit,
     prepare: using(view, async (kv, n, opts) => {
       const signal = opts?.timeoutMs === undefined ? opts?.signal : AbortSignal.timeout(opts.timeoutMs);
       for await (const { events } of kv.watch(keyOf(n), { initial: true, signal })) if (events.length > 0) return true;

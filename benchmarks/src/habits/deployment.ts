@@ -21,7 +21,7 @@ const imported = { firstValues: 30, valueBytes: 100_000, intervalMs: 350 };
 /** The processes of one cell. They are new for each, so that a finding belongs to one call. */
 export class Deployment {
   readonly #build: Build;
-  readonly #isShared: boolean;
+  readonly isShared: boolean;
   readonly #folder: string;
   readonly #processes: Worker[] = [];
   readonly #otherMembers: Coterie.Peer[] = [];
@@ -36,7 +36,7 @@ export class Deployment {
 
   constructor(build: Build, isShared: boolean, folder: string) {
     this.#build = build;
-    this.#isShared = isShared;
+    this.isShared = isShared;
     this.#folder = folder;
   }
 
@@ -101,8 +101,8 @@ export class Deployment {
   }
 
   async #start(peer: ApplicationOptions['peer']): Promise<void> {
-    const options: ApplicationOptions = { dist: this.#build.dist, isShared: this.#isShared, peer };
-    for (const name of this.#isShared ? ['the host', 'the worker'] : ['the peer']) {
+    const options: ApplicationOptions = { dist: this.#build.dist, isShared: this.isShared, peer };
+    for (const name of this.isShared ? ['the host', 'the worker'] : ['the peer']) {
       const started = new Worker(name, program, options, ['--expose-gc', '--no-warnings']);
       this.#processes.push(started);
       await started.opened;

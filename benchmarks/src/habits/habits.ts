@@ -76,7 +76,8 @@ async function order({ deployment, fail }: Cell): Promise<string> {
 async function burst(cell: Cell): Promise<string> {
   const { call, deployment, quick, fail } = cell;
   const { member, caller } = deployment;
-  const { limit } = everydayCalls[call]!;
+  const row = everydayCalls[call]!;
+  const limit = row.limit ?? (deployment.isShared ? row.sharedLimit : undefined);
   await deployment.startSolo();
   if (quick) {
     expectOnly(cell, await complete(deployment, { call, count: 500, keys: 500, namespace: 'sample' }), ['right']);
