@@ -87,6 +87,7 @@ export default tseslint.config(
         performance: 'readonly',
         URL: 'readonly',
         setInterval: 'readonly',
+        clearInterval: 'readonly',
         setTimeout: 'readonly',
         clearTimeout: 'readonly',
         Buffer: 'readonly',

@@ -36,7 +36,7 @@ const handles = new Map<string, Call>();
 const warnings: string[] = [];
 let started = 0;
 let pending: Promise<Outcomes>;
-let lock: Coterie.Lock<Coterie.Kv>;
+let lock: Coterie.Lock;
 
 process.on('warning', ({ message }) => warnings.push(message));
 
@@ -52,33 +52,35 @@ function givingUp(n: number): Coterie.CallOptions {
   return { signal: request.signal };
 }
 
+const outcomeOfError = (error: unknown): string => (error as Partial<Coterie.CoterieError>).code ?? String(error);
+
 async function run(round: Round): Promise<Outcomes> {
   const open = async (): Promise<Call> => everydayCalls[round.call]!.prepare(sceneOf(round));
   if (!handles.has(round.namespace)) handles.set(round.namespace, await open());
   const outcomes: Outcomes = {};
   await atOnce(round.count, async (n) => {
     const call = round.habit === 'new handles' ? await open() : handles.get(round.namespace)!;
-    const outcome = await call.make(started++ % round.keys, round.habit === 'giving up' ? givingUp(n) : undefined).then(
-      (result) => (call.succeeded?.(result) === false ? 'wrong' : 'right'),
-      (error: Partial<Coterie.CoterieError>) => error.code ?? String(error.message),
-    );
+    const outcome = await call
+      .make(started++ % round.keys, round.habit === 'giving up' ? givingUp(n) : undefined)
+      .then((result) => (call.succeeded?.(result) === false ? 'wrong' : 'right'), outcomeOfError);
     outcomes[outcome] = (outcomes[outcome] ?? 0) + 1;
   });
   return outcomes;
 }
 
 const outcomeOfGet = (opts?: Coterie.CallOptions): Promise<string> =>
-  kv.get('unrelated', opts).then(
-    () => 'right',
-    ({ code }: Coterie.CoterieError) => code,
-  );
+  kv.get('unrelated', opts).then(() => 'right', outcomeOfError);
 
 const orders = {
   ready: () => kv.ready({ timeoutMs: 60_000 }),
   reorderings: () => findReorderings(() => sceneOf({ namespace: String(started++), keys: 1 })),
-  seed: async (round: Round) => void (await everydayCalls[round.call]!.seed?.(sceneOf(round))),
+  async seed(round: Round) {
+    await everydayCalls[round.call]!.seed?.(sceneOf(round));
+  },
   start: (round: Round) => void (pending = run(round)),
-  release: async (round: Round) => void (await everydayCalls[round.call]!.release?.(sceneOf(round))),
+  async release(round: Round) {
+    await everydayCalls[round.call]!.release?.(sceneOf(round));
+  },
   outcomes: () => pending,
   /** Reads another key until the round ends or a read fails. */
   async readBeside() {

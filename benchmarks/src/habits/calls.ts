@@ -34,7 +34,7 @@ const view = ({ kv }: Scene) => kv.withEncoding({ value: 'utf8' });
 /** @param isRight makes the call, and checks its result */
 function using<H>(
   open: (scene: Scene) => H,
-  isRight: (handle: H, n: number, opts?: CallOptions) => Promise<boolean | void>,
+  isRight: (handle: H, n: number, opts?: CallOptions) => Promise<boolean> | Promise<void>,
 ): EverydayCall['prepare'] {
   return (scene) => {
     const handle = open(scene);

@@ -46,7 +46,8 @@ async function runCell({ habit, call, system }: CellName, build: Build, options:
       return await Promise.race([habits[habit]!({ call, deployment, quick, fail }), stuck]);
     } catch (error) {
       signal.throwIfAborted();
-      return fail(String(error));
+      fail(String(error));
+      return undefined;
     } finally {
       ended.abort();
       await deployment.close();

@@ -101,7 +101,8 @@ export interface Reordering {
 
 /** Revisions and times differ between two runs. */
 const comparedFields = ['ok', 'value', 'deleted', 'succeeded', 'changed', 'added'];
-const settled = (call: Promise<unknown>): Promise<unknown> => call.catch((error: CoterieError) => error.code);
+const settled = (call: Promise<unknown>): Promise<unknown> =>
+  call.catch((error: unknown) => (error as CoterieError).code);
 
 async function outcome(item: Item, [first, second]: string[], exists: boolean, awaited: boolean): Promise<string> {
   if (exists) await Object.values(item.writes)[0]!(1);

@@ -5,7 +5,9 @@ import path from 'node:path';
 import { Writable } from 'node:stream';
 import * as system from '@coterie/system';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+// eslint-disable-next-line coterie/package-borders -- the message must come from the code that writes it
 import { Watchdog } from '../../backups/src/watchdog.js';
+// eslint-disable-next-line coterie/package-borders -- the message must come from the code that writes it
 import { stallMs, withSink, writeAll } from '../../mvcc/src/backup/byte-streams.js';
 import { connectWith } from '../src/connection.js';
 import { report } from '../src/errors.js';

@@ -4,6 +4,7 @@ import { systemClock, systemScheduler } from '@coterie/kv';
 import { WriteQueue } from '@coterie/session';
 import { describeLag } from '@coterie/system';
 import { describe, expect, test } from 'vitest';
+// eslint-disable-next-line coterie/package-borders -- the message must come from the code that writes it
 import { overloadedError, timeoutError } from '../../session/src/write-errors.js';
 import type { MemberPool } from '../src/member-pool.js';
 import { withCause } from '../src/trouble.js';

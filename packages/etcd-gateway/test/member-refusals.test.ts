@@ -1,6 +1,8 @@
 // The gateway chooses etcd's error by the text of the leader's refusal. These tests fail if that text is reworded.
 import { describe, expect, it } from 'vitest';
+// eslint-disable-next-line coterie/package-borders -- the message must come from the code that writes it
 import { planChange } from '../../peer/src/membership/change-plan.js';
+// eslint-disable-next-line coterie/package-borders -- the message must come from the code that writes it
 import type { TrackedMember } from '../../peer/src/membership/member-states.js';
 import type { Call } from '../src/call.js';
 import { promoteMember, removeMember } from '../src/services/cluster-service.js';

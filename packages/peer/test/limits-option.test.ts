@@ -2,7 +2,9 @@ import fs from 'node:fs';
 import { defaultKvLimits, type KvLimits } from '@coterie/kv';
 import type { OpenStoreOptions } from '@coterie/mvcc';
 import { assertType, describe, expect, test } from 'vitest';
+// eslint-disable-next-line coterie/package-borders -- the accepted names are private
 import { resolveStoreLimits } from '../../mvcc/src/local/local-limits.js';
+// eslint-disable-next-line coterie/package-borders -- the accepted names are private
 import { defaultLocalLogLimits } from '../../mvcc/src/local/local-log.js';
 import { resolvePeerLimits } from '../src/options/peer-limits.js';
 import type { PeerOptions } from '../src/options/peer-options.js';

@@ -107,5 +107,5 @@ test('warns of an entry whose apply takes half an election timeout, and names th
   const machine = await open({ ...(await securedCluster(['a']))('a'), apply });
   await machine.read();
   await Promise.all([machine.propose('x'), machine.propose('y')]);
-  expect(warned.mock.calls.join()).toMatch(/2 commands.*limits\.entryCommands/);
+  expect(warned.mock.calls.map(([warning]) => String(warning)).join()).toMatch(/2 commands.*limits\.entryCommands/);
 });

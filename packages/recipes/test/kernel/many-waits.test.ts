@@ -1,4 +1,5 @@
 import { getEventListeners } from 'node:events';
+import { hasCode, type CoterieError } from '@coterie/errors';
 import type { CallOptions, Kv } from '@coterie/kv';
 import { describe, expect, it, vi } from 'vitest';
 import { createBarriers, createQueue } from '../../src/index.js';
@@ -17,7 +18,9 @@ const kinds: Record<string, Kind> = {
     wait: (kv, id, opts) =>
       queueIn(kv)
         .result(id, opts)
-        .catch((error) => (error.code === 'ERR_RESULT_GONE' ? undefined : Promise.reject(error))),
+        .catch((error: unknown) => {
+          if (!hasCode(error, 'ERR_RESULT_GONE')) throw error;
+        }),
     end: (kv, id) => queueIn(kv).cancel(id),
   },
   barriers: {
@@ -47,7 +50,7 @@ async function setUp() {
   const track = (name: string, wait: Promise<unknown>) =>
     void wait.then(
       (result) => ended.set(name, result ?? 'done'),
-      (error) => ended.set(name, error.code),
+      (error: unknown) => ended.set(name, (error as CoterieError).code),
     );
   return { world, a, b, ended, track, crowd };
 }
