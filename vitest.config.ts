@@ -26,38 +26,7 @@ const shared = [
 ];
 // It lowers the replicated limits for its process.
 const generatedApply = 'packages/mvcc/test/generated-apply/*.test.ts';
-const exhaustive = [
-  'packages/wal/test/log/{crash,damage,out-of-space}.test.ts',
-  'packages/raft/test/core/{random-cluster,trace}.test.ts',
-  'packages/store/test/{before-images,cached-scans,recent-changes,record-cache}.test.ts',
-  'packages/mvcc/test/{session/exactly-once,integrity/checked-reads,lease/frozen-leases,lease/lease-property}.test.ts',
-  'packages/mvcc/test/{lease/lease-pages,read/abandoned-iterations}.test.ts',
-  'packages/kv/test/api/kv-suite.test.ts',
-  'packages/coterie/test/streams/interrupted-reads.test.ts',
-  'packages/peer/test/recovery/crash-points.test.ts',
-  'packages/coterie/test/{sweep/all-cells,handles/methods}.test.ts',
-  'packages/client/test/{connect,read,write}-errors.test.ts',
-  'packages/recipes/test/{,config/}error-paths.test.ts',
-  'packages/etcd-gateway/test/http2.test.ts',
-  'packages/backups/test/{faults,schedule}.test.ts',
-  'packages/state-machine/test/{generated,member,open}.test.ts',
-  'packages/simulator/test/{ordinary-loads,slow-members}.test.ts',
-  'packages/recipes/test/{cron/cron,topics/trim}.test.ts',
-  'packages/raft/test/node/{lease-reads,log-time}.test.ts',
-  'packages/mvcc/test/maintenance/auto-compaction.test.ts',
-  'packages/session/test/slow-leader.test.ts',
-  'scripts/test/ci.test.ts',
-  'packages/*/test/fuzz/fuzz.test.ts',
-  'packages/coterie/test/sweep/slack-bound.test.ts',
-  'packages/mvcc/test/{txn/executor,machine/determinism,lease/mass-expiry,session/postponed-writes}.test.ts',
-  'packages/raft/test/node/node-trace.test.ts',
-  'packages/wal/test/{log/load-end,files/memory-disk}.test.ts',
-  'packages/store/test/{past-reads,unfinished-checkpoint,retained-memory}.test.ts',
-  'packages/recipes/test/growth.test.ts',
-  'packages/{etcd-gateway,console}/test/limits.test.ts',
-  'packages/client/test/{roles,account-limits}.test.ts',
-  'packages/simulator/test/*-world.test.ts',
-];
+const exhaustive = '**/*.exhaustive.test.ts';
 const tidy = ['scripts/test/tidy.test.ts', 'scripts/test/readme-examples.long.test.ts'];
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];
 const long = '**/*.long.test.ts';
@@ -68,12 +37,12 @@ const released = [
   'scripts/test/exports.long.test.ts',
 ];
 const drill = 'packages/backups/test/drill.long.test.ts';
-const slow = [long, ...exhaustive, ...tidy];
+const slow = [long, exhaustive, ...tidy];
 const installed = ['**/node_modules/**', '**/dist/**', 'build/**'];
 const afterOthers = { maxWorkers: 2, sequence: { groupOrder: 1 } };
 
 const slowest = [
-  /\/(sweep\/(all-cells|sample)|state-machine\/test\/generated|backups\/test\/faults|slow-members|kv-suite)\.test/,
+  /\/(sweep\/(all-cells|sample)|state-machine\/test\/generated|backups\/test\/faults|slow-members|kv-suite)\./,
   /\/(compare\/releases|released\/(data|programs|wire|upgrade)|cluster-suite|corners|kv-property|sim|pm2)\.long/,
 ];
 
@@ -103,7 +72,7 @@ export default defineConfig({
       // These kill processes, mock modules and use worker threads: one process a file.
       { extends: true, test: { name: 'alone', include: all, exclude: [...slow, ...installed, ...shared] } },
       // Searches, and tests at the limits. `npm test` has no time for them, but CI runs all of them.
-      { extends: true, test: { name: 'exhaustive', include: exhaustive, isolate: false } },
+      { extends: true, test: { name: 'exhaustive', include: [exhaustive], exclude: installed, isolate: false } },
       // Part of `npm run check`, where they compete with the linter.
       { extends: true, test: { name: 'tidy', include: tidy, testTimeout: 300_000 } },
       // Minutes, and not for every change.

@@ -1,4 +1,4 @@
-// The bound itself is checked with generated traffic, in packages/coterie/test/sweep/slack-bound.test.ts.
+// packages/coterie/test/sweep/slack-bound.exhaustive.test.ts checks the bound itself, with generated traffic.
 import fastifyRateLimit from '@fastify/rate-limit';
 import fastify from 'fastify';
 import { afterAll, expect, onTestFinished, test, vi } from 'vitest';
