@@ -15,7 +15,7 @@ export interface LocalClientOptions {
   readonly keepAliveMs?: number | undefined;
   readonly closeTimeoutMs?: number | undefined;
   readonly limits?: Partial<KvLimits>;
-  /** Without one, what needs a person becomes a process warning. `false` turns those off. */
+  /** Without a logger, problems that need an operator become process warnings. `false` turns those off. */
   readonly logger?: Logger | false | undefined;
   readonly expected?: ExpectedPeer;
   /** The name that recipes report as a holder's. */

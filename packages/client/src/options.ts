@@ -39,7 +39,7 @@ export interface ClientOptions<Tls extends 'secret' = never> {
   idleTimeoutMs?: number | undefined;
   /** Makes `connect` return without waiting for a member. Calls then wait for one, and report a refusal. */
   lazy?: boolean | undefined;
-  /** Without one, what needs a person becomes a process warning. `false` turns those off. */
+  /** Without a logger, problems that need an operator become process warnings. `false` turns those off. */
   logger?: Logger | undefined;
 }
 

@@ -54,7 +54,7 @@ export interface OpenStoreOptions extends StoreLimitsOption {
    * container's limit or the machine's memory, from 64 to 512 MiB.
    */
   readonly memoryBytes?: number | undefined;
-  /** Without one, what needs a person becomes a process warning. `false` turns those off. */
+  /** Without a logger, problems that need an operator become process warnings. `false` turns those off. */
   readonly logger?: Logger | undefined;
   /** Monotonic time, in ms. Default: `performance.now` and timers. */
   readonly clock?: Clock | undefined;

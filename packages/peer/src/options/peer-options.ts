@@ -152,7 +152,7 @@ export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStrea
    * container's limit or the machine's memory, from 64 to 512 MiB.
    */
   memoryBytes?: number | undefined;
-  /** Without one, what needs a person becomes a process warning. `false` turns those off. */
+  /** Without a logger, problems that need an operator become process warnings. `false` turns those off. */
   logger?: Logger | undefined;
   clock?: Clock | undefined;
   /**

@@ -23,7 +23,7 @@ export interface CloseOnSignalsOptions {
    * their turn. A request that is on its way then may be reset.
    */
   drainMs?: number | undefined;
-  /** Without one, what needs a person becomes a process warning. `false` turns those off. */
+  /** Without a logger, problems that need an operator become process warnings. `false` turns those off. */
   logger?: Logger | undefined;
 }
 

@@ -102,7 +102,7 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
     30_000,
   );
 
-  it('answers the requests that are under way, and then closes the next thing', async () => {
+  it('answers the requests in progress before it closes the next item', async () => {
     const closing = await new Closing(`
       const server = http.createServer(async (_, res) => {
         say('asked');
@@ -125,7 +125,7 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
     expect(lines.indexOf('answers')).toBeLessThan(lines.indexOf('store closed'));
   }, 30_000);
 
-  it('tells WebSocket clients that the server goes away, and ends sockets that nobody else ends', async () => {
+  it('sends WebSocket clients a going-away close frame, and destroys the remaining sockets', async () => {
     const sockets = (listed: string) => `
       const server = http.createServer();
       const port = await listen(server);
@@ -152,7 +152,7 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
     expect(lines).toEqual(['answer', 'server closed']);
   }, 30_000);
 
-  it('closes everything when one thing never does, as long as there is time', async () => {
+  it('closes the later items before the timeout when one item never finishes closing', async () => {
     const { lines, by } = await closes(`
       const server = net.createServer();
       const port = await listen(server);
@@ -214,7 +214,7 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
     expect(lines).toEqual(['force ', 'force ', 'called back', 'error: close failed', 'disposed']);
   }, 30_000);
 
-  it('ends at once at a second signal, and takes the echo of one for the same', async () => {
+  it('exits at a second signal, but ignores an immediate duplicate of the first', async () => {
     const never = `
       const close = () => {
         process.kill(process.pid, 'SIGINT');
@@ -235,7 +235,7 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
     expect(by).toBe('SIGINT');
   }, 30_000);
 
-  it('leaves the process to a handler of the application that wants to go on', async () => {
+  it('does not exit the process if the application has its own signal handler', async () => {
     const closing = await new Closing(`
       closeOnSignals([{ close: () => say('closed') }], ${patient});
       let heard = 0;
