@@ -47,7 +47,13 @@ export const flowMutants = [
     broken: () => () => undefined,
     why: 'a blocked event loop hides a slow link, so the window grows until the lease expires',
     seed: 1,
-    world: importing({ members: [thin], clients: [thin], values: 400, blocked: { machine: 1, sliceMs: 1_000 } }),
+    world: importing({
+      kind: 'busy importer',
+      members: [thin],
+      clients: [thin],
+      values: 400,
+      blocked: { machine: 1, sliceMs: 1_000 },
+    }),
   },
   {
     name: 'lag-limit-never-delays',
