@@ -85,15 +85,18 @@ test.each([
   [10_000, 200, 200],
   [10_000, 2000, 2000],
   [10_000, Infinity, 2500],
-])('with timeoutMs %d and drainMs %s, silent clients cost %i ms in all', async (timeoutMs, drainMs, waitMs) => {
-  const { visits, listening, close } = await scene(3, timeoutMs, drainMs);
-  for (const each of visits) await each.request();
-  close();
-  await vi.advanceTimersByTimeAsync(waitMs - 1);
-  expect(listening()).toBe(3);
-  await vi.advanceTimersByTimeAsync(41);
-  expect(listening()).toBe(0);
-});
+])(
+  'with timeoutMs %d and drainMs %s, three servers wait %i ms in total for idle connections',
+  async (timeoutMs, drainMs, waitMs) => {
+    const { visits, listening, close } = await scene(3, timeoutMs, drainMs);
+    for (const each of visits) await each.request();
+    close();
+    await vi.advanceTimersByTimeAsync(waitMs - 1);
+    expect(listening()).toBe(3);
+    await vi.advanceTimersByTimeAsync(41);
+    expect(listening()).toBe(0);
+  },
+);
 
 test.each(['sent nothing', 'paused', 'left'])('a server whose client has %s closes at once', async (client) => {
   const { first, listening, close } = await scene(1);
@@ -104,7 +107,7 @@ test.each(['sent nothing', 'paused', 'left'])('a server whose client has %s clos
   expect(listening()).toBe(0);
 });
 
-test('of the requests in progress, the last one ends the connection', async () => {
+test('a closing server sends Connection: close only with the last pending response of a connection', async () => {
   const { first, listening, close } = await scene(1);
   const responses = [await first.request('/held'), await first.request('/held')];
   close();
@@ -132,7 +135,7 @@ test.each(['before it', 'after it', 'in another list'])(
   },
 );
 
-test('with drainMs 0, the first item starts at once, and the server keeps connections alive until its turn', async () => {
+test('with drainMs 0, the first item closes at once, and a server uses keep-alive until its turn', async () => {
   const { server, request, headers } = await visit();
   const first = { close: vi.fn(() => new Promise((resolve) => setTimeout(resolve, 100))) };
   const list = new CloseInOrder([first, server], loggerFor(false), 10_000, 0);
@@ -144,7 +147,7 @@ test('with drainMs 0, the first item starts at once, and the server keeps connec
   expect(await headers).toEqual(['keep-alive', 'keep-alive']);
 });
 
-test('drainMs 0 leaves the drain of another list, and the store that they share, alone', async () => {
+test("a list with drainMs 0 neither shortens another list's drain nor closes their shared store early", async () => {
   const [undrained, drained] = [await visit(), await visit()];
   const store = { close: vi.fn() };
   const lists = [
@@ -162,7 +165,7 @@ test('drainMs 0 leaves the drain of another list, and the store that they share,
   expect(store.close).toHaveBeenCalled();
 });
 
-test('a response that has ended is sent whole', async () => {
+test('closing a server does not truncate a large response that has ended but is still being sent', async () => {
   const { first, close } = await scene(1, 10_000, 0);
   const responses = [await first.request('/held'), await first.request('/held')];
   responses[0]!.end(Buffer.alloc(16 << 20));
@@ -185,7 +188,7 @@ test.each([
   ['before it', true],
   ['in another list', true],
   ['after it', false],
-])('a worker %s closes while a server drains: %s', async (place, isEarly) => {
+])("a worker closes during a server's drain unless it is listed after the server (%s: %s)", async (place, isEarly) => {
   const { server, request } = await visit();
   const worker = { close: vi.fn(), [Symbol.for('coterie.worker')]: true };
   const orders = { 'before it': [[worker, server]], 'after it': [[server, worker]] }[place] ?? [[worker], [server]];
@@ -198,7 +201,7 @@ test.each([
   expect(worker.close).toHaveBeenCalledOnce();
 });
 
-test('adds no listener for finish, of which an application may have nine', async () => {
+test("tracking a server's requests adds no 'finish' listener to its responses", async () => {
   const [plain, tracked] = [await visit(), await scene(1)];
   const responses = [await plain.request('/held'), await tracked.first.request('/held')];
   expect(responses[1]!.listenerCount('finish')).toBe(responses[0]!.listenerCount('finish'));

@@ -30,7 +30,7 @@ it('the frame check skips the payload of every MessagePack type', () => {
   for (const value of values) expect(check([value, new Date(0)])).toThrow('extension');
 });
 
-it('accepts the fullest frame of a real client', () => {
+it('the frame check accepts 62,000 pull messages, the fullest frame that a real client sends', () => {
   expect(check(new Array(62_000).fill({ kind: 'pull', id: 1 }))).not.toThrow();
 });
 

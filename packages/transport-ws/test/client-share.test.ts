@@ -3,7 +3,7 @@ import { heapLimitBytes } from '@coterie/system';
 import { expect, it, vi } from 'vitest';
 import { ClientShare } from '../src/clients/client-share.js';
 
-it('retries a waiting connection when another one holds fewer bytes than before', async () => {
+it('a connection that waits for receive memory is retried only when another one releases some', async () => {
   const share = new ClientShare();
   const [first, second] = [{}, {}];
   share.receiving(first, heapLimitBytes() / 8 - 20_000);

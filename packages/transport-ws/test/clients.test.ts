@@ -95,21 +95,24 @@ it('suggests wss: when a TLS port is dialled without TLS', async () => {
   await expect(dialFrom({ peer })()).rejects.toThrow('if it uses TLS, write wss: in its address');
 });
 
-it.skipIf(lacks('loopbackAddresses'))('reports every address of a host that has several', async () => {
-  const end = await open(1, { clients });
-  const { port } = new URL(end.peer.address);
-  await end.transport.close();
-  const addresses = ['127.0.0.1', '127.0.0.2'].map((address) => ({ address, family: 4 }));
-  const lookup = vi.spyOn(dns, 'lookup').mockImplementation((...args: unknown[]) => {
-    setImmediate(args.at(-1) as (error: null, found: object[]) => void, null, addresses);
-  });
-  onTestFinished(() => lookup.mockRestore());
-  const twice = { peer: { ...end.peer, address: `ws://localhost:${port}` } };
-  await expect(dialFrom(twice)()).rejects.toMatchObject({
-    message: `connect ECONNREFUSED 127.0.0.1:${port}; connect ECONNREFUSED 127.0.0.2:${port}`,
-    reason: 'refused',
-  });
-});
+it.skipIf(lacks('loopbackAddresses'))(
+  'a refused dial to a host with several addresses names each address in its error',
+  async () => {
+    const end = await open(1, { clients });
+    const { port } = new URL(end.peer.address);
+    await end.transport.close();
+    const addresses = ['127.0.0.1', '127.0.0.2'].map((address) => ({ address, family: 4 }));
+    const lookup = vi.spyOn(dns, 'lookup').mockImplementation((...args: unknown[]) => {
+      setImmediate(args.at(-1) as (error: null, found: object[]) => void, null, addresses);
+    });
+    onTestFinished(() => lookup.mockRestore());
+    const twice = { peer: { ...end.peer, address: `ws://localhost:${port}` } };
+    await expect(dialFrom(twice)()).rejects.toMatchObject({
+      message: `connect ECONNREFUSED 127.0.0.1:${port}; connect ECONNREFUSED 127.0.0.2:${port}`,
+      reason: 'refused',
+    });
+  },
+);
 
 it('delivers all answers in order before it reports the close that follows them', async () => {
   const { port, member } = await connected();
@@ -122,7 +125,7 @@ it('delivers all answers in order before it reports the close that follows them'
   expect(await closed).toEqual(answers);
 });
 
-it('handles a backlog of answers within two iterations, which a busy application makes long', async () => {
+it('a client delivers a backlog of 5,000 answers within two event-loop iterations', async () => {
   const { port, member } = await connected();
   const iterations: number[] = [];
   let iteration = 0;
@@ -137,7 +140,7 @@ it('handles a backlog of answers within two iterations, which a busy application
   expect(iterations.at(-1)! - iterations[0]!).toBeLessThanOrEqual(1);
 });
 
-it('sends the call that follows from the last answer of a backlog in the same iteration', async () => {
+it('a call made while handling the last answer of a backlog is sent in the same event-loop iteration', async () => {
   const { port, member } = await connected();
   const sentInIteration = new Promise((resolve) => {
     port.on('message', (n) => {

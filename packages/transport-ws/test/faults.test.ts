@@ -68,7 +68,7 @@ describe('the fault reported for an unreachable peer', () => {
     ['wss://b.example:7001', 'DEPTH_ZERO_SELF_SIGNED_CERT', 'tls'],
     ['wss://b.example:7001', 'ECONNREFUSED', 'refused'],
     ['ws://b.example:7001', 'ECONNRESET', 'foreign'],
-  ])('at %s with the error %s is %s', (address, code, reason) => {
+  ])('follows from the dial error: at %s, the code %s gives the reason %s', (address, code, reason) => {
     const error = Object.assign(new Error('it failed'), { code });
     expect(faultOfError(error, { id: 2, name: 'n2', address })).toMatchObject({ reason });
   });

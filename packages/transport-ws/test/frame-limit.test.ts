@@ -22,7 +22,7 @@ function limited() {
   return { exceeded, authenticated, send };
 }
 
-it.each([1, 7, 65_536])('finds the frames in reads of %i bytes', (readBytes) => {
+it.each([1, 7, 65_536])('detects a flood of frames before authentication, in reads of %i bytes', (readBytes) => {
   const { exceeded, send } = limited();
   send(Buffer.concat([frame(0x82, 125), frame(0x82, 126), frame(0x82, 66_000)]), 1, readBytes);
   expect(exceeded).not.toHaveBeenCalled();

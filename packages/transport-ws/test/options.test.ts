@@ -86,7 +86,7 @@ describe('peer addresses', () => {
 });
 
 describe('start', () => {
-  it('happens once, and not after close', async () => {
+  it('rejects with ERR_CLOSED when it is called a second time, or after close', async () => {
     const end = await open(1);
     await expect(end.start()).rejects.toMatchObject({ code: 'ERR_CLOSED' });
     const closed = new End(2);

@@ -37,7 +37,7 @@ function certified(file: string): Partial<WsTransportOptions> {
   return { tls, listen: { port: 0, tls: { ...tls, requestCert: true } }, checkNames: true };
 }
 
-test('a request needs the cluster id and the secret, and a lenient listener gives no credential without it', async () => {
+test('a request needs the cluster id and secret; a lenient listener treats no secret as untrusted', async () => {
   const [strict, lenient] = [await open('a', { secrets }), await open('b', { secrets, lenient: true })];
   const plain = await open('c');
   expect([await ask(lenient, strict), await ask(plain, lenient), await ask(plain, plain)]).toEqual([
@@ -59,7 +59,7 @@ test('a certificate proves its name, or the host at which that name is listed', 
   expect(await ask(other, listing)).toBe('host');
 });
 
-test("the listener's certificate must be for the dialed host, the expected name, or with anyName its own name", async () => {
+test("a listener's certificate must name the dialed host, the expected peer, or with anyName itself", async () => {
   const [n1, n2] = [await open('n1', certified('n1')), await open('n2', certified('n2'))];
   expect(await ask(n2, n1, { name: 'n1' })).toBe('name');
   await expect(ask(n2, n1, {})).rejects.toThrow(/TLS handshake failed/);

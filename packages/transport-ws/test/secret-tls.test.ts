@@ -100,7 +100,7 @@ describe("tls: 'secret'", () => {
     });
   });
 
-  test('is no fallback for a caller that expects a certificate, and both ends name the remedy', async () => {
+  test("fails with a caller that expects a certificate, and both ends advise tls: 'secret'", async () => {
     const listener = await open(2, bySecret);
     const fault = await faultOf({ tls: certificate('n1'), secrets: [secret] }, listener);
     expect(fault).toMatchObject({ reason: 'tls', detail: expect.stringContaining("if it uses tls: 'secret'") });

@@ -35,7 +35,7 @@ it('neither end mistakes a slow link for a dead peer', async () => {
   expect([a.unreachable, wire.connections]).toEqual([[], 1]);
 });
 
-it('reports a frame that arrives slowly, but neither pings nor whole frames', async () => {
+it('the receiver reports partial arrival for a slow frame, but not for pings or frames that arrive whole', async () => {
   const { a, b, wire } = await openWired({ ...quick, missedPings: 100 });
   await until('connected', () => a.state(b) === 'connected' && b.state(a) === 'connected');
   for (let sent = 1; sent <= 3; sent++) {

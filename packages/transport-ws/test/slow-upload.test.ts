@@ -24,7 +24,7 @@ async function connected() {
   return { sender, ws, socket, keepalive };
 }
 
-it('does not count missed pings while it does not read', async () => {
+it('a connection is not closed for missed pings while its reading is paused', async () => {
   const { ws, socket, keepalive } = await connected();
   const connection = new Connection({ ws, socket }, keepalive, { message: vi.fn(), closed: vi.fn() });
   ws.pause();

@@ -184,17 +184,20 @@ describe('a snapshot transfer', () => {
     expect([store.length, ...store.ends]).toEqual([0, 'commit']);
   });
 
-  it.each(['sender', 'receiver'])('ends when the %s no longer lists the other', async (who) => {
-    const { a, b, store } = await pairWithStore();
-    const gate = new Gate();
-    store.onWrite = () => gate.pass();
-    const transfer = ship(a);
-    await until('under way', () => gate.tried);
-    (who === 'sender' ? a : b).transport.setPeers([]);
-    expect(await transfer).toBe('failed');
-    gate.open();
-    await until('aborted', () => store.ends.includes('abort'));
-  });
+  it.each(['sender', 'receiver'])(
+    'fails and aborts the sink when the %s removes the other from its peers',
+    async (who) => {
+      const { a, b, store } = await pairWithStore();
+      const gate = new Gate();
+      store.onWrite = () => gate.pass();
+      const transfer = ship(a);
+      await until('under way', () => gate.tried);
+      (who === 'sender' ? a : b).transport.setPeers([]);
+      expect(await transfer).toBe('failed');
+      gate.open();
+      await until('aborted', () => store.ends.includes('abort'));
+    },
+  );
 
   it('does not block close when its sink hangs', async () => {
     const { a, b, store } = await pairWithStore();

@@ -27,22 +27,25 @@ test.each([
   ['has its admission', { match: 5 }, false],
   ['receives a snapshot', { match: 5, healthy: false, caughtUp: false }, true],
   ['is listed and dead', { listed: true, healthy: false, caughtUp: false, silentMs: 99_000 }, false],
-])('a join waits for a limited time at most, if a voter %s', (_, voter, waits) => {
-  const autopilot = new Autopilot(settings, 1000, logger);
-  const states = members().map((each) => ({
-    ...each,
-    match: 5,
-    ...(each.id === 2 ? voter : {}),
-    ...(each.id === 5 ? { joining: true as const } : {}),
-  }));
-  for (const second of [0, 1, 2, 3, 4, 5]) {
-    expect(autopilot.next(states, 1000 * second)).toBeUndefined();
-    expect(autopilot.defers(5)).toBe(waits);
-  }
-  expect(autopilot.next(states, 6000)).toEqual(waits ? { reason: 'silent', promote: [4], demote: [2] } : undefined);
-});
+])(
+  'autopilot defers a join only for a lagging voter that it can replace, and not for long: a voter %s',
+  (_, voter, waits) => {
+    const autopilot = new Autopilot(settings, 1000, logger);
+    const states = members().map((each) => ({
+      ...each,
+      match: 5,
+      ...(each.id === 2 ? voter : {}),
+      ...(each.id === 5 ? { joining: true as const } : {}),
+    }));
+    for (const second of [0, 1, 2, 3, 4, 5]) {
+      expect(autopilot.next(states, 1000 * second)).toBeUndefined();
+      expect(autopilot.defers(5)).toBe(waits);
+    }
+    expect(autopilot.next(states, 6000)).toEqual(waits ? { reason: 'silent', promote: [4], demote: [2] } : undefined);
+  },
+);
 
-test('a new leader ignores old notices, because their members may have restarted', () => {
+test('a new leader ignores an old shutdown notice, because its member may have restarted since', () => {
   const autopilot = new Autopilot(settings, 1000, logger);
   autopilot.remember(2, 100);
   expect(autopilot.next(members(2), 60_000)).toBeUndefined();

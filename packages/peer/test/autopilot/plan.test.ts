@@ -74,7 +74,7 @@ describe('a dead voter', () => {
     expect(next(five, { voters: 5, minVoters: 4 })).toEqual({ reason: 'dead', remove: [5] });
   });
 
-  test('stays if it is listed, or if there is no live quorum', () => {
+  test('is not replaced if it is in the static peer list, or if there is no live quorum', () => {
     expect(next(['voter', 'voter', 'voter dead listed', 'learner'])).toBeUndefined();
     expect(next(['voter', 'voter silent', 'voter dead', 'learner'])).toBeUndefined();
   });
@@ -86,7 +86,7 @@ test('dead learners are removed, except listed, demoted and joining ones', () =>
   expect(next([...times(3, 'voter'), 'learner dead joining'])).toBeUndefined();
 });
 
-test('a closing voter passes its vote on, after voters that are already gone', () => {
+test('a learner takes the vote of a closing voter, starting with one that is already silent', () => {
   expect(next(['voter', 'voter', 'voter closing', 'learner'])).toMatchObject({ promote: [4], demote: [3] });
   expect(next(['voter', 'voter closing', 'voter closing silent', 'learner'])).toMatchObject({ demote: [3] });
   expect(next(['voter', 'voter', 'voter closing'])).toBeUndefined();

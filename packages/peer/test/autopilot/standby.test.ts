@@ -104,7 +104,7 @@ function join(drawn: ReturnType<typeof draw>): 'voter' | 'learner' {
   return expect.unreachable(`the join did not end: ${what}`);
 }
 
-test('a join ends in time, and as a spare only if every replaceable voter works', () => {
+test('in random scenarios, a join ends in time, and as a learner only if no replaceable voter is failing', () => {
   const roles = Array.from({ length: 500 }, (_, seed) => join(draw(seed)));
   expect(new Set(roles)).toEqual(new Set(['voter', 'learner']));
 });
@@ -132,10 +132,13 @@ test.each([0, 1, 2])(
 test.each([
   [2, { reason: 'zones', promote: [4], demote: [2] }],
   [3, undefined],
-])('a swap for zones needs only the remaining voters to have caught up: voter %i lags', (slow, step) => {
-  const policy = new Autopilot({ voters: 3, minVoters: 3, deadAfterMs: 60_000 }, electionTimeoutMs, logger);
-  const members = ['a', 'a', 'b', 'c'].map((zone, i) =>
-    record(i + 1, { zone, voter: i < 3, caughtUp: i + 1 !== slow }),
-  );
-  expect([0, 1000, 2000, 3000].map((nowMs) => policy.next(members, nowMs)).at(-1)).toEqual(step);
-});
+])(
+  'a voter is swapped to spread the zones only if the remaining voters have caught up: voter %i lags',
+  (slow, step) => {
+    const policy = new Autopilot({ voters: 3, minVoters: 3, deadAfterMs: 60_000 }, electionTimeoutMs, logger);
+    const members = ['a', 'a', 'b', 'c'].map((zone, i) =>
+      record(i + 1, { zone, voter: i < 3, caughtUp: i + 1 !== slow }),
+    );
+    expect([0, 1000, 2000, 3000].map((nowMs) => policy.next(members, nowMs)).at(-1)).toEqual(step);
+  },
+);

@@ -67,7 +67,7 @@ test('members that were each restored refuse writes until only one of them is le
   expect(await codeOf(cluster.put('a', 'owner', 'a'))).toBeUndefined();
 }, 60_000);
 
-test('a restored member refuses a write that it receives as it starts beside another', async () => {
+test('a restored member refuses even its first write if a peer was restored from the same backup', async () => {
   const backup = await firstBackup();
   const cluster = clusterOf(['a', 'b']);
   await restoreOn(cluster, 'a', backup);
@@ -78,7 +78,7 @@ test('a restored member refuses a write that it receives as it starts beside ano
   await expect(cluster.put('b', 'owner', 'b')).rejects.toMatchObject({ code: 'ERR_CORRUPT', outcome: 'not-applied' });
 }, 60_000);
 
-test('the cluster that a restore replaced is reported for as long as it runs, and never blocks it', async () => {
+test('a restored member keeps reporting the still running source of its backup, and accepts writes', async () => {
   const cluster = clusterOf(['a', 'b']);
   await restoreOn(cluster, 'a', await firstBackup());
   await restoreOn(cluster, 'b', await backupOf(cluster, 'a'));

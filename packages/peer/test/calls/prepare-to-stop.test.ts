@@ -3,7 +3,7 @@ import { Deadlines } from '@coterie/session';
 import { expect, it } from 'vitest';
 import { prepareToStop } from '../../src/lifecycle/prepare-to-stop.js';
 
-it('gives up the transfer of a leader without a quorum, even if a stall has used up its time', async () => {
+it('a stopping leader abandons a leadership transfer that hangs, even if a stall used up the timeout', async () => {
   const time = new VirtualTime();
   const { clock } = new ProcessTime(time, () => false);
   const node = { leader: 1, isLeader: true, transferLeadership: () => true, status: () => ({ transferee: 2 }) };

@@ -2,7 +2,7 @@ import { op } from '@coterie/kv';
 import { expect, test } from 'vitest';
 import { openPeer } from '../../src/open-peer.js';
 
-test('range deletes that apply defers are retried in order under the same leader', { timeout: 60_000 }, async () => {
+test("writes deferred by a log entry's limit on deletes are retried in order", { timeout: 60_000 }, async () => {
   const peer = await openPeer({ name: 'a', cluster: { id: 'put-off', solo: true }, electionTimeoutMs: 100 });
   try {
     await peer.ready();

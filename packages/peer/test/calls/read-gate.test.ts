@@ -34,7 +34,7 @@ it('after a rebuild from an older state, a serializable read waits for the highe
   expect(asked).toEqual([771, 900]);
 });
 
-it('passes the restart barrier at the last uncertain write, or at an entry that replaced it', () => {
+it('after a restart, reads wait until the last logged write, or an entry of a later term, is applied', () => {
   const write = encodeWrite(1, 1, 1, { kind: 'put', key: 'k', value: new Uint8Array(), prev: false });
   const data = encodeEntryBatch({ stampMs: 0, wallMs: 0, commands: [write] });
   const entries = [1, 2, 3].map((index) => ({ index, term: 2, kind: 'normal' as const, data }));
@@ -43,7 +43,7 @@ it('passes the restart barrier at the last uncertain write, or at an entry that 
   expect([passed(2, 2), passed(3, 2), passed(2, 3)]).toEqual([false, true, true]);
 });
 
-it('polls once for all reads that wait for a join, and only while one waits', async () => {
+it('reads that wait for the peer to join share one polling loop, which stops when none waits', async () => {
   const time = new VirtualTime();
   const { clock } = time.process(() => false);
   const run = async (ms: number): Promise<void> => {

@@ -144,7 +144,7 @@ describe('bootstrap from discovered peers', () => {
     expect([...world.nodes.values()].map(({ record }) => record)).toEqual(Array(3).fill({ epoch: 0 }));
   });
 
-  test('a promise does not move to another set when the view changes', () => {
+  test('peers keep their promise to one set of founders when they later discover a different set', () => {
     const world = new World('abcd', 3);
     world.step('cdacda', 'acd');
     const { promise, vote } = world.at('a').record;
@@ -154,7 +154,7 @@ describe('bootstrap from discovered peers', () => {
     expect(world.committed.size).toBe(0);
   });
 
-  test('a peer that is a founder of neither set supports only one of them', () => {
+  test('two groups that share only a peer that is not a founder commit only one cluster', () => {
     const world = new World('abcxdef', 3);
     world.step('bcxabcxabcab', 'abcx');
     expect(world.committed.size).toBe(1);
@@ -282,7 +282,7 @@ describe('announcements', () => {
     { promise: { uid: 1, founders: [null] } },
     { vote: { round: 0, accepted: { round: 0 } } },
     { memberOf: null },
-  ])('are dropped with %j', (damage) => {
+  ])('are dropped when a field is malformed: %j', (damage) => {
     expect(decodeAnnouncement(Buffer.from(JSON.stringify({ ...valid, ...damage })))).toBeUndefined();
   });
 });

@@ -195,7 +195,7 @@ describe('discovery through DNS', () => {
     expect(problemsOf(a)).toContain("both use the name 'a'");
   });
 
-  test('a replica that has found a member hardly probes, and members do not probe each other', async () => {
+  test('a replica sends few probes once it has found a member, and members do not probe each other', async () => {
     const world = new Replicas();
     let hosts = 'abc';
     startAll(world, hosts, () => hosts);
@@ -277,7 +277,7 @@ describe('discovery through a service', () => {
     expect(world.clusters()).toHaveLength(1);
   });
 
-  test('registering again keeps the position, through any encoding, and an expired lease is replaced', async () => {
+  test('a peer that registers again keeps its rank with any store encoding, and replaces a lost lease', async () => {
     await using kv = await openStore({});
     const { signal } = new AbortController();
     const first = await new ServiceSource(kv, 't').list({ name: 'a', url: 'ws://old:1' }, signal);

@@ -51,7 +51,7 @@ describe('bad discovery options name the option', () => {
     ['cluster.discovery.tokn', { discovery: { kv, tokn: 't' } }, /did you mean cluster\.discovery\.token/],
     ['cluster', { dns, discovery: { kv, token: 't' } }, /only one of/],
     ['cluster', { dns, join: ['ws://127.0.0.1:1'] }, /only one of/],
-  ])('%s in %j', async (argument, cluster, message) => {
+  ])('%s is named in the error for the cluster options %j', async (argument, cluster, message) => {
     await expect(complete({ cluster: { id: 'orders', ...cluster } })).rejects.toMatchObject({
       code: 'ERR_INVALID_ARGUMENT',
       argument,
@@ -67,7 +67,7 @@ describe('bad discovery options name the option', () => {
     ['advertise', { advertise: 'ws://a.test:1', cluster: { id: 'orders', dns } }],
     ['cluster.secret', { listen: { port: 7001, tls: { cert: 'c', key: 'k', ca: 'a' } } }],
     ['cluster.dns', { listen: undefined, transport: { start: () => undefined } }],
-  ])('%s in case %#', async (argument, options) => {
+  ])('%s is named in the ERR_INVALID_ARGUMENT of case %#', async (argument, options) => {
     await expect(complete(options)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument });
   });
 });
@@ -79,7 +79,7 @@ describe('default names and addresses', () => {
     [{ port: 7001, host: '::', tls: { cert: 'c', key: 'k' } }, 'web-0-7001 wss://10.0.0.4:7001'],
     [{ port: 7001, host: '127.0.0.2' }, 'web-0-127.0.0.2-7001 ws://127.0.0.2:7001'],
     [{ port: 7001, host: 'fd00::4' }, 'web-0-fd00-4-7001 ws://[fd00::4]:7001'],
-  ])('follow listen %j', async (listen, expected) => {
+  ])('are derived from the host, port and TLS setting of the listen option %j', async (listen, expected) => {
     expect(await complete({ listen })).toBe(expected);
   });
 

@@ -66,7 +66,7 @@ const attached = `
 const patient = '{ timeoutMs: Infinity, logger }';
 
 describe.skipIf(lacks('signals'))('closeOnSignals', () => {
-  it("keeps the process and a shared item open for one call after another call's timeout", async () => {
+  it("does not exit or close a shared item at one call's timeout while another call is still closing", async () => {
     const code = `
       const store = { close: () => (store.closed ??= say('store closed')) };
       closeOnSignals([store], { timeoutMs: 100, logger });
@@ -90,7 +90,7 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
 
   // As Fastify, socket.io and Nest have it.
   it.each(['server', 'httpServer: server', 'getHttpServer: () => server'])(
-    'closes an application that closes its { %s } itself, and the peer on it after it',
+    'closes both an application that closes its own server, exposed as { %s }, and the peer on that server',
     async (has) => {
       const apps = `
         const close = (server) => () => new Promise((done) => server.close(done));
@@ -194,7 +194,7 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
     expect(stuck.lines).toContain('warn: closing took too long: exiting');
   }, 30_000);
 
-  it('closes an item of 20,000 calls within the default timeout', async () => {
+  it('closes an item that was registered 20,000 times within the default timeout', async () => {
     const code = `const item = { close() {} }; for (let n = 0; n < 20_000; n++) closeOnSignals([item], { logger });`;
     expect(await closes(code)).toEqual({ lines: [], by: 'SIGTERM' });
   }, 30_000);
@@ -249,7 +249,7 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
   const asFirst = ['unshare', '--pid', '--fork', '--mount-proc', '--kill-child'];
   const canBeFirst = spawnSync(asFirst[0]!, [...asFirst.slice(1), 'true']).status === 0;
   it.skipIf(lacks({ 'a PID namespace': canBeFirst }))(
-    'ends as process 1 with the code of the signal, after its last words',
+    'as PID 1, flushes its output and then exits with code 143 on SIGTERM',
     async () => {
       const words = 'x'.repeat(200_000);
       const closing = await new Closing(
@@ -277,7 +277,7 @@ describe('the arguments of closeOnSignals', () => {
     ['things[1]', () => closeOnSignals([{ close: () => undefined }, undefined as never])],
     ['opts', () => closeOnSignals([], null as never)],
     ['things', () => closeOnSignals({ close: () => undefined } as never)],
-  ])('refuses %s that makes no sense', (argument, call) => {
+  ])('an invalid %s throws ERR_INVALID_ARGUMENT, and adds no signal listener', (argument, call) => {
     const before = process.listenerCount('SIGTERM');
     expect(call).toThrow(expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT', argument }));
     expect(process.listenerCount('SIGTERM')).toBe(before);
@@ -287,7 +287,7 @@ describe('the arguments of closeOnSignals', () => {
     [{ timeout: 5 }, 'closeOnSignals: the option timeout has no effect: did you mean timeoutMs?'],
     [{ order: 'any' }, 'closeOnSignals: the option order has no effect: there are signals, timeoutMs, drainMs, logger'],
     [5000, 'closeOnSignals: opts has no effect: it must be an object such as { timeoutMs: 5000 }, not 5000'],
-  ])('goes on with %o and warns of it', (opts, text) => {
+  ])('the unusable options %o cause one warning instead of an error', (opts, text) => {
     const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
     for (let i = 0; i < 2; i++) closeOnSignals([], opts as CloseOnSignalsOptions)[Symbol.dispose]();
     expect(emitWarning.mock.calls).toEqual([[text, 'CoterieWarning', 'COTERIE_IGNORED_OPTION']]);

@@ -41,7 +41,7 @@ test('a member catches up although an entry that it lacks is damaged, and in no 
   expect(await cluster.get(away, 'k')).toBe('with two of three');
 });
 
-test('entries that were loaded at the start leave the memory like any other', async () => {
+test('log entries that were loaded at startup are garbage-collected after later writes', async () => {
   await start(['a']);
   await cluster.fill('a', 5);
   await cluster.close();

@@ -3,7 +3,7 @@ import { until } from '../integrity/small-cluster.js';
 import { GrowingCluster, roster, untilProblem, untilRoster } from './growing-cluster.js';
 
 describe.concurrent('membership changes', { timeout: 90_000 }, () => {
-  test('a solo directory grows to three, is replaced under new names, and shrinks to one', async () => {
+  test('data survives as a solo peer grows to three members, which one new member then replaces', async () => {
     await using cluster = new GrowingCluster();
     const solo = await cluster.open('a', { cluster: { solo: true } });
     await solo.put('k', 'first');
@@ -150,7 +150,7 @@ describe.concurrent('membership changes', { timeout: 90_000 }, () => {
     await until('b is at its new address', isAt('b', peers.b));
   });
 
-  test('changes wait for feature level 5', async () => {
+  test('below feature level 5, add and leave are refused, and a join waits until the level rises', async () => {
     await using cluster = new GrowingCluster();
     const [a] = await cluster.found(['a'], ['a'], { featureLevelMax: 4 });
     const refusal = { code: 'ERR_FEATURE_LEVEL', level: 5, outcome: 'not-applied' };

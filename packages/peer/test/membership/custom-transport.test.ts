@@ -52,7 +52,7 @@ test('a custom transport is told of new members, and learners are not told of ea
   await until('x is told of the new voter', () => told['x']!.includes('y'));
 });
 
-test('without requests, members are removed but cannot join, and an address that it refuses stops no member', async () => {
+test('a transport without requests allows removals but no joins; a rejected address is only reported', async () => {
   const network = new MemoryNetwork();
   const peers = { a: 'memory://a', b: 'memory://b' };
   const picky = (given: readonly TransportPeer[]): void => {

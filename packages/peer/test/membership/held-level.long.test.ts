@@ -42,7 +42,7 @@ async function start(name: Name, featureLevelMax?: number): Promise<Peer> {
 const levels = (): number[] => [...running.values()].map((peer) => peer.status().featureLevel);
 const quota = { prefix: 'a', bytes: 1 << 20 };
 
-test('a cluster stays at the lowest featureLevelMax, names its member, and rises once it is removed', async () => {
+test("the lowest featureLevelMax caps the cluster's level until it is lifted, and errors name its member", async () => {
   const [a, , c] = await Promise.all([start('a'), start('b'), start('c', 1)]);
   await Promise.all([...running.values()].map((peer) => peer.ready()));
   await a.put('k', 'v');

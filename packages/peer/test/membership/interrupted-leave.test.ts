@@ -3,7 +3,7 @@ import { SystemClock } from '@coterie/system';
 import { expect, test } from 'vitest';
 import { MembershipCalls } from '../../src/calls/membership-calls.js';
 
-test.each(['leaving', 'returning'])('ready() names the remedy for a %s learner without its vote', async (mark) => {
+test.each(['leaving', 'returning'])('ready() times out and advises members.promote for a %s learner', async (mark) => {
   const members = ['a', 'b', 'c'].map((name, i) => ({ id: i + 1, name, url: `m://${name}`, rev: 9, [mark]: i === 2 }));
   const status = { id: 3, conf: { voters: [1, 2], votersOutgoing: [] } };
   const lifecycle = { view: { directory: { members } }, stage: { replica: { node: { status: () => status } } } };

@@ -165,13 +165,16 @@ describe('joining', () => {
     expect(problemsWith({ members, appliedIndex: 5 }, { state: 'promised' })).toEqual([]);
   });
 
-  test.each(['member', 'promised'])('does not advise a recovery after a late answer of a former disk: %s', (state) => {
-    const current = { members: now, appliedIndex: 20 };
-    const late = { state, incarnation: 'former', members: before, appliedIndex: 5 };
-    expect(problemsWith(current, () => late).join()).toContain('lost its quorum');
-    expect(problemsWith(current, (ms: number) => (ms % 4_200 === 0 ? late : current))).toEqual([]);
-    expect(problemsWith(current, (ms: number) => (ms === 0 ? late : undefined))).toEqual([]);
-  });
+  test.each(['member', 'promised'])(
+    "does not advise a recovery because of a late answer from a peer's former disk, in the state %s",
+    (state) => {
+      const current = { members: now, appliedIndex: 20 };
+      const late = { state, incarnation: 'former', members: before, appliedIndex: 5 };
+      expect(problemsWith(current, () => late).join()).toContain('lost its quorum');
+      expect(problemsWith(current, (ms: number) => (ms % 4_200 === 0 ? late : current))).toEqual([]);
+      expect(problemsWith(current, (ms: number) => (ms === 0 ? late : undefined))).toEqual([]);
+    },
+  );
 
   test('does not report a lost quorum while a member reports a leader', () => {
     const behind = { members: before, appliedIndex: 5 };

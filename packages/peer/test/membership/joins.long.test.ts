@@ -16,7 +16,7 @@ function certified(name: string): Pick<PeerOptions, 'listen'> {
 
 // One at a time: on a busy machine, several clusters in one event loop miss their join and close timeouts.
 describe('joins', { timeout: 90_000 }, () => {
-  test('a wiped sole founder bootstraps a cluster that never mixes with the grown one, unless it has join', async () => {
+  test('a wiped sole founder forms a separate cluster, but rejoins its old one if cluster.join is set', async () => {
     await using cluster = new GrowingCluster();
     const [a] = await cluster.found(['a']);
     const [b] = await Promise.all([cluster.join('b', ['a']), cluster.join('c', ['a'])]);
@@ -63,7 +63,7 @@ describe('joins', { timeout: 90_000 }, () => {
     expect(a!.status().members.at(-1)).toMatchObject({ name: 'c', url: await cluster.url('twin') });
   });
 
-  test('a join that cannot finish blocks no other, is dropped, and succeeds once its address is corrected', async () => {
+  test('a stuck join blocks no other, is dropped, and succeeds once its address is corrected', async () => {
     await using cluster = new GrowingCluster({ limits: { joinTimeoutMs: 6000 } });
     const [a] = await cluster.found(['a']);
     const stuck = await cluster.start('x', ['a'], { advertise: await cluster.url('nowhere') });
@@ -101,7 +101,7 @@ describe('joins', { timeout: 90_000 }, () => {
     expect(roster(await cluster.join('x', ['a'], { learner: true }))).toBe('b c x?');
   });
 
-  test('a disk from before the cluster grew stops its peer', async () => {
+  test('a peer fails with ERR_CORRUPT on a diverged copy of its disk from before the cluster grew', async () => {
     await using cluster = new GrowingCluster();
     await (await cluster.found(['a']))[0]!.close();
     cpSync(cluster.dir('a'), cluster.dir('copy'), { recursive: true });

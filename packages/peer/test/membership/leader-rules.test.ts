@@ -108,7 +108,7 @@ describe('a join', () => {
     expect(admitted([...three, unnamed], { name: 'd' })).toMatchObject({ edit });
   });
 
-  test('never returns the id of a member that has had a log', () => {
+  test('that is repeated gets the same id while it is unfinished, but never the id of a voter', () => {
     const join = { name: 'd', incarnation: 'd9' };
     expect(admitted([...three, joiner(9, 'd')], join)).toMatchObject({ admitted: { id: 9 } });
     expect(admitted([...three, voter(9, 'd')], join)).toMatchObject({ remedy: 'renew' });
@@ -135,11 +135,11 @@ describe('the leader', () => {
     expect(nextEdit([...three, stalled(61_000, { joining: undefined })], rules, 0)).toBeUndefined();
   });
 
-  test('drops a duplicate when the previous member of its name is back', () => {
+  test('drops a joining member when the previous member with the same name is back', () => {
     expect(nextEdit([...three, joiner(9, 'c')], rules, 0)).toEqual({ remove: [9] });
   });
 
-  test('drops a duplicate in the format of levels 1 to 4 too, once the feature level allows that', () => {
+  test('also drops a learner with a duplicate name in the format of levels 1 to 4, once the level allows it', () => {
     const members = [...three, voter(9, 'c', { voter: false, ...down(100) })];
     expect(nextEdit(members, rules, 0)).toEqual({ remove: [9] });
     expect(nextEdit(members, { ...rules, joinTimeoutMs: Infinity }, 0)).toBeUndefined();
@@ -184,7 +184,7 @@ describe('the leader', () => {
     expect(at(200_500)).toMatchObject({ silentMs: 500, stalledMs: 500 });
   });
 
-  test('keeps the removals when the member that stores them is removed', () => {
+  test("moves the list of removed names to another member's record when its holder is removed", () => {
     const removals = withRemoval(removalsOf([]), 'x', 30, []);
     const members = [voter(1, 'a', { rev: 30, removals }), joiner(40, 'd')];
     const edit = { write: [{ ...members[1]!, voter: true }], remove: [1] };

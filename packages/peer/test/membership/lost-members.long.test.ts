@@ -104,7 +104,7 @@ describe('autopilot replaces a member without a static list', () => {
     await untilRoster(b!, 'b c d');
   });
 
-  test('that has dropped its list, and not one that has it again', async () => {
+  test('that restarted without its list and died, but not one that had gone back to its list', async () => {
     // Long enough that a restart on a busy machine does not count as a death.
     const deadAfterMs = 5000;
     await using peers = new Peers({ autopilot: { voters: 3, minVoters: 2, deadAfterMs } });
@@ -145,7 +145,7 @@ describe('a member that is killed during leave()', () => {
     await untilRoster(a!, 'a b');
   });
 
-  test.each(['before', 'after'])('stays a learner if it was demoted %s that', async (when) => {
+  test.each(['before', 'after'])('returns as a learner if it was demoted %s the kill', async (when) => {
     await using peers = new Peers();
     const [a, , c] = await peers.ready('abc', listOf('abc'));
     if (when === 'before') await a!.members.demote('c');
@@ -186,7 +186,7 @@ describe('with autopilot, a member that is needed as a voter is ready only when 
   });
 });
 
-test('a join ends as a learner while a voter is down that cannot be replaced by it', async () => {
+test('a peer with learner: true finishes its join as a learner, although a voter is down', async () => {
   await using peers = new Peers({ autopilot: { deadAfterMs: 600_000 } });
   await peers.ready('a', listOf('a'));
   const [b] = await peers.ready('bc', through('a'));

@@ -84,7 +84,7 @@ test('a restarting member is not reported as wiped, before or after it has read 
   expect(problems).toEqual(['a wiped']);
 });
 
-test('a member that has applied its own removal goes on until another one has applied it too', () => {
+test('a removed member keeps running until another member has also applied the removal', () => {
   const conf = { ...nobody, voters: [1, 2] };
   const { manager, removals } = managerOf({ applied: 60, conf });
   manager.tick();

@@ -66,7 +66,7 @@ describe('a new name at the address of a stopped voter', () => {
     await a.put('k', 'v');
   });
 
-  test('is ready as an intended learner, and names the remedy if it votes beside that voter', async () => {
+  test('is ready with learner: true; once promoted, ready() fails until the stopped voter is removed', async () => {
     const { a, d } = await withoutC({ learner: true });
     await a.members.promote('d');
     await expect(d.ready({ timeoutMs: 2000 })).rejects.toThrow(/members\.remove\('c'\)/);

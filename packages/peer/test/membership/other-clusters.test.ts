@@ -47,11 +47,11 @@ class Restored {
   }
 }
 
-test('a cluster that has only announced a member with this name is a rival', () => {
+test('a restored member refuses writes if another cluster has added its name, but nobody has joined under it', () => {
   expect(new Restored().refusesBeside('')).toBe(true);
 });
 
-test('founders that have bootstrapped beside a restore are a rival, unlike the source of the backup', () => {
+test("a restored member refuses writes beside a newly bootstrapped cluster, but not beside its backup's source", () => {
   const b = new Restored();
   expect(b.refusesBeside(undefined, 7)).toBe(false);
   b.identity = { ...b.identity, replaces: [7] };
@@ -59,26 +59,26 @@ test('founders that have bootstrapped beside a restore are a rival, unlike the s
   expect([b.refusesBeside(undefined, 7), b.refusesBeside(undefined, 8)]).toEqual([false, true]);
 });
 
-test('a rival stays one when another process joins it under this name, also after a restart', () => {
+test('a restored member still refuses writes after its name joins the rival cluster, and after a restart', () => {
   const b = new Restored();
   expect([b.refusesBeside(), b.refusesBeside('later')]).toEqual([true, true]);
   b.restart();
   expect(b.refusesBeside('later')).toBe(true);
 });
 
-test('a rival that has yet to read its directory stays one, and an emptied one does not', () => {
+test('a restored member refuses writes while a rival peer restarts, and accepts them once that peer is wiped', () => {
   const b = new Restored();
   expect([b.refusesBeside(), b.refusesBesideEmpty(''), b.refusesBesideEmpty('new')]).toEqual([true, true, false]);
 });
 
-test('a replaced cluster that drops the previous member is no rival, also after a restart', () => {
+test('a restored member still accepts writes after the replaced cluster drops its name, and after a restart', () => {
   const b = new Restored();
   expect([b.refusesBeside('earlier'), b.refusesBeside()]).toEqual([false, false]);
   b.restart();
   expect(b.refusesBeside()).toBe(false);
 });
 
-test('the identity stores the last 64 clusters of each kind, each once', () => {
+test('the identity stores the last 64 replaced clusters and the last 64 rival clusters, each once', () => {
   const b = new Restored();
   for (let i = 2; i < 400; i++) b.refusesBeside(i < 200 ? 'earlier' : undefined, uid + (i >> 1));
   const from = (first: number): number[] => Array.from({ length: 64 }, (_, i) => uid + first + i);

@@ -25,7 +25,7 @@ test('batches are timed until they are synced and committed, unless a new leader
   expect(commits).toMatchObject([{ count: 2, sum: 2 + 1 }]);
 });
 
-test('a disk is waited for only while it has a sync to do, even of a vote, and makes no progress', () => {
+test('the disk probe counts a wait only while a sync is pending, even for a vote, and none completes', () => {
   const meter = new RaftMeter({ now: () => 0 });
   const after = (action: 'started' | 'durable', seq: number, mustSync = true): number[] => {
     meter.observe({ type: 'append', action, seq, first: 0, last: 0, term: 0, mustSync });

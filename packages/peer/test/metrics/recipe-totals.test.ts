@@ -132,13 +132,16 @@ function linesOf(readings: Readings): string[] {
     .sort();
 }
 
-test.each([1, 2, 3, 4])('the totals equal one meter that has counted everything (seed %i)', async (seed) => {
-  const [random, machine] = [new SeededRandom(seed), new Machine()];
-  for (let step = 0; step < 200; step++) await machine.step(random);
-  await machine.scrape();
-});
+test.each([1, 2, 3, 4])(
+  'metrics summed over processes equal those of one meter that counted every event (seed %i)',
+  async (seed) => {
+    const [random, machine] = [new SeededRandom(seed), new Machine()];
+    for (let step = 0; step < 200; step++) await machine.step(random);
+    await machine.scrape();
+  },
+);
 
-test('the names of all processes share one limit', async () => {
+test('the limit on queue and namespace labels in metrics applies to all processes together', async () => {
   const totals = new RecipeTotals();
   for (const prefix of 'ab') {
     const worker = new Worker();

@@ -60,7 +60,7 @@ test('a new leader reports only the members that stay silent', () => {
   expect(log.wait(1000)).toEqual([]);
 });
 
-test('a rebuild is a change of state, not of the membership', () => {
+test('a rebuild is logged as a change of state, not as a change of membership', () => {
   const log = follower();
   expect(log.after({ state: 'rebuilding', members: [] })).toEqual(['state-changed']);
   expect(log.after({ state: 'ready', members: [member('a'), member('b'), member('c')] })).toEqual(['state-changed']);

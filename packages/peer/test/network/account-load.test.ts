@@ -19,18 +19,21 @@ it('leaves room for reads when an account has opened all the watches that it can
   expect(fill(connection, 'get').length).toBeGreaterThan(20);
 });
 
-it.each(['news', 'session', 'status'])('admits a few small %s requests per connection of a full account', (method) => {
-  const account = new AccountLoad(4 << 20);
-  const [first, second] = [connectionOf(account), connectionOf(account)];
-  fill(first, 'get');
-  expect(() => first.hold(message(method, 'x'.repeat(2_000)))).toThrow('limit accountBytes');
-  const releases = fill(first, method);
-  expect([releases.length, fill(second, method).length]).toEqual([8, 8]);
-  releases[0]!();
-  expect(fill(first, method)).toHaveLength(1);
-});
+it.each(['news', 'session', 'status'])(
+  'an account at its accountBytes limit may still hold eight small %s requests per connection',
+  (method) => {
+    const account = new AccountLoad(4 << 20);
+    const [first, second] = [connectionOf(account), connectionOf(account)];
+    fill(first, 'get');
+    expect(() => first.hold(message(method, 'x'.repeat(2_000)))).toThrow('limit accountBytes');
+    const releases = fill(first, method);
+    expect([releases.length, fill(second, method).length]).toEqual([8, 8]);
+    releases[0]!();
+    expect(fill(first, method)).toHaveLength(1);
+  },
+);
 
-it('reads no first page of a watch that its account cannot keep', async () => {
+it('refuses a watch before reading its first page if the page could exceed accountBytes', async () => {
   const connection = connectionOf(new AccountLoad(32 << 20));
   let reads = 0;
   const scan = { next: () => Promise.resolve([{ at: reads++, value: new Uint8Array(1_000_000) }]), close: () => {} };
@@ -40,7 +43,7 @@ it('reads no first page of a watch that its account cannot keep', async () => {
   expect(reads).toBe(4);
 });
 
-it('reads no page after the opening of a watch if its account cannot keep it', async () => {
+it('stops reading pages for open watches when another page could exceed accountBytes', async () => {
   const connection = connectionOf(new AccountLoad(32 << 20));
   let reads = 0;
   const watches = Array.from({ length: 20 }, () => {

@@ -7,7 +7,7 @@ test.each([
   ['the option', true, undefined, undefined],
   ['a call', false, 'learner', 'learner'],
 ])(
-  'whether a learner role set by %s survives a lost disk, and a removal by autopilot',
+  'a learner role set by %s survives a lost disk unless set by option, and a drop only if set by a call',
   (_, byOption, afterLoss, afterDrop) => {
     const { assigned, remembered, isKept } = intentOf({ wanted: 'learner', byOption });
     expect([assigned.wanted, remembered.wanted, isKept]).toEqual([afterLoss, afterDrop, false]);

@@ -78,7 +78,7 @@ describe('a new member that has not learned of its admission', () => {
     expect(warnsAt({ 5: unlisted, 20: undefined })).toBeUndefined();
   });
 
-  test('is reported if it never does', () => {
+  test('causes a warning if it has still not learned of it after 30 s', () => {
     expect(warnsAt({ 0: unlisted })).toBe(30);
   });
 
@@ -166,7 +166,7 @@ describe('the message of a problem', () => {
   });
 });
 
-test('traffic from a moved peer does not hide that its old address fails, if the transport reports no link states', () => {
+test('without link states, traffic from a moved peer does not hide that its old address fails', () => {
   const { world, problems } = desk();
   problems.unreachable(2, 'refused');
   problems.heard(2);
@@ -183,30 +183,33 @@ test('a peer that has joined stops advising a recovery at once', () => {
   expect(problems.list()).toEqual([]);
 });
 
-test.each(['disk', 'loop', 'link'] as const)('a slow %s is shown once it does harm, and expires', (part) => {
-  const { world, problems } = desk();
-  problems.waited('b', part, 499);
-  problems.showWaits();
-  expect(problems.describe()).toMatch(/sees no problem/);
-  for (const ms of [700, 1700, 600]) problems.waited('b', part, ms);
-  problems.waited('b', part === 'disk' ? 'loop' : 'disk', 1400);
-  expect([problems.shown(), world.warned]).toEqual([[], []]);
-  expect(problems.describe()).toMatch(new RegExp(`; 'b': (?=.*${part}).* at least 1500 ms[^.]*$`));
-  problems.showWaits();
-  problems.waited('b', part, 2000);
-  problems.showWaits();
-  expect(problems.shown()).toMatchObject([
-    { name: 'b', reason: 'no-answer', message: expect.stringContaining('2000 ms') },
-  ]);
-  // The membership protocol must not take it for absent.
-  expect([problems.list(), problems.faultOf(2), world.warned.length]).toEqual([[], undefined, 1]);
-  problems.link(2, refused);
-  expect(problems.shown()).toMatchObject([{ reason: 'refused' }]);
-  problems.link(2, undefined);
-  world.nowMs = 15_000;
-  problems.tick();
-  expect([problems.shown(), problems.describeWaits()]).toEqual([[], '']);
-});
+test.each(['disk', 'loop', 'link'] as const)(
+  "a peer's slow %s is listed as a problem only once it does harm, and the problem expires",
+  (part) => {
+    const { world, problems } = desk();
+    problems.waited('b', part, 499);
+    problems.showWaits();
+    expect(problems.describe()).toMatch(/sees no problem/);
+    for (const ms of [700, 1700, 600]) problems.waited('b', part, ms);
+    problems.waited('b', part === 'disk' ? 'loop' : 'disk', 1400);
+    expect([problems.shown(), world.warned]).toEqual([[], []]);
+    expect(problems.describe()).toMatch(new RegExp(`; 'b': (?=.*${part}).* at least 1500 ms[^.]*$`));
+    problems.showWaits();
+    problems.waited('b', part, 2000);
+    problems.showWaits();
+    expect(problems.shown()).toMatchObject([
+      { name: 'b', reason: 'no-answer', message: expect.stringContaining('2000 ms') },
+    ]);
+    // The membership protocol must not take it for absent.
+    expect([problems.list(), problems.faultOf(2), world.warned.length]).toEqual([[], undefined, 1]);
+    problems.link(2, refused);
+    expect(problems.shown()).toMatchObject([{ reason: 'refused' }]);
+    problems.link(2, undefined);
+    world.nowMs = 15_000;
+    problems.tick();
+    expect([problems.shown(), problems.describeWaits()]).toEqual([[], '']);
+  },
+);
 
 test('a silent server is a wrong address only if the peer has never responded there', () => {
   const { problems } = desk();

@@ -31,7 +31,7 @@ function account(cheap = () => false) {
   return { submitted, add, nextRound };
 }
 
-test('connections share a round, and the next one starts when it has been applied or lost', async () => {
+test("an account's connections submit batches in shared rounds, each after the last was applied or lost", async () => {
   const { submitted, add, nextRound } = account();
   for (const sequence of [1, 65, 129, 193]) add('a', sequence);
   add('b', 1);
@@ -40,14 +40,14 @@ test('connections share a round, and the next one starts when it has been applie
   expect(await nextRound(new Error('no leader'))).toEqual(['a129', 'a193']);
 });
 
-test('waiting batches are limited, and a resend replaces them', async () => {
+test('a batch is refused if waiting batches would exceed their byte limit; a resend replaces them', async () => {
   const { add, nextRound } = account();
   expect([1, 65, 129, 193].map((sequence) => add('a', sequence, 16 << 20))).toEqual([true, true, true, false]);
   expect(add('a', 1)).toBe(true);
   expect(await nextRound()).toEqual(['a1']);
 });
 
-test("a gateway's account has four writes with ranges open at a time, and any number of small ones", async () => {
+test('a gateway limits an account to four concurrent range deletes, but does not limit its plain puts', async () => {
   const open: string[] = [];
   let finish!: () => void;
   const finished = new Promise<void>((resolve) => (finish = resolve));
@@ -69,7 +69,7 @@ test("a gateway's account has four writes with ranges open at a time, and any nu
   expect(counts()).toEqual([10, 10]);
 });
 
-test('a round is large only after a cheap one', async () => {
+test('a round submits eight times as many batches only if the previous one succeeded and read little', async () => {
   let cheap = true;
   const { add, nextRound } = account(() => cheap);
   for (let at = 0; at < 50; at++) add('a', 1 + 64 * at);
@@ -84,18 +84,21 @@ test.each([
   [7, 1000, true],
   [7, 4 << 20, false],
   [6, 0, false],
-])('at level %i, a round that reads %i bytes is cheap: %s', async (featureLevel, bytes, cheap) => {
-  const machine = { featureLevel, replayBytes: 1 << 30 };
-  const queue = { write: () => nextTurn().then(() => (machine.replayBytes += bytes)) };
-  expect(await endOfRound({ machine, queue } as never)).toBe(cheap);
-});
+])(
+  'a round counts as cheap only from feature level 7 and if it reads little (level %i, %i bytes: %s)',
+  async (featureLevel, bytes, cheap) => {
+    const machine = { featureLevel, replayBytes: 1 << 30 };
+    const queue = { write: () => nextTurn().then(() => (machine.replayBytes += bytes)) };
+    expect(await endOfRound({ machine, queue } as never)).toBe(cheap);
+  },
+);
 
 const puts = (prev: boolean) => {
   const put = { kind: 'put', key: 'k', value: new Uint8Array(0), prev } as const;
   return { kind: 'txn', compare: [], success: Array.from({ length: 70 }, () => put), failure: [] } as const;
 };
 
-test('a transaction that only puts needs no round', () => {
+test('a transaction of puts counts as read-heavy only if it asks for the previous values', () => {
   const command = { kind: 'write', session: 1, sequence: 1, ackedBelow: 1 } as const;
   expect([false, true].map((prev) => readsMuch({ ...command, request: puts(prev) }))).toEqual([false, true]);
 });
@@ -121,7 +124,7 @@ test("a gateway's large write waits only until its deadline or signal, and plain
   expect(open[3]!.timeoutMs).toBeLessThan(60_000);
 });
 
-test('a member catches up before it reconstructs a result', async () => {
+test("a lagging member catches up before it reconstructs the result of a client's committed transaction", async () => {
   const machine = { revision: 1, recall: () => Promise.resolve({ revision: machine.revision }) };
   const engine = { replica: { machine }, fresh: () => nextTurn().then(() => (machine.revision = 5)) };
   const request = { kind: 'txn', compare: [], success: [], failure: [] } as const;

@@ -12,7 +12,7 @@ test.each([
   ['is the minimum if the clock is behind', -60_000, undefined, 1_000_000_000],
   ['is exact if it is given', 60_000, 7, 7],
   ['may reach the highest revision', 0, revisionMax - survivorRevision - 1, revisionMax - survivorRevision - 1],
-])('the revision jump of a recovery %s', async (_, ageMs, bumpRevisions, jump) => {
+])('a recovery raises the revision by an amount that %s', async (_, ageMs, bumpRevisions, jump) => {
   const machine = await new OfflineMachine().survivor(keys);
   machine.wallMs = writtenAtMs + ageMs;
   expect((await machine.done(machine.recover({ bumpRevisions }))).revision).toBe(survivorRevision + jump);

@@ -5,7 +5,7 @@ import { SmallCluster } from '../integrity/small-cluster.js';
 test.each([
   ['one small write at a time', 100, 1],
   ['no large write', 2_000, 0],
-])('a member whose store is behind admits %s', async (_, valueBytes, admitted) => {
+])('a member whose store is overloaded queues writes, and admits %s', async (_, valueBytes, admitted) => {
   const cluster = new SmallCluster(['a'], { requestTimeoutMs: 60_000 });
   onTestFinished(() => cluster.close());
   await cluster.openAll();

@@ -95,7 +95,7 @@ describe('a link between threads', () => {
     expect([view.length, message.pooled.toString()]).toEqual([3, 'ab']);
   });
 
-  it('delivers only the last of the latest values, before the messages of its batch', async () => {
+  it('delivers only the newest value given to setLatest, before the messages of the same batch', async () => {
     const { near, received, open, run } = linked({ far: { onLatest: (value) => received.push(value) } });
     open(1).postMessage('result');
     for (const status of ['old', 'new']) near.setLatest(status);

@@ -21,17 +21,17 @@ function world(timeoutMs: number | undefined) {
   return { time, run };
 }
 
-it('leaves an overdue call to a worker that responds', () => {
+it('the watchdog times out an overdue call only after the worker stops responding', () => {
   const { run } = world(100);
   expect([run(5_000, true), run(400), run(400)]).toEqual([undefined, undefined, 'ERR_TIMEOUT']);
 });
 
-it('counts only silence against the default timeout, which progress extends', () => {
+it('the watchdog fails a call with the default timeout only after the worker was silent for that long', () => {
   const { run } = world(undefined);
   expect([run(5_000, true), run(1_900), run(400)]).toEqual([undefined, undefined, 'ERR_TIMEOUT']);
 });
 
-it('does not blame the worker for a blocked application', () => {
+it("the watchdog does not count time in which the application's thread was blocked as a worker hang", () => {
   const { time, run } = world(100);
   run(200);
   time.now += 60_000;
