@@ -158,6 +158,11 @@ test.each(releases)(
     // Released.
     for (const name of cluster.names) await upgrade.restart(name, {});
     await upgrade.check(newestFeatureLevel);
+    // A release that has the newest level can be returned to even now.
+    if (level === newestFeatureLevel) {
+      for (const name of cluster.names) await upgrade.restart(name, was);
+      await upgrade.check(level);
+    }
 
     await reader.stop();
     await ledger.stop();
