@@ -33,7 +33,7 @@ describe('entries of earlier terms (Raft §5.4.2)', () => {
     expect(core.commit).toBe(1);
   });
 
-  test('commit with the first entry of the leader’s own term, and are handed out before it', () => {
+  test('commit with the first entry of the leader’s own term, and are applied before it', () => {
     const logs: Term[][] = [[], [2], [1, 2], [1], [1, 1, 2, 2]];
     for (const terms of logs) {
       const ids = [1, 2, 3];

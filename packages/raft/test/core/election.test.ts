@@ -41,7 +41,7 @@ describe('elections (Raft §5.2)', () => {
     ]);
   });
 
-  test('an election is won, lost or open according to the first response of each voter', () => {
+  test('a candidate wins, loses or keeps waiting by majority, counting only each voter’s first response', () => {
     const table = [
       { size: 1, answers: '', role: 'leader' },
       { size: 2, answers: '', role: 'candidate' },
@@ -337,7 +337,7 @@ describe('members that must not campaign', () => {
     expect(cluster.sentOf('vote').filter(({ term }) => term > 3)).toEqual([]);
   });
 
-  test('a leader does not ask for pre-votes either', () => {
+  test('a leader with pre-vote on ignores requests to campaign, and sends no pre-vote request', () => {
     const cluster = memberInRole('leader', { preVote: true });
     const before = cluster.core(1).status();
     urge(cluster, 1);

@@ -72,7 +72,7 @@ describe('flow control', () => {
     expect(cluster.core(1).commit).toBe(last);
   });
 
-  test('a member that is probed gets one append, and the next when it answers that or a heartbeat', () => {
+  test('a follower in the probe state is sent one append, and the next only after it responds', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     const index = cluster.propose(1);
@@ -97,7 +97,7 @@ describe('flow control', () => {
     expect(entriesSent().slice(2)).toEqual([[index + 6], [index + 7]]);
   });
 
-  test('a member that replicates is sent each entry once, without waiting for answers', () => {
+  test('a follower in the replicate state is sent each entry once, without waiting for acknowledgements', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.only((message) => message.type !== 'appendResponse' || message.from !== 3);
@@ -136,7 +136,7 @@ describe('flow control', () => {
     expect(inflight()).toBe(0);
   });
 
-  test('with a full window each answer to a heartbeat lets one empty append through', () => {
+  test('a follower whose send window is full is sent one empty append per heartbeat response', () => {
     const cluster = ScriptedCluster.of(3, { maxInflightMessages: 2 });
     const core = cluster.elect(1);
     cluster.isolate(3);

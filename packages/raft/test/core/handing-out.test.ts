@@ -50,7 +50,7 @@ test('ready() returns each entry for storage once, and replaced entries do not c
   }
 });
 
-test('committed entries come in pages, each once, however late they are applied, and go on after a restart', () => {
+test('ready() returns committed entries once, in pages, and resumes from the applied index after a restart', () => {
   const config = { ...testConfig, maxCommittedBytes: 600 };
   const log = append(1, 0, 0, 10) as Message & { type: 'append' };
   const begin = (more: Partial<CoreInit>) =>

@@ -28,7 +28,7 @@ function vote(from: number, to: number, term: number, more: Partial<Message> = {
 }
 
 describe('a leader’s read lease (thesis §6.4.1)', () => {
-  test('advances to a round of heartbeats once a quorum has confirmed that round', () => {
+  test('is renewed by a round of heartbeats only once a quorum has confirmed that round', () => {
     const cluster = leading();
     const core = cluster.core(1);
     const first = core.leasePosition;

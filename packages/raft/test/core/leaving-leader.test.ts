@@ -8,7 +8,7 @@ function joint(autoLeave: boolean): ScriptedCluster {
   return new ScriptedCluster(initOf(1, conf), initOf(2, conf));
 }
 
-test('an outgoing leader hands over before leaving a joint configuration, so its vote is not needed later', () => {
+test('a leader being removed transfers leadership before the joint configuration ends, so its successor leads', () => {
   const cluster = joint(true);
   cluster.core(1).campaign();
   // Member 2 never learns that leaving the joint configuration is committed, and then member 1 is partitioned.
@@ -22,7 +22,7 @@ test('an outgoing leader hands over before leaving a joint configuration, so its
   expect(cluster.core(2).conf).toMatchObject({ voters: [2], votersOutgoing: [] });
 });
 
-test('an outgoing leader whose successor does not take over leaves the joint configuration all the same', () => {
+test('a leader being removed still ends the joint configuration and steps down if its transfer fails', () => {
   const cluster = joint(true);
   cluster.only((message) => message.type !== 'timeoutNow');
   cluster.core(1).campaign();
@@ -41,7 +41,7 @@ test('a leader that remains a voter leaves the joint configuration without a tra
   expect(cluster.core(2).conf).toMatchObject({ voters: [2], votersOutgoing: [] });
 });
 
-test('an outgoing leader appends nothing after leaving, so it can vote for a member that missed the commit', () => {
+test('a leader refuses proposals after the entry that removes it, so the remaining voter can win its vote', () => {
   const cluster = joint(false);
   const leader = cluster.core(1);
   leader.campaign();

@@ -141,7 +141,7 @@ describe('the log', () => {
     );
   });
 
-  test('finds where two logs can agree, skipping whole terms', () => {
+  test('lastPossibleMatch returns the last entry at or below a given index and term', () => {
     const log = new RaftLog(origin, logOf(1, 1, 3, 3, 3, 3, 5, 5), 0, 0);
     expect(log.lastPossibleMatch(8, 4)).toEqual({ index: 6, term: 3 });
     expect(log.lastPossibleMatch(6, 2)).toEqual({ index: 2, term: 1 });
@@ -171,7 +171,7 @@ describe('the durable index', () => {
     after: [],
   });
 
-  test('advances as batches finish', () => {
+  test('advances to the last entry of each batch whose write finishes', () => {
     const durability = new Durability(0, 0, 0);
     for (const [first, last] of [
       [1, 3],
@@ -187,7 +187,7 @@ describe('the durable index', () => {
     expect(() => durability.finish(3)).toThrow(/invariant/);
   });
 
-  test('falls when a newer leader truncates', () => {
+  test('moves back to the last remaining entry when the log is truncated', () => {
     const durability = new Durability(9, 1, 0);
     durability.truncated(6);
     expect(durability.index).toBe(5);

@@ -252,7 +252,7 @@ describe('changing members', () => {
     expect(cluster.change(1, steps).ok).toBe(true);
   });
 
-  test('the commit of a change is synced, so that it is not forgotten after those it removed have left', () => {
+  test('a follower syncs the commit index to disk when it commits a membership change', () => {
     const core = new RaftCore(initOf(1, confOf([1, 2]), { hardState: { term: 1, vote: 0, commit: 0 } }));
     const data = encodeConfChange({ transition: 'auto', steps: [{ op: 'addLearner', id: 9 }] }, none);
     const entries: Entry[] = [{ term: 1, index: 1, kind: 'conf', data }];

@@ -57,7 +57,7 @@ describe('elections that get stuck', () => {
     expect(cluster.core(next as NodeId).status()).toEqual(before);
   });
 
-  test('a second round of pre-votes counts its own answers only', () => {
+  test('rejections from a first round of pre-votes do not count against the second round', () => {
     const cluster = ScriptedCluster.of(5);
     const answer = (from: NodeId, reject: boolean): Message => ({
       type: 'preVoteResponse',
@@ -161,7 +161,7 @@ describe('removed members', () => {
 });
 
 describe('leaving a joint configuration', () => {
-  test('the leader proposes to leave once, whatever is applied meanwhile', () => {
+  test('the leader proposes the entry that leaves it only once, even if other entries are applied meanwhile', () => {
     const cluster = founded();
     const core = cluster.elect(1);
     cluster.holdApply(1);

@@ -12,7 +12,7 @@ function preVote(term: number, from = 2): Message {
 }
 
 describe('an election with pre-vote (thesis §9.6)', () => {
-  test('asks a majority about the next term first, and only then begins it', () => {
+  test('raises the term and requests votes only after a majority has granted pre-votes', () => {
     for (const size of [2, 3, 4, 5]) {
       const cluster = ScriptedCluster.of(size);
       const majority = (size >> 1) + 1;
@@ -43,7 +43,7 @@ describe('an election with pre-vote (thesis §9.6)', () => {
     }
   });
 
-  test('of two pre-candidates the one that loses raises no term', () => {
+  test('leaves the leader and all terms unchanged if the pre-candidate is rejected', () => {
     const cluster = ScriptedCluster.of(3, lax);
     cluster.cut([1], [3]);
     cluster.elect(1);
@@ -58,7 +58,7 @@ describe('an election with pre-vote (thesis §9.6)', () => {
     expect(ids.map((id) => cluster.core(id).term)).toEqual([1, 1, 1]);
   });
 
-  test('whose requests cross is won by the lower id in the first round', () => {
+  test('between two simultaneous pre-candidates is won by the lower id in the first round', () => {
     const cluster = ScriptedCluster.of(3, lax);
     cluster.elect(1);
     cluster.isolate(1);

@@ -110,7 +110,7 @@ describe('a leader’s record of a follower’s progress', () => {
     expect(member.flow.paused).toBe(false);
   });
 
-  test('replication runs ahead until the window is full, and goes on with the first answer', () => {
+  test('sending pauses when the send window is full, and resumes with the first acknowledgement', () => {
     const { member, acknowledge } = leaderWith('replicate', 4, 5, 8);
     member.recordAppend(entriesOf(3), 4);
     expect([member.next, member.flow.paused]).toEqual([8, false]);
@@ -120,14 +120,14 @@ describe('a leader’s record of a follower’s progress', () => {
     expect(member.flow.paused).toBe(false);
   });
 
-  test('an acknowledgement only moves match forward, and next stays ahead of it', () => {
+  test('an acknowledgement only raises the match index, and the next index stays above it', () => {
     const { member, acknowledge } = leaderWith('replicate', 4, 5);
     expect(acknowledge(4)).toBe(false);
     expect(acknowledge(9)).toBe(true);
     expect([member.match, member.next]).toEqual([9, 10]);
   });
 
-  test('a late refusal never moves next to or below match', () => {
+  test('a late rejection never lowers the next index to the match index or below', () => {
     const { member, refuse } = leaderWith('replicate', 5, 9);
     expect(refuse(5, 5)).toBe(false);
     expect(refuse(4, 0)).toBe(false);

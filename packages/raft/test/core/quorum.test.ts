@@ -56,9 +56,12 @@ describe('the vote of a majority', () => {
     { granted: 1, rejected: 2, total: 3, result: 'lost' },
     { granted: 2, rejected: 2, total: 4, result: 'lost' },
     { granted: 2, rejected: 2, total: 5, result: 'pending' },
-  ])('$granted yes and $rejected no of $total: $result', ({ granted, rejected, total, result }) => {
-    expect(majorityVote(granted, rejected, total)).toBe(result);
-  });
+  ])(
+    'is, with $granted votes granted and $rejected rejected among $total voters, $result',
+    ({ granted, rejected, total, result }) => {
+      expect(majorityVote(granted, rejected, total)).toBe(result);
+    },
+  );
 
   test('wins exactly when an index that the granting voters hold would be committed', () => {
     fc.assert(

@@ -64,7 +64,7 @@ describe.each<{ name: string } & Omit<ClusterOptions, 'seed'>>([
     config: { stepDownOnRemoval: false },
   },
 ])('a random cluster: $name', (options) => {
-  test(`stays safe through ${steps} steps of ${seeds} seeds, and recovers`, { timeout: 600_000 }, () => {
+  test(`violates no safety invariant in ${steps} steps of ${seeds} seeds, and recovers`, { timeout: 600_000 }, () => {
     let committed = 0;
     let reads = 0;
     let terms = 0;

@@ -4,14 +4,14 @@ import type { Message } from '../../src/core/messages.js';
 import { bytes, confOf, initOf, ScriptedCluster } from './scripted-cluster.js';
 
 describe('reads without the log (thesis §6.4)', () => {
-  test('a leader that is its own quorum answers at once', () => {
+  test('the leader of a single-member cluster answers a read at once', () => {
     const cluster = ScriptedCluster.of(1);
     cluster.elect(1);
     cluster.core(1).readIndex(7);
     expect(cluster.core(1).ready().reads).toEqual([{ token: 7, index: 1 }]);
   });
 
-  test('reads of one turn share a round, and a bounded number of rounds overlap', () => {
+  test('reads requested together share a heartbeat round, and at most readRoundsMax rounds are in flight', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     const before = cluster.sent.length;
@@ -25,7 +25,7 @@ describe('reads without the log (thesis §6.4)', () => {
     expect(cluster.sentOf('heartbeat', before).length).toBe(2 * (readRoundsMax + 1));
   });
 
-  test('a response confirms its round and earlier ones, each with its own index, and a tick repeats the last', () => {
+  test('a heartbeat response confirms the reads of its round and earlier ones; the rest are retried on a tick', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.only((message) => message.type !== 'heartbeatResponse');
@@ -43,7 +43,7 @@ describe('reads without the log (thesis §6.4)', () => {
     expect(cluster.of(1).reads).toEqual(reads);
   });
 
-  test('nothing is answered before an entry of the leader’s own term is committed', () => {
+  test('a leader answers no read until an entry of its own term is committed', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.only((message) => message.type !== 'append');
     cluster.elect(1);
@@ -62,7 +62,7 @@ describe('reads without the log (thesis §6.4)', () => {
     expect(alone.core(1).ready().reads).toEqual([]);
   });
 
-  test('late answers to an earlier round confirm nothing', () => {
+  test('late responses to an earlier heartbeat round do not confirm a newer read', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.isolate(1);
@@ -186,7 +186,7 @@ describe('reads without the log (thesis §6.4)', () => {
     expect(cluster.of(1).reads).toEqual([{ token: 7, index: 1 }]);
   });
 
-  test('a deposed leader cannot confirm, and refuses when it learns of it', () => {
+  test('a partitioned former leader leaves a read unanswered, and refuses it once it learns of the new term', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.isolate(1);
@@ -251,7 +251,7 @@ describe('reads of a follower', () => {
     expect(cluster.of(2).reads).toEqual([{ token: 7 }]);
   });
 
-  test('are refused when no answer comes for long', () => {
+  test('are refused after a timeout if the request never reaches the leader', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.only((message) => message.type !== 'readIndex');
@@ -298,7 +298,7 @@ test('a leader at its limit of pending reads refuses a follower’s read, and th
   expect(cluster.of(2).reads.at(-1)).toEqual({ token: 8, index: 1 });
 });
 
-test('more reads than the limit are refused, and the rest is answered', () => {
+test('a leader refuses the reads beyond pendingReadsMax, and answers the others', () => {
   const cluster = ScriptedCluster.of(3);
   const core = cluster.elect(1);
   for (let token = 0; token < pendingReadsMax + 5; token++) core.readIndex(token);

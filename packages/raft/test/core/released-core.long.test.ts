@@ -35,11 +35,15 @@ function compare(Released: typeof RaftCore, seed: number, stepsMin: number): num
   return steps;
 }
 
-test(`the core acts as that of 0.6.0 for ${stepsWanted} random steps`, { timeout: 60_000 + stepsWanted }, () => {
+test(`the core behaves like release 0.6.0 for ${stepsWanted} random steps`, { timeout: 60_000 + stepsWanted }, () => {
   expect(compare(releasedCore(), firstSeed, stepsWanted)).toBeGreaterThanOrEqual(stepsWanted);
 });
 
-test.each(plantedDifferences)('the comparison detects %s', { timeout: 300_000 }, (_, text, replacement) => {
-  const Changed = releasedCore((source) => source.replace(text, replacement));
-  expect(() => compare(Changed, 1, 300_000)).toThrow(Difference);
-});
+test.each(plantedDifferences)(
+  'comparison with 0.6.0 detects a planted change: %s',
+  { timeout: 300_000 },
+  (_, text, replacement) => {
+    const Changed = releasedCore((source) => source.replace(text, replacement));
+    expect(() => compare(Changed, 1, 300_000)).toThrow(Difference);
+  },
+);

@@ -128,16 +128,19 @@ describe('what a follower does with an append', () => {
     { name: 'a gap', message: append(3, 6, 2, [3]), hint: 4, logTerm: 2 },
     { name: 'another term there', message: append(3, 4, 1, [3]), hint: 2, logTerm: 1 },
     { name: 'a later term there', message: append(3, 3, 3, [3]), hint: 3, logTerm: 2 },
-  ])('refuses $name, and says where the logs may agree', ({ message, hint, logTerm }) => {
-    const cluster = new ScriptedCluster(initOf(1, confOf([1, 2, 3]), { entries: logOf(...log) }));
-    cluster.core(1).step(message);
-    cluster.pump();
-    expect(termsOf(cluster.core(1))).toEqual(log);
-    const { prevIndex } = message as Message & { type: 'append' };
-    expect(cluster.sentOf('appendResponse')).toMatchObject([
-      { index: prevIndex, reject: true, rejectHint: hint, logTerm },
-    ]);
-  });
+  ])(
+    'rejects one that does not match its log ($name), with a hint of where the logs may agree',
+    ({ message, hint, logTerm }) => {
+      const cluster = new ScriptedCluster(initOf(1, confOf([1, 2, 3]), { entries: logOf(...log) }));
+      cluster.core(1).step(message);
+      cluster.pump();
+      expect(termsOf(cluster.core(1))).toEqual(log);
+      const { prevIndex } = message as Message & { type: 'append' };
+      expect(cluster.sentOf('appendResponse')).toMatchObject([
+        { index: prevIndex, reject: true, rejectHint: hint, logTerm },
+      ]);
+    },
+  );
 
   test('answers an append from before its commit index with that index', () => {
     const cluster = new ScriptedCluster(
@@ -153,11 +156,14 @@ describe('what a follower does with an append', () => {
     { name: 'all of the message', message: append(3, 4, 2, [3], 9), commit: 5 },
     { name: 'the leader has committed less', message: append(3, 4, 2, [3], 2), commit: 2 },
     { name: 'no further than what was compared', message: append(3, 2, 1, [], 4), commit: 2 },
-  ])('commits: $name', ({ message, commit }) => {
-    const core = new RaftCore(initOf(1, confOf([1, 2, 3]), { entries: logOf(...log) }));
-    core.step(message);
-    expect(core.commit).toBe(commit);
-  });
+  ])(
+    'commits up to the lower of the leader’s commit index and the append’s last index: $name',
+    ({ message, commit }) => {
+      const core = new RaftCore(initOf(1, confOf([1, 2, 3]), { entries: logOf(...log) }));
+      core.step(message);
+      expect(core.commit).toBe(commit);
+    },
+  );
 
   test('ignores a heartbeat’s commit index that is beyond its log', () => {
     const core = new RaftCore(initOf(1, confOf([1, 2, 3]), { entries: logOf(...log) }));
@@ -169,7 +175,7 @@ describe('what a follower does with an append', () => {
 });
 
 describe('acknowledgements and the disk', () => {
-  test('an entry is acknowledged when it is durable; what is durable already, at once', () => {
+  test('a follower acknowledges new entries only once they are durable, and already durable ones at once', () => {
     const cluster = new ScriptedCluster(initOf(1, confOf([1, 2, 3]), { hardState: { term: 1, vote: 0, commit: 0 } }));
     cluster.stallDisk(1);
     cluster.core(1).step(append(1, 0, 0, [1, 1]));
@@ -198,7 +204,7 @@ describe('acknowledgements and the disk', () => {
     expect(cluster.sentOf('appendResponse').length).toBe(2);
   });
 
-  test('term, vote and entries are one batch, and only a lone commit index needs no sync', () => {
+  test('a write with a new term and entries needs a sync, but a write of only the commit index does not', () => {
     const core = new RaftCore(initOf(1, confOf([1, 2, 3])));
     core.step(append(3, 0, 0, [3]));
     expect(core.ready().append).toMatchObject({ hardState: { term: 3, vote: 0 }, mustSync: true });
@@ -209,7 +215,7 @@ describe('acknowledgements and the disk', () => {
     expect(core.hasReady()).toBe(false);
   });
 
-  test('the same entry written a second time waits for its second write (ABA)', () => {
+  test('an entry that is replaced and then restored is acknowledged only after its second write (ABA)', () => {
     const core = new RaftCore(initOf(1, confOf([1, 2, 3, 4])));
     const seqs: number[] = [];
     const acks: Message[] = [];

@@ -44,7 +44,7 @@ describe('while a slow link delivers bytes but no complete message', () => {
   test.each([
     ["the leader's data keeps it in office", 1, 1],
     ["another follower's data is no heartbeat", 3, 0],
-  ])('%s', (_, from, leader) => {
+  ])('only bytes from the leader count as a heartbeat for a follower: %s', (_, from, leader) => {
     const cluster = elected();
     cluster.only(({ to }) => to === 1);
     arrive(cluster, from, 2);

@@ -239,7 +239,7 @@ describe('a member that receives a snapshot', () => {
     expect(core.conf).toEqual(confOf([1, 2, 3]));
   });
 
-  test('drops a tail that the snapshot contradicts', () => {
+  test('discards its log entries if they conflict with the snapshot’s last index and term', () => {
     const core = new RaftCore(init);
     expect(core.restoreSnapshot({ ...meta, index: 3, term: 3 }, 2)).toBe(true);
     expect([core.lastIndex, core.termAt(3)]).toEqual([3, 3]);

@@ -70,7 +70,7 @@ describe('a message with a later term', () => {
     expect(core.propose([bytes('x')])).toEqual({ ok: false, reason: 'notLeader', leader: 3 });
   });
 
-  test('makes a follower of every role, whether it is a vote request, an append or a heartbeat', () => {
+  test('makes a member in any role a follower, whether it is a vote request, an append or a heartbeat', () => {
     const later = [
       { message: { ...head, type: 'vote', term: 5, lastIndex: 9, lastTerm: 4 } as const, leader: 0, vote: 2 },
       { message: append(5, 0, 0, [entryOf(5, 1)]), leader: 2, vote: 0 },

@@ -18,7 +18,7 @@ const ascending = (values: readonly number[]): boolean =>
   values.every((value, i) => i === 0 || value > (values[i - 1] ?? 0));
 
 describe('a memory network', () => {
-  it('delivers later, never inside send', () => {
+  it('delivers a message asynchronously, never during the call to send', () => {
     const { time, a, b } = pair();
     a.beat(b, 1);
     expect(b.heard).toEqual([]);
@@ -34,7 +34,7 @@ describe('a memory network', () => {
     expect([time.now <= 50, network.counters.overtaken, network.counters.delivered]).toEqual([true, 0, 200]);
   });
 
-  it('lets a new connection overtake an old one', () => {
+  it('reorders messages across reconnects, but loses none', () => {
     const { time, network, a, b } = pair({ maxLatencyMs: 50, reconnect: 0.2 });
     for (let i = 1; i <= 200; i++) a.beat(b, i);
     time.run();
@@ -44,7 +44,7 @@ describe('a memory network', () => {
     expect(network.counters.overtaken).toBeGreaterThan(10);
   });
 
-  it('loses single messages, and counts every one', () => {
+  it('drops messages at the configured loss rate, and counts each as delivered or lost', () => {
     const { time, network, a, b } = pair({ loss: 0.3 });
     const messages = Array.from({ length: 10 }, () => beatOf(a, b));
     for (let i = 0; i < 100; i++) a.transport.send(2, messages);
@@ -120,7 +120,7 @@ describe('a memory network', () => {
     expect(a.unreachable.slice(2)).toEqual([[2, 'refused']]);
   });
 
-  it('never gives a restarted member what was sent to its predecessor', () => {
+  it('does not deliver to a restarted member the messages sent before its restart', () => {
     const { time, network, a, b } = pair({ minLatencyMs: 5, maxLatencyMs: 5 });
     a.beat(b, 1);
     void b.transport.close();
@@ -174,7 +174,7 @@ describe('a memory network', () => {
     expect(b.bytes[0]?.buffer).not.toBe(bytes.buffer);
   });
 
-  it('does the same with the same seed, and something else with another', () => {
+  it('produces the same deliveries and faults for the same seed, and different ones for another', () => {
     const story = (seed: number): unknown => {
       const faults = { maxLatencyMs: 30, loss: 0.1, duplicate: 0.1, reconnect: 0.1 };
       const { time, network, a, b } = pair(faults, seed);
@@ -229,7 +229,7 @@ describe('snapshots on a memory network', () => {
     return { sink, log };
   };
 
-  it('fail when the receiver dies in the middle of a write that will never end', async () => {
+  it('fail for the sender if the receiver closes while its write of a chunk hangs', async () => {
     const { time, a, b } = pair({ minLatencyMs: 1, maxLatencyMs: 1 });
     const { sink } = gathering();
     b.sink = () => ({ ...sink, write: () => new Promise(() => undefined) });
@@ -240,7 +240,7 @@ describe('snapshots on a memory network', () => {
     expect(await transfer).toBe('failed');
   });
 
-  it('end for the receiver too when the sender dies in the middle of a read that will never end', async () => {
+  it('fail and abort the receiver’s sink if the sender closes while its read of a chunk hangs', async () => {
     const { time, a, b } = pair({ minLatencyMs: 1, maxLatencyMs: 1 });
     const { sink, log } = gathering();
     b.sink = () => sink;

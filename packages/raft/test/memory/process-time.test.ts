@@ -11,7 +11,7 @@ function process(dead: () => boolean = () => false) {
 }
 
 describe('the time of one simulated process', () => {
-  it('runs at its own rate, with its timers', () => {
+  it('advances its clock and fires its timers twice as fast after setRate(2)', () => {
     const { own, run } = process();
     const fired: number[] = [];
     own.setRate(2);

@@ -26,13 +26,13 @@ describe('a member that needs a snapshot under writes', () => {
     expect(await cluster.settle(1000)).toBeGreaterThan(0.95);
   });
 
-  it('catches up if it is slower than one full entry per heartbeat', async () => {
+  it('catches up through write throttling even if it receives less than one full entry per heartbeat', async () => {
     const cluster = joining(0.8, { heartbeatMs: 10, entryBytes: 2 * commandBytes });
     await cluster.settle(30_000, () => cluster.caughtUp);
     expect([cluster.caughtUp, cluster.actions('catchUp')]).toEqual([true, ['throttled']]);
   });
 
-  it('delays no command for much more than a second, however many are queued before it', async () => {
+  it('makes the leader throttle writes, but delays a burst of 200 commands by only about a second', async () => {
     const cluster = joining(0.5, { entryCommands: 1 });
     await cluster.settle(4000);
     const { leader, time } = cluster;

@@ -40,7 +40,7 @@ describe('a hint that a membership change is committed', () => {
     return new RaftCore(initOf(1, confOf([1, 2, 3]), { entries }));
   };
 
-  it('ends a campaign that counts on the old configuration', () => {
+  it('advances the commit index of a campaigning member, and makes it a follower again', () => {
     const core = follower();
     core.campaign();
     expect(core.learnCommit({ index: 3, term: 2 }, 2)).toBe(true);
@@ -68,7 +68,7 @@ describe('a hint that a membership change is committed', () => {
 describe('the encoding of a hint', () => {
   const hint: ElectionHint = { term: 3, commit: { index: 9, term: 2 }, stampMs: 70, logTimeMs: 80, sure: true };
 
-  it('is no command list, so earlier releases drop it', () => {
+  it('round-trips, and cannot be decoded as a command list, so earlier releases drop it', () => {
     expect(decodeHint(encodeHint(hint))).toEqual(hint);
     expect(() => decodeCommandList(encodeHint(hint))).toThrow(/runs past the end/);
     expect(decodeHint(encodeCommandList([new Uint8Array(100)]))).toBeUndefined();

@@ -36,7 +36,7 @@ function pauseDisks(members: readonly TestMember[]): () => void {
   };
 }
 
-it.each(['its own disk', 'its quorum'])('a leader appends only one window of entries while %s is stalled', (slow) => {
+it.each(['its own disk', 'its quorum'])('a leader stops appending at its lag limit while %s is stalled', (slow) => {
   const { world, leader, followers, write } = cluster();
   const resume = pauseDisks(slow === 'its own disk' ? [leader] : followers);
   expect(write(20, 300)).toBe(firstWindow);
@@ -45,7 +45,7 @@ it.each(['its own disk', 'its quorum'])('a leader appends only one window of ent
   expect(leader.machine.commands.length).toBe(20);
 });
 
-it('a re-elected leader starts again with the initial window', () => {
+it('a re-elected leader resets its limit on uncommitted writes to the initial value', () => {
   const { world, leader, followers, write } = cluster();
   expect(write(20, 300)).toBe(20);
   for (const next of [followers[0]!, leader]) {
@@ -57,7 +57,7 @@ it('a re-elected leader starts again with the initial window', () => {
   expect(write(20, 300)).toBe(firstWindow);
 });
 
-it('an entry written just before a slow sync ends does not inflate the measured rate and the window', () => {
+it('an entry written just before a slow sync ends does not inflate the limit on uncommitted writes', () => {
   const { world, followers, write } = cluster();
   write(1, 50);
   const resume = pauseDisks(followers);
@@ -70,7 +70,7 @@ it('an entry written just before a slow sync ends does not inflate the measured 
   expect(write(20, 300)).toBe(firstWindow + 1);
 });
 
-it('a write that spans a single long tick does not shrink the window', () => {
+it('a small write that takes one long tick to commit does not lower the entry size limit', () => {
   const core = { lastIndex: 0, commit: 0, durableIndex: Infinity };
   const limit = new LagLimit(core as never, 1_000);
   const entryBytesAfter = (bytes: number, ticks: number): number => {

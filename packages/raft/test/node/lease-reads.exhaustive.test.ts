@@ -37,7 +37,7 @@ describe('lease reads', () => {
     world.until('read', () => seen === 1);
   });
 
-  it('wait for what is committed and not applied', () => {
+  it('are answered only after the leader has applied all committed entries', () => {
     const world = new DriverWorld(3, 2, on);
     const leader = world.leader();
     world.run(1000);

@@ -89,7 +89,7 @@ describe('log retention for a lagging member', () => {
     expect(leader.released.at(-1)).toBe(70);
   });
 
-  it('above heldLogBytes, a leader gives up only the slowest member if that frees enough', () => {
+  it('above heldLogBytes, a leader stops retaining entries only for the slowest member if that frees enough', () => {
     const leader = new Leader({ trailingEntries: 2, trailingBytes: 1 << 20, heldLogBytes: 400 }, [4]);
     leader.answers(3, 70);
     leader.checkpoints(90, 100);
@@ -179,7 +179,7 @@ describe('a snapshot transfer retains the log', () => {
         void leader.core.applyConfChange({ transition: 'auto', steps: [{ op: 'remove', id: 3 }] }, 1000),
     ],
     ['another one leads', (leader: Leader) => leader.core.stepDown()],
-  ])('only until %s', (_, end) => {
+  ])('only until the member can no longer use it: %s', (_, end) => {
     const leader = new Leader();
     leader.holds.begun(3);
     leader.holds.opened(3, 30, 0);

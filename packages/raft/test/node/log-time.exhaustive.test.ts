@@ -46,7 +46,7 @@ describe('log time', () => {
     expect(stampMs).toBeLessThanOrEqual(last.stampMs + (atMs - sinceMs) + 1000);
   });
 
-  it('goes on through quiet hours, also when leaders change and members are restarted one by one', () => {
+  it('keeps pace with elapsed time through an idle hour with leader changes and rolling restarts', () => {
     const world = new DriverWorld(3, 13);
     const first = stamped(world, world.leader());
     let unledMs = 0;
@@ -72,7 +72,7 @@ describe('log time', () => {
     expect(last.stampMs - first.stampMs).toBeGreaterThanOrEqual(passedMs - unledMs - 6 * 300);
   });
 
-  it('a quiet leader writes nothing, and a new one a single entry for the time that has passed', () => {
+  it('an idle leader writes no entries, and its successor writes one timestamp entry for the elapsed time', () => {
     const world = new DriverWorld(3, 14);
     const leader = world.leader();
     stamped(world, leader);
@@ -124,7 +124,7 @@ describe('log time', () => {
     expect(world.members.map(({ node }) => node.logTimeAhead)).toEqual([false, false, false]);
   });
 
-  it.each([true, false])('survives if a restarted member leads and writes at once (saved time: %s)', (noted) => {
+  it.each([true, false])('keeps idle time if a restarted leader writes at once (saved time: %s)', (noted) => {
     const world = new DriverWorld(2, 18);
     const first = world.leader();
     const note = noted ? first.node.logTimeNote() : undefined;
@@ -140,7 +140,7 @@ describe('log time', () => {
     expect(stamped(world, again).stampMs - before.stampMs).toBeGreaterThan(59_800);
   });
 
-  it.each([true, false])('logTimeSure needs a new timestamp after a restart (saved time: %s)', (noted) => {
+  it.each([true, false])('after a restart, logTimeSure is false until a new timestamp (saved time: %s)', (noted) => {
     const world = new DriverWorld(3, 19);
     const leader = world.leader();
     const away = world.members.find((each) => each !== leader)!;

@@ -39,7 +39,7 @@ it.each([
   ['includes the later batches of its group', [0, 0, 250, 'durable'], 2_000],
   ['excludes what arrives during a stall', [0, 0, 'durable', 2_000], 1_000],
   ['has a limit although the disk advances', [0, 0, 2_000, 'wait', 'durable'], 4_000],
-] as const)('the stall deadline of a log write %s', (_, steps, deadlineMs) => {
+] as const)('the log writer reports a stall only after a write’s deadline, which %s', (_, steps, deadlineMs) => {
   let now = 0;
   const ignore = (): void => undefined;
   const clock = { now: () => now } as never;

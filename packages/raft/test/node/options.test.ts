@@ -23,6 +23,6 @@ it.each([
   ['electionTimeoutMs', { electionTimeoutMs: 2 ** 40 }],
   ['electionTimeoutMs', { electionTimeoutMs: Infinity }],
   ['heartbeatMs', { heartbeatMs: 2 ** 31 }],
-])('%s beyond what a timer can wait is refused: it would fire at once', (argument, given) => {
+])('%s above the maximum timer delay is rejected with ERR_INVALID_ARGUMENT', (argument, given) => {
   expect(() => completeNodeOptions(given)).toThrow(expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT', argument }));
 });

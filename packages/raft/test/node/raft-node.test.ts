@@ -236,7 +236,7 @@ describe('the driver of a member', () => {
     expect(leader.node.submit([command('y')])).toEqual({ ok: false, reason: 'closed' });
   });
 
-  it('the same seed makes the same run', () => {
+  it('produces the same events and applied commands in two simulated runs with the same seed', () => {
     const trace = (): string => {
       const world = new DriverWorld(3, 11);
       world.network.setFaults({ loss: 0.1 });

@@ -50,7 +50,7 @@ test('a read is retried if its request or response is lost', () => {
   expect(served).toBe(180);
 });
 
-test('a late answer serves a read that was already asked again', () => {
+test('a follower’s read completes with the late response to its first request, even after a retry', () => {
   const world = new DriverWorld(3, 14);
   const leader = world.leader();
   world.run(500);
@@ -73,7 +73,7 @@ describe.each<[string, (queue: ReadQueue) => void]>([
   ["the leader's response", (queue) => queue.open(0)],
   ['the local replica', (queue) => queue.answered([{ token: queue.open(0), index: 7 }], () => undefined)],
 ])('reads that wait for %s', (_, advance) => {
-  test('free their places once they are cancelled, and the others are served in order', () => {
+  test('stop counting toward the queue limit once cancelled, and the other reads are served in order', () => {
     const queue = new ReadQueue(4);
     const settled: string[] = [];
     const read = (name: string): ReadWaiter => {

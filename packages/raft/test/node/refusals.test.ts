@@ -43,14 +43,14 @@ describe('commands that are forwarded to a busy leader', () => {
     expect(applied()).toBe('abcd');
   });
 
-  it("go before their sender's later commands", () => {
+  it('are applied before later commands from the same follower', () => {
     const { leader, follower, applied } = forwarded(['a', 'b']);
     leader.busy = false;
     follower.node.submit([command('c')]);
     expect(applied()).toBe('abc');
   });
 
-  it("share the queue with those of the leader's clients", () => {
+  it('wait in one queue with the leader’s local commands, and are applied in order of arrival', () => {
     const { leader, applied } = forwarded(['a']);
     expect(leader.node.submit([command('b')])).toEqual({ ok: true });
     expect(applied()).toBe('');
@@ -77,7 +77,7 @@ describe('commands that are forwarded to a busy leader', () => {
 });
 
 describe('a command that the core cannot accept yet', () => {
-  it('waits in order for the quota of uncommitted bytes, and causes a refused event', () => {
+  it('is queued in order while the quota of uncommitted bytes is full, and a refused event is emitted', () => {
     const [world, leader] = lonely(1, 100);
     const names = ['a', 'b', 'c', 'd'];
     for (const name of names) {

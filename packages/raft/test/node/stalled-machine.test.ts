@@ -86,7 +86,7 @@ describe('a leader whose state machine stalls', () => {
     expect(leader.node.isLeader).toBe(false);
   });
 
-  it('stays leader for two seconds, even with a short election timeout', () => {
+  it('gives up leadership only after two seconds, even with a short election timeout', () => {
     const { world, leader } = withLeader(5, 3, { options: { electionTimeoutMs: 100, heartbeatMs: 10 } });
     world.run(1950);
     expect(leader.node.isLeader).toBe(true);
@@ -94,7 +94,7 @@ describe('a leader whose state machine stalls', () => {
     expect(leader.node.isLeader).toBe(false);
   });
 
-  it('is no candidate until it has caught up, and votes meanwhile', () => {
+  it('does not campaign again until it has caught up, but still votes for others', () => {
     const { world, leader } = withLeader(6);
     world.until('another leads', () => othersLead(world, leader), noticedMs + 1000);
     const before = leader.events.length;

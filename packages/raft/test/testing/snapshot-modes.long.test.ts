@@ -48,7 +48,10 @@ describe('the transport suite’s snapshot results, by transport behavior and de
     ['says ok to nobody, none', saysOk, 'none', { passed: 0, failed: 1, skipped: 4 }],
     ['ignores an abort, nothing said', ignoresAbort, undefined, { passed: 0, failed: 1, skipped: 4 }],
     ['rejects, nothing said', rejects, undefined, { passed: 0, failed: 2, skipped: 3 }],
-  ])('%s', async (_what, sendSnapshot, mode, expected) => {
-    expect(await outcomes(sendSnapshot, mode)).toEqual(expected);
-  });
+  ])(
+    'the expected numbers of snapshot tests pass, fail and are skipped for a transport that %s',
+    async (_what, sendSnapshot, mode, expected) => {
+      expect(await outcomes(sendSnapshot, mode)).toEqual(expected);
+    },
+  );
 });

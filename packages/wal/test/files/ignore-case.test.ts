@@ -5,7 +5,7 @@ import { MemoryDisk } from '../../src/files/memory-disk.js';
 const diskOf = (ignoreCase: boolean): MemoryDisk =>
   new MemoryDisk({ random: new SeededRandom(1), schedule: () => undefined, ignoreCase });
 
-test('a disk that ignores case finds a name in any spelling, and keeps the first one', () => {
+test('a case-insensitive memory disk finds a name in any case, and lists it as it was first created', () => {
   const { files } = diskOf(true);
   files.mkdir('/Data/lock');
   files.mkdir('/data/LOCK');

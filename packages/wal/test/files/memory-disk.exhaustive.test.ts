@@ -40,7 +40,7 @@ describe('a power loss', () => {
     expect(mixtures.size).toBe(6);
   });
 
-  it('leaves the old size or the new one, and zeros where a sector was lost', () => {
+  it('after an unsynced append leaves the file at its old or new size, with zeros in lost sectors', () => {
     const seen = new Set<string>();
     for (let seed = 0; seed < 200; seed++) {
       const { disk } = diskOf(seed);
@@ -69,7 +69,7 @@ describe('a power loss', () => {
     expect([...found].sort()).toEqual(['gone,new', 'gone,old', 'new', 'old']);
   });
 
-  it('leaves the old or the new content of a file that is written atomically, at every call', () => {
+  it('at any step of writeFileAtomically leaves either the old or the new content', () => {
     const outcomes = new Set<number>();
     for (let call = 1; call < 20; call++) {
       for (let seed = 0; seed < 20; seed++) {
@@ -115,7 +115,7 @@ describe('the death of a process', () => {
     expect(() => disk.files.write(file, filled(1, 1), 0)).toThrow(expect.objectContaining({ code: 'EBADF' }));
   });
 
-  it('never calls back into it, whether or not its operations in flight took effect', () => {
+  it('cancels the callback of a background write, which may or may not have taken effect', () => {
     const effects = new Set<boolean>();
     for (let seed = 0; seed < 20; seed++) {
       const { disk, time } = diskOf(seed);

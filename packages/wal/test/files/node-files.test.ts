@@ -57,7 +57,7 @@ describe('nodeFileSystem', () => {
     expect(() => fs.mkdir('/proc/nowhere/inside')).toThrow(/ENOENT/);
   });
 
-  it('makes nested directories, and again without complaint; lists names sorted', () => {
+  it('mkdir creates nested directories and accepts existing ones, and readdir returns sorted names', () => {
     fs.mkdir(join(dir, 'x/y/z'));
     fs.mkdir(join(dir, 'x/y/z'));
     for (const name of ['c', 'a', 'b']) fs.close(fs.open(join(dir, 'x', name), 'create'));

@@ -52,7 +52,7 @@ class Scanned {
   }
 }
 
-test('removal stops at the first busy segment, and continues when it is free', () => {
+test('deletion of released segments stops at the first busy file, and resumes once that file is free', () => {
   const scanned = new Scanned();
   scanned.write(60);
   scanned.held.add(segmentName(2));
@@ -83,7 +83,7 @@ test('the last segment grows while the next one cannot be renamed, also across a
   scanned.crashAndReopen();
 });
 
-test('a busy temporary file is not prepared a second time', () => {
+test('the next segment’s temporary file is reused, not recreated, after its rename fails with EBUSY', () => {
   const scanned = new Scanned();
   scanned.write(5);
   const operations: string[] = [];
@@ -116,7 +116,7 @@ test('a removed segment that vanishes only while the log is being opened is skip
   expect(scanned.segments[0]).toBe(2);
 });
 
-test('closing leaves a busy temporary file behind', async () => {
+test('a log closes all its files and can be reopened even if its temporary segment file is busy', async () => {
   const scanned = new Scanned();
   scanned.write(5);
   scanned.held.add('next.tmp');

@@ -214,7 +214,7 @@ test('a process that dies at any byte while it clears the torn end of a log leav
 
 describe('a failed operation', () => {
   it.each(['write', 'datasync', 'rename', 'syncDirectory', 'unlink', 'open'] as const)(
-    '%s stops the log for good, and what was acknowledged survives a power loss',
+    'EIO from %s stops the log permanently, and acknowledged entries survive a crash',
     async (operation) => {
       let failed = 0;
       for (let seed = 0; seed < 60; seed++) {

@@ -43,7 +43,7 @@ describe('a log that is loaded to be replayed', () => {
     expect([...log.behind(50)]).toEqual(entries(51, 10, 1, 300));
   });
 
-  it('closes its file where reading ends early', async () => {
+  it('closes the segment file if the caller stops iterating early', async () => {
     const disk = newDisk();
     await written(disk, 20);
     const before = disk.openFiles;

@@ -57,7 +57,7 @@ describe('a full disk', () => {
     expect(log.errors).toEqual([]);
   });
 
-  it('stops a log that needs the next segment, and loses nothing acknowledged', () => {
+  it('fails appends with ERR_STORAGE once a new segment is needed, and loses no acknowledged entry', () => {
     const disk = newDisk();
     const log = new LogUnderTest(disk.files, '/log');
     disk.capacityBytes = 4096 + 100;

@@ -103,7 +103,7 @@ describe('the ring buffer', () => {
     expect(end).toBeLessThan(8 * 1024);
   });
 
-  it('asks for a sync when one batch of a group does', () => {
+  it('marks a group of batches as mustSync if any batch in it needs a sync', () => {
     const { consumer, put } = newRing(1024);
     put(batchOf(1, 10, false));
     expect(consumer.take()?.mustSync).toBe(false);
@@ -113,7 +113,7 @@ describe('the ring buffer', () => {
     expect(consumer.take()).toMatchObject({ mustSync: true, batches: 3 });
   });
 
-  it('wakes a waiting side, and does not wait if the change has already happened', async () => {
+  it('skips a wait if the other side has already advanced, and ends a pending wait on stopWaiting', async () => {
     const { producer, consumer, put } = newRing(1024);
     const early = producer.seen();
     const before = consumer.seen();
@@ -132,7 +132,7 @@ describe('the ring buffer', () => {
 });
 
 describe('a ring that has been in use for months', () => {
-  it.each([2 ** 31, 2 ** 32])('counts syncs beyond %d', (edge) => {
+  it.each([2 ** 31, 2 ** 32])('reports the exact sync count as it passes %d', (edge) => {
     const { producer, consumer, put } = newRing(1024);
     for (let syncs = edge - 2; syncs <= edge + 2; syncs++) {
       put(batchOf(1, 10));

@@ -103,7 +103,7 @@ describe('the thread of the log', () => {
     await append(again, { entries: [entry(10_001)] });
   });
 
-  it('takes more than its ring holds, and batches larger than the ring, without changing the order', async () => {
+  it('writes appends in order even if the backlog or a single batch exceeds its ring buffer', async () => {
     const wal = open({ segmentBytes: 1 << 22 });
     wal.load();
     const order: number[] = [];
@@ -236,7 +236,7 @@ describe('a process with a log', () => {
     return { output: child.stdout + child.stderr, code: child.status };
   }
 
-  it('ends by itself with the log open and idle', () => {
+  it('exits on its own if the log is still open but idle', () => {
     expect(run(`append(1, (error) => console.log('done', error));`)).toEqual({ output: 'done undefined\n', code: 0 });
   });
 
@@ -246,12 +246,12 @@ describe('a process with a log', () => {
     expect(run(`console.log(entries.length);`).output).toBe('300\n');
   });
 
-  it('exits at once when it is told to, whatever the thread does', () => {
+  it('exits on process.exit with the given code, even while an append is pending', () => {
     expect(run(`append(1, () => process.exit(7));`)).toEqual({ output: '', code: 7 });
     expect(run(`append(2, () => {}); process.exit(8);`)).toEqual({ output: '', code: 8 });
   });
 
-  it('ends after close', () => {
+  it('exits with code 0 after the log is closed', () => {
     expect(run(`append(1, () => {}); await wal.close(); console.log('closed');`)).toEqual({
       output: 'closed\n',
       code: 0,

@@ -52,7 +52,7 @@ describe('group commit', () => {
   });
 });
 
-it('a snapshot mark goes before the entries of its own batch and moves the commit index with it', async () => {
+it('a snapshot mark sets a reopened log’s start and commit index, and keeps the entries of its batch', async () => {
   const log = open();
   log.write({ snapshot: { index: 9, term: 2, conf: noConf, size: 0 }, entries: entries(10, 2, 2) });
   const { loaded } = await reopen(log);
