@@ -65,7 +65,7 @@ async function scan(view: StoreView, reverse: boolean, start = '', end?: string)
   return reverse ? found.reverse() : found;
 }
 
-test.each([1, 2, 3])('views are exact while they are read between the steps of checkpoints (seed %i)', async (seed) => {
+test.each([1, 2, 3])('a view keeps its contents at every step of later checkpoints (seed %i)', async (seed) => {
   const scene = await Scene.open(seed);
   const { random, schedule } = scene.world;
   const pinned: ReturnType<Scene['pin']>[] = [];
@@ -88,7 +88,7 @@ test.each([1, 2, 3])('views are exact while they are read between the steps of c
   expect(scene.writer.failures).toEqual([]);
 });
 
-test('before-images exist only for an old view, once per key', async () => {
+test('a checkpoint saves overwritten values only while an older view is open, and once per key', async () => {
   const scene = await Scene.open(1);
   await scene.overwrite(keys);
   expect(scene.spilled).toBe(0);
@@ -102,7 +102,7 @@ test('before-images exist only for an old view, once per key', async () => {
   expect(scene.spilled).toBe(0);
 });
 
-test('the spill does not grow while readers overlap for ever', async () => {
+test('the before-images on disk stay bounded while one view stays open and others come and go', async () => {
   const scene = await Scene.open(1);
   const first = scene.pin();
   for (let round = 0; round < 20; round++) {
@@ -114,7 +114,7 @@ test('the spill does not grow while readers overlap for ever', async () => {
   expect(await scene.scan(first.view)).toEqual(first.contents);
 });
 
-test('a spill that cannot be opened ends the old view, not the store', async () => {
+test('if the storage for before-images cannot be opened, the old view fails but the store keeps running', async () => {
   const scene = await Scene.open(1);
   const { view } = scene.pin();
   scene.world.ordered.saboteur = (operation) => (operation === 'open' ? { kind: 'error', code: 'EIO' } : undefined);
@@ -128,7 +128,7 @@ test('a spill that cannot be opened ends the old view, not the store', async () 
   expect(scene.writer.failures).toEqual([]);
 });
 
-test('on a full disk the spill is freed for the checkpoint, and views without before-images go on', async () => {
+test('on a full disk, before-images are deleted, and only the views that need them fail', async () => {
   const scene = await Scene.open(1);
   const old = scene.pin();
   await scene.overwrite(keys);
@@ -144,7 +144,7 @@ test('on a full disk the spill is freed for the checkpoint, and views without be
   expect(await scene.scan(recent.view)).toEqual(recent.contents);
 });
 
-test('with space for the checkpoint but not for before-images, the old view ends', async () => {
+test("an old view fails if the disk has space for a checkpoint but not for the view's before-images", async () => {
   const scene = await Scene.open(1);
   const { view } = scene.pin();
   await scene.overwrite(keys);

@@ -17,7 +17,7 @@ function create({ world: { disk } }: Member, path: string): void {
   disk.files.close(disk.files.open(path, 'create'));
 }
 
-test('compacted history that is busy is removed at a later checkpoint', async () => {
+test('a compacted history file that is busy and cannot be deleted is deleted at a later checkpoint', async () => {
   const member = await new Member(1).start();
   await member.live(30);
   const [oldest] = historyFiles(member);

@@ -84,7 +84,7 @@ test('scans of a store that exceeds the cache stop remembering keys once their r
   expect(set).toHaveBeenCalledOnce();
 });
 
-test('the pages of a scan share a cursor, because a new one passes deleted keys again', async () => {
+test('a scan opens one disk cursor for all of its pages', async () => {
   const world = new World(1);
   const view = (await coldStore(world, 200_000)).view();
   const iterate = vi.spyOn(DiskImage.prototype, 'iterate');
@@ -135,7 +135,7 @@ function randomRange(n: (bound: number) => number): KeyRange {
   return { start: universe[at]!, ...(end === undefined ? {} : { end }) };
 }
 
-test('cached spans return the same keys as the image, and cover every recorded range', () => {
+test('the cache of scanned ranges returns the stored keys, and always has the range that was just added', () => {
   for (let seed = 1; seed <= 300; seed++) {
     const { random } = new World(seed);
     const n = (bound: number): number => random.nextInt(bound);
@@ -157,7 +157,7 @@ test('cached spans return the same keys as the image, and cover every recorded r
 });
 
 test.each([1, 2, 3, 4, 5, 6])(
-  'views and apply share spans and stay exact across checkpoints, seed %i',
+  'scans by views and by apply, which share a range cache, match a model across checkpoints, seed %i',
   async (seed) => {
     const world = new World(seed);
     const writer = new Writer(await world.open(seed % 2 === 0 ? roomy : { ...roomy, cacheBytes: 8_000 }));
@@ -203,7 +203,7 @@ test('apply reads the disk once for all empty prefixes between two keys', async 
   expect(store.scan(prefixRange('k100/b/'), 1)).toEqual([]);
 });
 
-test('the remembered keys are bounded', () => {
+test('the cache of scanned ranges evicts or skips keys to stay within its byte limit', () => {
   const scanned = new ScannedKeys(1_000);
   for (let scans = 0; scans < 100; scans++) scanned.set({ start: 'a' }, false, ['a']);
   expect(scanned.get({ start: 'a' }, false, 1)).toEqual(['a']);
@@ -265,7 +265,7 @@ test('a scan from memory copies only the values that its reader needs', async ()
   expect(await world.schedule.until(read(writer.store.view(), { valuesThrough }))).toEqual(['a=old', 'b=']);
 });
 
-test.each([1, 2, 5, 10])('apply stops reading an image that a checkpoint replaces in read %i', async (reads) => {
+test.each([1, 2, 5, 10])('a prefetch stops scanning if a checkpoint starts during its disk read %i', async (reads) => {
   const world = new World(reads);
   const writer = new Writer(await world.open(roomy));
   for (let at = 0; at < 10; at++) writer.apply([[`z${at}`, bytes('new')]]);

@@ -23,7 +23,7 @@ test.each<[string, number, (at: number) => ChangePlace]>([
   }
 });
 
-test('a small change takes 15 bytes', () => {
+test('a sealed index uses about 15 bytes for each small change', () => {
   const index = sealed(10_000, (at) => ({ revision: 5 + at, position: 100 * at, bytes: 100 }));
   expect(Math.round(index.bytes / 10_000)).toBe(15);
 });

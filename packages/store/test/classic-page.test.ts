@@ -7,7 +7,7 @@ import type { OrderedEntry } from '../src/ordered/ordered-store.js';
 
 const fresh = temporaryPaths();
 
-test('a scan reserves native memory in proportion to its records, and its pages grow again', async () => {
+test('a scan reserves memory in proportion to its records, and reads more per page once values shrink', async () => {
   const directory = fresh();
   const level = new ClassicLevel(directory);
   const valueOf = (at: number): string => 'x'.repeat(at < 400 ? 4_000 : 1);

@@ -220,7 +220,7 @@ describe('physical deletion', () => {
   });
 });
 
-test('starts by itself once enough history is compacted, even without further writes', async () => {
+test('a checkpoint starts by itself once enough history is compacted, even without further writes', async () => {
   const world = new World(8);
   const writer = new Writer(await world.open({ ...tinyLimits, checkpointBytes: 4_000 }));
   for (let at = 0; at < 60; at++) {

@@ -63,7 +63,7 @@ test.each([1, 7])('a store goes on and loses nothing if %i opens fail, from any 
   }
 });
 
-test.each(['crash', 'close'])('a snapshot installed with no descriptor for CURRENT survives a %s', async (end) => {
+test.each(['crash', 'close'])('an installed snapshot survives a %s while EMFILE blocks CURRENT', async (end) => {
   const { member } = await short(0, 0);
   const { world, store } = member;
   await receive(member, opened, content);
@@ -81,7 +81,7 @@ test.each(['crash', 'close'])('a snapshot installed with no descriptor for CURRE
   expect(member.store.recovered().appliedIndex).toBe(opened.meta.index);
 });
 
-test.each([true, false])('a read outlasts a long lack of descriptors only in a serving store: %s', async (serves) => {
+test.each([true, false])('a read survives 1,000 EMFILE errors only if the store is serving: %s', async (serves) => {
   const { member } = await short(0, 0);
   await checkpoint(member);
   let failures = 1_000;

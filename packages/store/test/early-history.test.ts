@@ -101,7 +101,7 @@ test('history waits in memory while disk space is short, and is written early ag
   expect(plain(await read())).toEqual(plain(changes));
 });
 
-test('a failed write loses neither its own changes nor those that were written early', async () => {
+test('a history write that fails on a full disk loses neither its own changes nor earlier ones', async () => {
   const { world, writer, changes, write, read, restart } = await begin();
   await write(25);
   const full = Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
@@ -161,7 +161,7 @@ async function withLargeValues(count: number) {
   return { world, writer, remove: (at: number) => apply(at) };
 }
 
-test('history that was written early still bounds what a restart replays', async () => {
+test('history that was written to disk early still counts toward triggering a checkpoint', async () => {
   const { writer, remove } = await withLargeValues(30);
   for (let at = 0; at < 30; at++) await remove(at);
   expect(writer.checkpoints.length).toBe(1);

@@ -158,7 +158,7 @@ const rangeReaders: Record<string, (range: KeyRange) => Promise<string[]>> = {
 };
 
 test.each(Object.entries(rangeReaders))(
-  'a scan for %s that a checkpoint overtakes at any step hides no new key',
+  'a scan for %s that overlaps a checkpoint does not hide a new key from later scans',
   async (_, read) => {
     for (const [end, others] of [
       ['b', []],

@@ -35,7 +35,7 @@ async function walked(): Promise<readonly FileStep[]> {
   return steps;
 }
 
-test('reads every table once, while the store is open', async () => {
+test('the file walk reads every LevelDB table once, while the store is open', async () => {
   expect(await walked()).toEqual([{ bytes: 0, left: 0 }]);
   for (let at = 0; at < 3; at++) await addTable(at);
   const steps = await walked();

@@ -76,21 +76,21 @@ async function openWith(directory: string, fault: string): Promise<void> {
 
 const faults = ['dies early', 'dies', 'skips the log', 'skips the log and dies', 'skips the log and cannot write'];
 
-describe.skipIf(process.platform === 'win32').each(faults)('after an opening that %s', (first) => {
-  test.each(faults)('and one that %s, nothing is lost', async (second) => {
+describe.skipIf(process.platform === 'win32').each(faults)('LevelDB recovery after an open that %s', (first) => {
+  test.each(faults)('loses no data after a second faulty open that %s', async (second) => {
     const { directory } = await written();
     for (const fault of [first, second]) await openWith(directory, fault);
     await expectWhole(directory);
   });
 
-  test('nothing is lost on a file system without hard links', async () => {
+  test('loses no data on a file system without hard links', async () => {
     const { directory } = await written();
     disk.hasLinks = false;
     await openWith(directory, first).finally(() => (disk.hasLinks = true));
     await expectWhole(directory);
   });
 
-  test('nothing is lost if a compaction records the sequence number of a failed write', async () => {
+  test('loses no data if a compaction records the sequence number of a failed write', async () => {
     const { directory, file } = await written();
     await openWith(directory, first);
     // The tags of the log, which stays the same, and of the last sequence number.
@@ -98,7 +98,7 @@ describe.skipIf(process.platform === 'win32').each(faults)('after an opening tha
     await expectWhole(directory);
   });
 
-  test.each(['log', 'table', 'next MANIFEST'])('what an older release writes to its %s stays', async (place) => {
+  test.each(['log', 'table', 'next MANIFEST'])("keeps an older release's later writes in the %s", async (place) => {
     const { directory } = await written();
     await openWith(directory, first);
     const level = new ClassicLevel(directory);

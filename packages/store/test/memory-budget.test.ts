@@ -11,7 +11,7 @@ test('the default budget is an eighth of the memory limit, from 64 to 512 MiB', 
   expect(defaults).toEqual([64, 64, 128, 512, 512]);
 });
 
-test('the largest default gives the sizes of 0.5.0', () => {
+test('a budget of 512 MiB gives the cache and buffer sizes of release 0.5.0', () => {
   expect(memoryShares(512 * MiB)).toEqual({
     cacheBytes: 64 * MiB,
     scannedBytes: 16 * MiB,
@@ -23,7 +23,7 @@ test('the largest default gives the sizes of 0.5.0', () => {
   });
 });
 
-test.each([64, 100, 511, 512, 1_200, 4_096])('the parts of a serving member fit into %i MiB', (budget) => {
+test.each([64, 100, 511, 512, 1_200, 4_096])('caches and buffers nearly fill, but fit, a %i MiB budget', (budget) => {
   const limits = resolveStoreLimits({ memoryBytes: budget * MiB });
   const caches = 1.25 * limits.cacheBytes + limits.scannedBytes + limits.undoBytes + limits.prefetchBytes;
   const used = (caches + 3 * limits.checkpointBytes + 3 * limits.writeBufferBytes) / MiB;
@@ -77,7 +77,7 @@ test("LevelDB's write buffer follows the budget, also in the store that a snapsh
   expect(open.mock.calls.map((call) => call.at(1))).toEqual([4 * MiB, 4 * MiB]);
 });
 
-test('scanned spans stay within their share', async () => {
+test('the cache of scanned ranges stays within scannedBytes', async () => {
   const scannedBytes = 4_000;
   const member = await new Member(1).start({ scannedBytes });
   const used: number[] = [];

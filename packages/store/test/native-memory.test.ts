@@ -56,7 +56,7 @@ function trackIterators() {
 }
 
 test.each([10, 400, 3_000])(
-  'ranges of %i-byte values leave no page behind, and seek only its last key',
+  'after a scan of %i-byte values, an iterator retains at most 4 KiB, and has sought only its last key',
   async (size) => {
     const random = new SeededRandom(size);
     const store = await open(600, size);
@@ -80,7 +80,7 @@ test.each([10, 400, 3_000])(
   },
 );
 
-test('short ranges reserve little, also after a long one, and need one read and no seek', async () => {
+test('a short scan reserves few native slots, even after a long one, and needs one read and no seek', async () => {
   const store = await open(1_000, 10);
   await pagesOf(store);
   const iterators = trackIterators();
@@ -91,7 +91,7 @@ test('short ranges reserve little, also after a long one, and need one read and 
   expect(seek).not.toHaveBeenCalled();
 });
 
-test('records that may be the only block of a store get no seek', async () => {
+test('a scan skips the seek that frees native memory if the store may have only one block', async () => {
   const seek = vi.spyOn(binding, 'iterator_seek');
   const store = await open(80, 40);
   // The second range takes all records in one read.
@@ -99,7 +99,7 @@ test('records that may be the only block of a store get no seek', async () => {
   expect(seek).not.toHaveBeenCalled();
 });
 
-test('after a seek, an ended iterator runs an aborted read, which closing waits for', async () => {
+test('a finished iterator is cleared by an aborted read, and closing the store waits for that read', async () => {
   const store = await open(5, 1_000);
   const read = vi.spyOn(binding, 'iterator_nextv');
   await pagesOf(store);
@@ -129,7 +129,7 @@ test('a key that is not UTF-8 is never the target of a seek', async () => {
   expect(seek).not.toHaveBeenCalled();
 });
 
-test('the spill writes no empty value for a key that did not exist', async () => {
+test('the before-image of a key that did not exist is stored as a non-empty marker', async () => {
   const spill = new Spill(await open(0, 0));
   await spill.add(await open(0, 0), ['new'], 1, () => undefined);
   const before = (await spill.find('new', 1))!;

@@ -133,7 +133,7 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
     },
   );
 
-  test('a snapshot serves every way of reading, and no batch is written while it is held', async () => {
+  test('getSync, getMany and iterate read from a snapshot, and writes are refused while it is held', async () => {
     await put(store, { a: '1', b: '2' });
     const snapshot = store.snapshot();
     await expect(put(store, { a: '8' })).rejects.toThrow(/no snapshot is held when a batch is written/);

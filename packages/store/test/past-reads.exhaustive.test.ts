@@ -59,7 +59,7 @@ test('keys with the same hash keep their own versions', async () => {
   expect(versions.map(({ record }) => text(record?.value))).toEqual(['new', 'new', 'old']);
 });
 
-test('thousands of deleted keys come back in order, from large and small revisions', async () => {
+test('a scan at an old revision returns, in order, thousands of keys that were deleted later', async () => {
   const { store, model, write, scan, until } = await open({
     checkpointBytes: 1 << 24,
     sliceBytes: 1 << 19,

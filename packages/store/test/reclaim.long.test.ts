@@ -117,7 +117,7 @@ async function grown(): Promise<Member> {
   return member.open();
 }
 
-test('the garbage of an earlier process is freed without any write, but not while the disk is nearly full', async () => {
+test('the garbage of an earlier process is freed without any write, unless the disk is nearly full', async () => {
   const member = await grown();
   const compactions = vi.spyOn(ClassicLevel.prototype, 'compactRange');
   const full = vi.spyOn(nodeBackgroundFiles, 'freeBytes').mockImplementation((_, done) => done(undefined, 30 * MiB));
@@ -130,7 +130,7 @@ test('the garbage of an earlier process is freed without any write, but not whil
   await member.check();
 });
 
-test('closing waits for one step, not for the whole sweep', async () => {
+test('closing a store that is reclaiming space waits only for the current range compaction', async () => {
   const member = await grown();
   const compactions = vi.spyOn(ClassicLevel.prototype, 'compactRange');
   member.store.look!();
@@ -192,7 +192,7 @@ test.each<[string, (member: Member) => void]>([
   ],
   ['a wrong length in the MANIFEST', (member) => flip(manifestOf(member), 2, 5)],
   ['a wrong checksum in the MANIFEST', (member) => flip(manifestOf(member), 2, 0)],
-])('a reopening reports %s, and deletes no table', async (_, damage) => {
+])('reopening LevelDB with %s fails with ERR_CORRUPT, and deletes no table', async (_, damage) => {
   const member = await dueToReopen();
   damage(member);
   await member.write(['c'], 1);

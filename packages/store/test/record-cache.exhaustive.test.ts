@@ -98,7 +98,7 @@ test('records that are not read are evicted before those that are', () => {
   expect(cached(cache, upTo(1_000))).toEqual(wanted);
 });
 
-test('an entry is the newest version of its key or is gone, live keys are counted, and memory is bounded', () => {
+test('under random writes, the cache returns no stale record, counts its live keys and stays bounded', () => {
   const limit = 60_000;
   const cache = new RecordCache(limit);
   const random = new SeededRandom(11);

@@ -14,7 +14,7 @@ function fenced() {
   return { fence, begun, write, finish: () => finish() };
 }
 
-test('a read delays the second write after it, not the first', () => {
+test('an open read lets the next write start, but blocks the one after it until the read ends', () => {
   const { fence, begun, write, finish } = fenced();
   const released = fence.read();
   write('a');
@@ -26,7 +26,7 @@ test('a read delays the second write after it, not the first', () => {
   expect(begun).toEqual(['a', 'b']);
 });
 
-test('a read that begins during a write delays the next one', () => {
+test('a read that begins during a write blocks the next write until the read ends', () => {
   const { fence, begun, write, finish } = fenced();
   write('a');
   const released = fence.read();

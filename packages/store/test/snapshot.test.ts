@@ -15,7 +15,7 @@ async function expectSame(member: Member, from: Member, state: StoreState): Prom
   expect(showChanges(found)).toEqual(showChanges(expected));
 }
 
-test('a member that installs a snapshot has its state and its history, goes on from there, and has both after a restart', async () => {
+test('an installed snapshot provides state and history, accepts later entries and survives a restart', async () => {
   const { from, opened, content, to } = await transfer();
   await to.live(7);
 
@@ -291,7 +291,7 @@ test.each(['mkdir', 'close'] as const)(
   },
 );
 
-test('a history that cannot be closed does not keep its store open', async () => {
+test('a store whose history file fails to close reports ERR_STORAGE, and can be opened again', async () => {
   const member = await new Member(1).start();
   await member.live(20);
   member.world.disk.failNext('close', 'EIO');

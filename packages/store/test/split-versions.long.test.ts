@@ -119,7 +119,7 @@ async function openLevel(directory: string, options = {}): Promise<ClassicLevel<
   return level;
 }
 
-test('the newest version of a split key is written once more when a store is opened', async () => {
+test('opening a store rewrites the newest version of a key whose versions are split across tables', async () => {
   const directory = fresh();
   const newest = await withSnapshots(directory, 10);
   const keysApart = await parted(directory);
@@ -150,7 +150,7 @@ test('a compaction needs bounded free space, unless a table is oversized', () =>
   expect(compactionSpaceOf(levels(1 * MB, 2 * MB, 600 * MB))).toBe(603 * MB);
 });
 
-test('a split key is found whatever else its tables hold', () => {
+test('splitKeys finds a key that spans adjacent tables, whether or not they hold other keys', () => {
   const tables = (...ends: string[]): LevelVersion => ({
     logNumber: 0,
     tables: new Map(ends.map((end, at) => [at, { level: 2, bytes: MB, smallest: end[0]!, largest: end[1]! }])),
@@ -163,7 +163,7 @@ test('a split key is found whatever else its tables hold', () => {
   expect(found(tables('kk'))).toEqual([]);
 });
 
-test('LevelDB merges as soon as it is opened where a level is full', () => {
+test('compactsOnOpen predicts a compaction when a LevelDB level exceeds its size limit', () => {
   expect(compactsOnOpen(levels(1 * MB, 9 * MB, 99 * MB))).toBe(false);
   expect(compactsOnOpen(levels(1 * MB, 11 * MB, 99 * MB))).toBe(true);
   expect(compactsOnOpen(levels(1 * MB, 9 * MB, 120 * MB))).toBe(true);

@@ -33,11 +33,11 @@ async function reopened(edit: (batch: OrderedBatch) => void): Promise<Uint8Array
   return (await world.open()).recovered().leases;
 }
 
-test('an unreferenced block is ignored', async () => {
+test('a stored lease block that the checkpoint does not reference is ignored at startup', async () => {
   expect(Buffer.compare(await reopened((batch) => batch.put(blockKey(3), Uint8Array.of(1))), leases)).toBe(0);
 });
 
-test.each(blocks)('block %i is reported if it is missing, damaged or truncated', async (id) => {
+test.each(blocks)('opening fails with ERR_CORRUPT if lease block %i is missing, damaged or truncated', async (id) => {
   const block = leases.subarray(id * pageLimits.bytes, (id + 1) * pageLimits.bytes);
   for (const bytes of [undefined, block.with(99, block[99]! ^ 1), block.subarray(0, -1)]) {
     const opening = reopened((batch) => (bytes ? batch.put(blockKey(id), bytes) : batch.delete(blockKey(id))));

@@ -114,7 +114,7 @@ test.each([
   { reverse: true, stuck: 0 },
   { reverse: false, stuck: 1 },
   { reverse: true, stuck: 1 },
-])('the head of a queue costs the same after many pops (%o)', async ({ reverse, stuck }) => {
+])('repeated reads of the head of a queue do not get slower after many pops (%o)', async ({ reverse, stuck }) => {
   const world = new World(6);
   const writer = new Writer(await world.open({ checkpointBytes: 1 << 24 }));
   const keys = Array.from({ length: 3000 }, (_, at) => `q${String(reverse ? 3000 - at : at).padStart(4, '0')}`);
@@ -143,7 +143,7 @@ test.each([
   expect((await head())[0]).toBe(keys[5]);
 });
 
-test.each([false, true])('an old read passes newer keys in few steps (on disk: %s)', async (onDisk) => {
+test.each([false, true])("an old revision's scan skips newer keys in few steps (on disk: %s)", async (onDisk) => {
   const world = new World(7);
   const writer = new Writer(await world.open({ checkpointBytes: 1 << 24, sliceBytes: 1 << 20 }));
   const { revision } = writer.apply([['q', bytes('v')]])!;

@@ -69,7 +69,7 @@ describe('a call with an invalid argument, an aborted signal or a timeout of 0',
   });
 });
 
-it('names the alternative when expire keeps losing to the writers of a counter', async () => {
+it('expire fails with ERR_CONFLICT and suggests ttlMs if other writers keep changing the counter', async () => {
   class Engine extends ModelEngine {
     override async write(...call: Parameters<ModelEngine['write']>): Promise<WriteResult> {
       if (call[0].kind === 'txn') await kv.add('hits', 1);
@@ -323,7 +323,7 @@ describe('limits', () => {
     }
   });
 
-  it('can be lowered', async () => {
+  it('that are lowered refuse keys, values, transactions and watches above them', async () => {
     const kv = createKv(new ModelEngine(), { limits: { keyBytes: 3, valueBytes: 2, txnOps: 2, watchRanges: 1 } });
     await kv.put('abc', '12');
     expect((await failure(kv.put('abcd', ''))).limit).toBe(3);

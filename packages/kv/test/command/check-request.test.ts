@@ -59,7 +59,9 @@ describe('the duplicate-key rule', () => {
     ['puts in two transactions inside', txn([txn([put('a')]), txn([], [put('a')])]), 'ERR_DUPLICATE_KEY'],
     ['a put inside, a delete in the next one', txn([txn([put('a')]), txn([del('a', 'b')])]), 'ERR_DUPLICATE_KEY'],
     ['a fault in the failure branch', txn([], [put('a'), put('a')]), 'ERR_DUPLICATE_KEY'],
-  ])('%s', (_, request, expected) => expect(codeOf(request)).toBe(expected));
+  ])('refuses a transaction only if it can put a key and also put or delete it: %s', (_, request, expected) =>
+    expect(codeOf(request)).toBe(expected),
+  );
 });
 
 describe('operations are counted as etcd does', () => {
@@ -84,7 +86,9 @@ describe('operations are counted as etcd does', () => {
     ['nesting to the limit', nested(replicatedLimits.txnDepth), 'ok'],
     ['nesting beyond it', nested(replicatedLimits.txnDepth + 1), 'ERR_TOO_MANY_OPS'],
     ['a fence around the deepest', txn([nested(replicatedLimits.txnDepth)], [], [absent('f')]), 'ok'],
-  ])('%s', (_, request, expected) => expect(codeOf(request)).toBe(expected));
+  ])('a transaction is refused only above the limit on operations or nesting: %s', (_, request, expected) =>
+    expect(codeOf(request)).toBe(expected),
+  );
 
   test('a transaction wrapped in 40 nested fences is refused with ERR_TOO_MANY_OPS', () => {
     let request = txn([put('a')]);
@@ -119,7 +123,9 @@ describe('sizes and arguments', () => {
     ['compaction to nowhere', { kind: 'compact', revision: NaN }, 'ERR_INVALID_ARGUMENT'],
     ['an unknown kind', { kind: 'nonsense' } as unknown as WriteRequest, 'ERR_INVALID_ARGUMENT'],
     ['an unknown operation', txn([{ kind: 'nonsense' } as unknown as Operation]), 'ERR_INVALID_ARGUMENT'],
-  ])('%s', (_, request, expected) => expect(codeOf(request)).toBe(expected));
+  ])('a request is refused only if it is too large or has an invalid argument: %s', (_, request, expected) =>
+    expect(codeOf(request)).toBe(expected),
+  );
 
   test('limits may be lowered, never raised above what apply allows', () => {
     expect(codeOf(large(10), resolveLimits({ valueBytes: 9 }))).toBe('ERR_TOO_LARGE');

@@ -352,7 +352,7 @@ describe('an engine with additional methods', () => {
 });
 
 describe('bytes through a port', () => {
-  it('cross without the buffer that they are a view of', async () => {
+  it('are sent without the rest of their underlying ArrayBuffer', async () => {
     const pool = new ArrayBuffer(1 << 20);
     const view = new Uint8Array(pool, 100, 3).fill(7);
     const request = { kind: 'put', key: 'a', value: view, prev: false } as const;

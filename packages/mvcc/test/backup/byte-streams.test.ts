@@ -19,7 +19,7 @@ test('a chunk that was read is not retained', async () => {
   expect(chunks.filter((chunk) => chunk.deref() !== undefined).length).toBeLessThan(5);
 });
 
-test('a sink that is not a stream needs write, end and on, but emits no events', async () => {
+test('a sink that is not a stream must have write, end and on methods, but need not emit events', async () => {
   const sink = { write: (_: unknown, done: () => void) => done(), end: (done: () => void) => done() };
   const fill = (to: object): Promise<unknown> =>
     withSink(to as never, (writer) => writer.write(new Uint8Array(1)).then(() => writer.end()));

@@ -34,7 +34,7 @@ it.each([
   ['is the minimum for a backup from the future', -5000, undefined, 1_000_000_000],
   ['is exact if it is given', yearMs, 5, 5],
   ['leaves a usable store after ten years', 10 * yearMs, undefined, 1_000_000_000 + 10_000 * yearMs],
-])('the revision jump of a restore %s', async (_, ageMs, bumpRevisions, jump) => {
+])('a restore raises the revision by a jump that %s', async (_, ageMs, bumpRevisions, jump) => {
   const [from, dir] = [await backup(), fresh()];
   setClock(madeAtMs + ageMs);
   expect((await restoreStore(from, { dir, bumpRevisions })).revision).toBe(2 + jump);
@@ -46,7 +46,7 @@ it.each([
   expect(await reopened.get('k', { revision: 3 + jump })).toMatchObject({ value: 'first', modRevision: 3 + jump });
 });
 
-it('refuses a default jump that overflows, and leaves no data', async () => {
+it('a restore is refused and leaves no data if its default revision jump would overflow', async () => {
   const [from, dir] = [await backup(), fresh()];
   setClock(madeAtMs + 150 * yearMs);
   await expect(restoreStore(from, { dir })).rejects.toThrow(/bumpRevisions must be set, or the clock corrected/);

@@ -23,7 +23,7 @@ test('no two names in an open data directory differ only by case', async () => {
   expect(names).toEqual([...new Set(names)]);
 });
 
-test('a crash is recognized once, and a clean close is no crash', async () => {
+test('a leftover HOLDER file is reported as a crash at the next open only, and a clean close never is', async () => {
   const dir = freshPath();
   fs.mkdirSync(dir);
   expect([await afterCrash(dir), await afterCrash(dir)]).toEqual([false, false]);

@@ -10,14 +10,14 @@ async function opened(): Promise<DataDir> {
   return dir;
 }
 
-test('saved log time counts only for the cluster that saved it', async () => {
+test('saved log time is returned only to the cluster that saved it', async () => {
   const dir = await opened();
   dir.noteTime?.(note, '7');
   expect(dir.notedTime?.('7')).toEqual(note);
   expect(dir.notedTime?.('8')).toBeUndefined();
 });
 
-test('the file of an earlier release, which has no owner, counts until the directory is erased', async () => {
+test('log time that an earlier release saved without a cluster id is used until the directory is erased', async () => {
   const dir = await opened();
   dir.noteTime?.(note);
   expect(dir.notedTime?.('7')).toEqual(note);

@@ -150,7 +150,7 @@ test('the recorded workload includes snapshots, compaction and over 300 disk cal
   expect(calls).toBeGreaterThan(300);
 });
 
-test('the member migrates its leases itself, in several batches, and gets a snapshot at each level', () => {
+test('the recorded workload includes a lease migration in several batches, and snapshots at levels 8 and 9', () => {
   const snapshots = recording.steps.flatMap((step) => (step.kind === 'snapshot' ? [step.meta.index] : []));
   expect(snapshots.map((index) => recording.truths.get(index)?.featureLevel)).toEqual([8, 9]);
   const paged = checkpoints.filter(({ blockBytes }) => blockBytes > 0);

@@ -65,7 +65,7 @@ const failureOf = (plan: Plan, coverage?: Coverage) =>
 const ruleOf = (error: Error | undefined) => error?.message.split(/[\n({]/)[0];
 
 test(
-  `apply keeps its rules for ${commands} random commands at small limits`,
+  `apply matches a naive model, and replicas agree, for ${commands} random commands at small limits`,
   { timeout: 60_000 + 5 * commands },
   async () => {
     const coverage = new Coverage();

@@ -88,7 +88,7 @@ test('a round reads all keys and all history, in slices', async () => {
   }
 });
 
-test('a round reads the files of the keys first, and counts them as half of the progress', async () => {
+test("a scrub reads the key store's files first, and counts them as half of its progress on keys", async () => {
   const scrubbed = await filled();
   const sizes = [1000, 0, 3000];
   scrubbed.files = () => {

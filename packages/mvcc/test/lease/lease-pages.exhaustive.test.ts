@@ -60,7 +60,7 @@ function checkLookups({ table, leases }: TableModel): void {
   }
 }
 
-test.each(Array.from({ length: seeds }, (_, at) => at + 1))('small pages agree with a model, seed %i', (seed) => {
+test.each(Array.from({ length: seeds }, (_, at) => at + 1))('random lease changes match a model, seed %i', (seed) => {
   Object.assign(pageLimits, smallPages(seed));
   const [model, random] = [new TableModel(), new SeededRandom(seed)];
   const frozen: { part: Uint8Array | FrozenPart; expected: Uint8Array }[] = [];
@@ -102,7 +102,7 @@ test('keys expire by deadline across pages, and then in the order of their write
   expect(taken.map(({ id }) => id)).toEqual(expected.map(({ id }) => id));
 });
 
-test.each([8, 40, 300])('a key takes at most its name of %i bytes plus 100, and sparse pages merge', (length) => {
+test.each([8, 40, 300])('a leased key of %i bytes takes at most 100 more bytes, and sparse pages merge', (length) => {
   pageLimits.bytes = 64 * (length + 28);
   pageLimits.garbageBytes = usualPages.garbageBytes / 8;
   const [keys, random] = [2_000, new SeededRandom(length)];
@@ -144,7 +144,7 @@ test('a checkpoint writes only what changed, also after a restart', async () => 
   expect(Buffer.compare(joinPages(model.table.pages()), model.encode())).toBe(0);
 });
 
-test('leases with many keys are encoded in steps, and their keys only after a change', () => {
+test('leases with many keys are encoded in steps, and a renewal does not encode their keys again', () => {
   const model = new TableModel();
   const ids = Array.from({ length: 8 }, () => model.grant(false, 1e6));
   for (let nth = 0; nth < 1_600; nth++) model.put(nameOf(nth, 700), ids[nth % ids.length]);

@@ -112,7 +112,7 @@ test('keys with one deadline expire in the order of their puts, so that delayed 
   expect([order.length, order]).toEqual([20, order.toSorted((a, b) => a - b)]);
 });
 
-test("a claim's prefetch allows for the deletes in its own queue only", () => {
+test('a job claim prefetches extra keys only for earlier deletes in its own queue', () => {
   const claim = (queue: string): Operation => {
     return { kind: 'delete', range: prefixRange(`${queue}/waiting/`), prev: true, claim: { limit: 8, lease: 1 } };
   };
@@ -128,7 +128,7 @@ test("a claim's prefetch allows for the deletes in its own queue only", () => {
 test.each([
   [7, 1_008],
   [8, 8],
-])('at level %i, a claim of 8 jobs beside the end of a lease loads %i', (level, limit) => {
+])('at level %i, a claim of 8 jobs in an entry that revokes a lease prefetches up to %i keys', (level, limit) => {
   const writer = new LogWriter();
   writer.write({ kind: 'raiseLevel', level, members: [] }, { kind: 'grantLease', id: 1, ttlMs: 100 });
   writer.write({ kind: 'put', key: 'lock', value: new Uint8Array(0), prev: false, lease: 1 });
@@ -145,7 +145,7 @@ test.each([
   expect(prefetch.mock.lastCall![0].ranges).toMatchObject([{ limit }]);
 });
 
-test('a replica that goes on from a checkpoint has the same leases, keys and hash as one that never stopped', async () => {
+test('a replica restored from a checkpoint has the same leases, keys and hash as one that never stopped', async () => {
   await fc.assert(
     fc.asyncProperty(fc.array(aStep, { minLength: 2, maxLength: 20, size: 'max' }), fc.nat(), async (steps, at) => {
       const writer = new LogWriter();

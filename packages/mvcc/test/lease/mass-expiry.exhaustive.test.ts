@@ -32,7 +32,7 @@ test.each([
   expect([put, lease].map((request) => execute(request, state).outcome.kind)).toEqual([ofPut, ofGrant]);
 });
 
-test('a granted lease and a lost proposal go ahead of a backlog of expired keys', () => {
+test('the expiry of a granted lease, or a retried expiry, does not wait for a backlog of expired TTL keys', () => {
   const table = new LeaseTable();
   const keys = Array.from({ length: 100 }, (_, at) => grant(table, 100 + at, true));
   const granted = grant(table, 500, false);

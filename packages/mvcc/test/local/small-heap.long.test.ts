@@ -27,7 +27,7 @@ it.each([
   ['--max-old-space-size=48 --max-semi-space-size=64', 0],
   ['--max-old-space-size=1024', 970],
   ['--max-old-space-size=96 --max-semi-space-size=128', 55],
-])('opens again after it ran out of heap with %s, and %i MiB in use', { timeout: 300_000 }, (flags, heldMiB) => {
+])('a store reopens after running out of heap (%s, %i MiB in use)', { timeout: 300_000 }, (flags, heldMiB) => {
   const args = [...flags.split(' '), '--input-type=module', '-e', program, fresh(), String(heldMiB)];
   const starts: number[] = [];
   for (let status: number | null = null; status !== 0;) {
@@ -44,7 +44,7 @@ it.each([
   { valueBytes: 2_000, together: 20 },
   { valueBytes: 10_000, together: 1 },
   { valueBytes: 500_000, together: 4 },
-])('a replay of 24 MB keeps only its end in memory: %o', ({ valueBytes, together }) => {
+])('replaying 24 MB of log writes checkpoints and retains under 12 MB of buffers: %o', ({ valueBytes, together }) => {
   const crashing = `
     import fs from 'node:fs';
     import { openStore } from ${built};

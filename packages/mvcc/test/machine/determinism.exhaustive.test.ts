@@ -98,7 +98,7 @@ describe('determinism', () => {
     expect(chains[0]).not.toBe(chains[1]);
   });
 
-  test('hashes to compare are kept at every 1,024th index', () => {
+  test('the state hash is recorded at every 1,024th log index', () => {
     const writer = new LogWriter();
     while (writer.log.length < 2_100) writer.write(put('a'));
     const { machine } = new Replica().apply(...writer.log);

@@ -29,7 +29,7 @@ describe('sessions', () => {
     ]);
   });
 
-  test('a duplicate gets the first outcome, a gap applies nothing, an unknown session is refused for good', () => {
+  test('a duplicate write gets its first outcome; one after a sequence gap or without a session is not applied', () => {
     const writer = new LogWriter();
     const replica = new Replica().apply(...writer.log);
     const add = (sequence: number) => encodeWrite(1, sequence, 1, { kind: 'add', key: 'n', delta: 5 });
@@ -45,7 +45,7 @@ describe('sessions', () => {
     expect(replica.machine.revision).toBe(3);
   });
 
-  test('keep the outcomes that are not acknowledged, within their bounds', () => {
+  test('keep the outcomes of writes until they are acknowledged or exceed the openOperations limit', () => {
     const writer = new LogWriter();
     const replica = new Replica().apply(...writer.log);
     const commands = Array.from({ length: replicatedLimits.openOperations + 5 }, (_, at) =>

@@ -86,7 +86,7 @@ describe('revisions that are raised', () => {
   test.each([
     ['below the required feature level', 5, featureLevels.endings - 1],
     ['if the jump would exceed the highest revision', revisionMax, featureLevels.endings],
-  ])('stay as they are %s', async (_, by, level) => {
+  ])('are left unchanged by the raise command %s', async (_, by, level) => {
     const { log } = raisedLog(by, level);
     const member = await new DiskMember(1, tinyLimits).open();
     for (const entry of log) await member.apply(entry);

@@ -44,7 +44,7 @@ test('a command whose ranges exceed scanBytes is refused, from level 7 on', () =
   expect(outcomes(filled(longKeys, featureLevels.expiry), counts(17))).toMatchObject([{ succeeded: true }]);
 });
 
-test('every visit of a key counts for scanBytes, also in equal ranges', () => {
+test("repeated scans of the same range each count toward a transaction's scanBytes limit", () => {
   const shortKeys = times(2_048, (at) => put(`k${at}`));
   const equal = (length: number) => txn(...times(length, () => read(0, { countOnly: true })));
   expect(outcomes(filled(shortKeys), equal(32))).toMatchObject([{ succeeded: true }]);
@@ -63,7 +63,7 @@ test("a transaction's own puts, and those of its entry, count for scanKeys from 
   expect(after(counts(20), counts(20), counts(1)).slice(2)).toMatchObject([{ succeeded: true }, 'gap']);
 });
 
-test('compared values count fully for scanBytes, and others an eighth', () => {
+test('compared values count toward scanBytes at full size, and other scanned values at an eighth', () => {
   const compare = [{ target: 'value', range: { start: 'a' }, sign: '!=', operand: new Uint8Array(0) }] as const;
   expect(outcomes(filled(largeValues), { ...txn(), compare })).toEqual([tooLarge]);
   expect(outcomes(filled(largeValues), counts(5), deleteAll('a'))).toMatchObject([
@@ -73,7 +73,7 @@ test('compared values count fully for scanBytes, and others an eighth', () => {
   expect(outcomes(filled(largeValues), counts(7))).toEqual([tooLarge]);
 });
 
-test('a range that must be read whole is not loaded beyond the size of a revision', async () => {
+test('deleting or reading a whole range above revisionBytes is refused, but counting it is not', async () => {
   const writer = filled(times(80, (at) => put(`k${at}`, 'v'.repeat(1_000_000))));
   const member = await new DiskMember(1, { cacheBytes: 1_000 }).open();
   for (const entry of writer.log) await member.apply(entry);
@@ -93,7 +93,7 @@ test('a range that must be read whole is not loaded beyond the size of a revisio
   ]);
 });
 
-test('a command that only exceeds the limits of its entry is resent', () => {
+test('a command must be resent if it exceeds the read limits only together with others in its log entry', () => {
   expect(outcomes(filled(longKeys), counts(10), counts(10, 10))).toMatchObject([{ succeeded: true }, 'gap']);
   expect(outcomes(filled(longKeys), counts(10), counts(10))).toMatchObject([{ succeeded: true }, { succeeded: true }]);
   const gets = txn(...times(5, (at): Operation => ({ kind: 'get', key: `k${at}` })));
@@ -112,7 +112,7 @@ test('a transaction is refused once the values of its single keys exceed revisio
   expect(outcomes(filled(puts, featureLevels.expiry), comparing(68))).toMatchObject([{ succeeded: true }]);
 });
 
-test('a transaction without writes may look up only half as much', () => {
+test('a transaction without writes is refused once the values it looks up exceed half of revisionBytes', () => {
   const puts = times(34, (at) => put(`k${at}`, 'v'.repeat(1_000_000)));
   const comparing = (keys: number) => ({ ...txn(txn()), compare: times(keys, (at) => exists(`k${at}`)) });
   expect(outcomes(filled(puts), comparing(33))).toMatchObject([{ succeeded: true }]);
@@ -129,14 +129,14 @@ test('writes are resent once their entry has looked up resultBytes, but transact
   expect(resent(featureLevels.expiry, comparing, comparing, ...overwrites)).toBe(-1);
 });
 
-test('a large value counts once for its entry, and delays no renewal', () => {
+test("a large value counts once toward an entry's lookup limit, and that limit postpones no lease renewal", () => {
   const guarded = times(40, (at) => ({ ...txn(put(`x${at}`) as Operation), compare: [exists('k0')] }));
   expect(outcomes(filled(largeValues), ...guarded)).not.toContain('gap');
   const overwrites = times(17, (at) => put(`k${at}`));
   expect(outcomes(filled(largeValues), ...overwrites, { kind: 'renewLeases', leases: [] })).not.toContain('gap');
 });
 
-test('a small lease expires in an entry that has looked up resultBytes', () => {
+test('a small lease still expires in a log entry whose lookups have reached the resultBytes limit', () => {
   const writer = filled([...largeValues, { kind: 'grantLease', id: 7, ttlMs: 100 }]);
   const replica = new Replica().apply(...writer.log);
   const next = replica.machine.sessions.lastSequence(writer.session) + 1;
@@ -151,7 +151,7 @@ test('a range is not refused for values that earlier writes of its session repla
   expect(outcomes(writer, put('k0'), put('k1'), deleteAll('a')).at(-1)).toBe('gap');
 });
 
-test('the ranges of a duplicate, or of a command after a gap, do not count', () => {
+test("duplicate and out-of-sequence commands do not count toward their entry's scan limit", () => {
   const writer = filled(longKeys);
   const replica = new Replica().apply(...writer.log);
   const next = replica.machine.sessions.lastSequence(writer.session) + 1;
@@ -165,7 +165,7 @@ test('the ranges of a duplicate, or of a command after a gap, do not count', () 
 test.each([
   ['ranges', counts(7)],
   ['single keys', { ...txn(), compare: times(20, (at) => exists(`k${at}`)) }],
-])('a restart does not repeat unlimited reads of %s', async (_, request) => {
+])('large reads of %s make a checkpoint due, so that a restart does not replay them all', async (_, request) => {
   const writer = filled(largeValues);
   const member = await new DiskMember(1, { checkpointBytes: 16 << 20 }).open();
   for (const entry of writer.log) await member.apply(entry);
@@ -180,7 +180,7 @@ test.each([
   [2, featureLevels.counters],
   [3, featureLevels.expiry],
 ])(
-  'members with different caches and restarts agree; seed %i, level %i',
+  'members with different caches and restarts reach the same state under large scans; seed %i, level %i',
   async (seed, level) => {
     const writer = filled([...longKeys, ...largeValues], level);
     const small = { cacheBytes: 1_000, prefetchBytes: 1_000 };
@@ -215,7 +215,7 @@ test.each([
   120_000,
 );
 
-test('a member that loads from disk decides as one that has everything in memory', async () => {
+test('the scan limits give the same state whether a member reads from disk or from memory', async () => {
   const writer = filled([...longKeys, ...largeValues]);
   const member = await new DiskMember(1, { cacheBytes: 1_000, prefetchBytes: 1 << 20 }).open();
   for (const entry of writer.log) await member.apply(entry);
@@ -248,7 +248,7 @@ test.each([{}, { countOnly: true }, { countOnly: true, revision: 20 }])(
   },
 );
 
-test('a reconstruction loads only what its result needs, up to a limit', async () => {
+test("reconstructing a transaction's result skips its unused branch, and fails if it must load too much", async () => {
   const { machine } = new Replica().apply(...filled(largeValues).log);
   const kept = { kind: 'txn', revision: machine.revision, succeeded: true, results: [] } as const;
   const ranges = times(5, (at) => read(at));

@@ -209,9 +209,9 @@ describe('with a full quota, the check before a write enters the log', () => {
     ['a transaction one branch of which does not grow', txn([put('b')])],
     ['a range delete in a txn', txn([put('b'), { kind: 'delete', range: { start: 'a' }, prev: false }], [put('c')])],
     ['a txn without net growth', txn([put('b', '12345'), { kind: 'delete', range: keyAlone('a'), prev: false }])],
-  ])('%s is left to apply', (_, request) => expect(full().machine.quotaRefusing(request)).toBeUndefined());
+  ])('%s is let through', (_, request) => expect(full().machine.quotaRefusing(request)).toBeUndefined());
 
-  test('a key that is not in memory is left to apply, without a disk read', () => {
+  test('a put of a key that is not in memory is let through, without a disk read', () => {
     const quotas = Quotas.decode(full().replica.store.checkpoint().state.quotas);
     expect(refusingQuota(put('b', ''), quotas, { peek: () => undefined })).toMatchObject({ prefix: '' });
     expect(refusingQuota(put('b', ''), quotas, { peek: () => 'on-disk' })).toBeUndefined();

@@ -50,14 +50,14 @@ describe("a leader's duplicate filter", () => {
     expect(takenOf(taken, [3, 7])).toEqual([]);
   });
 
-  it('accepts commands after a gap, and again once the gap is filled', () => {
+  it('accepts commands after a sequence gap, and accepts their resends once the gap is filled', () => {
     const taken = new DuplicateFilter();
     expect(takenOf(taken, [1, 2, 4, 5])).toEqual([1, 2, 4, 5]);
     // 4 and 5 are refused without 3, so that all of them must go once more.
     expect(takenOf(taken, [3, 4, 5])).toEqual([3, 4, 5]);
   });
 
-  it('keeps sessions apart', () => {
+  it('does not treat the same sequence number in another session as a duplicate', () => {
     const taken = new DuplicateFilter();
     expect(taken.take(put(1, 7))).toBe(true);
     expect(taken.take(put(1, 8))).toBe(true);

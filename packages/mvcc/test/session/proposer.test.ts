@@ -207,7 +207,7 @@ describe('a write that times out or is aborted', () => {
     expect(await fate(third)).toBe('ERR_TIMEOUT unknown');
   });
 
-  test('is not overtaken by a later write while it waits to be sent', async () => {
+  test('is never applied if it was still waiting to be sent, and the write queued behind it succeeds', async () => {
     const { cluster, proposer, deliver } = await opened();
     cluster.faults = { ...cluster.faults, refusePercent: 100 };
     const first = proposer.write(put('a', '1'), { timeoutMs: 20 });
@@ -223,7 +223,7 @@ describe('a write that times out or is aborted', () => {
     ['is lost', 'revision 3', 2],
     ['arrives before the resend', 'revision 4', 3],
     ['arrives after the resend', 'revision 3', 2],
-  ])('after a timeout it is resent as a skip, and its first copy %s', async (what, revision, version) => {
+  ])('is resent as a no-op, and applies at most once if its first copy %s', async (what, revision, version) => {
     const { cluster, own, proposer, deliver } = await opened();
     const submit = vi.spyOn(cluster, 'submit');
     const first = proposer.write(put('a', '1'), { timeoutMs: 20 });

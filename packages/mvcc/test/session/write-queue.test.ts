@@ -54,7 +54,7 @@ function setUp(options: Partial<WriteQueueOptions> = {}) {
 test.each([
   [7, ['add'], []],
   [6, [], ['add ERR_FEATURE_LEVEL not-applied']],
-])('a write of level 7 waits until the member has caught up with a cluster at level %i', async (reached, ...result) => {
+])('a level 7 write is sent or refused only after the member catches up to level %i', async (reached, ...result) => {
   let level = 1;
   let caughtUp!: () => void;
   const catchUp = () => new Promise<void>((resolve) => (caughtUp = resolve));
@@ -72,7 +72,7 @@ test.each([
 test.each([
   [1, []],
   [6, ['later']],
-])('a write of level 7 delays later ones for long only in a new cluster: level %i', async (level, taken) => {
+])('a write awaiting level 7 blocks later ones for seconds only in a new cluster: level %i', async (level, taken) => {
   const { write, pass, names } = setUp({ featureLevel: () => level });
   write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000 });
   write(put('later'));
@@ -148,7 +148,7 @@ describe('writes that wait for capacity', () => {
     expect(said.filter((each) => each.includes('ERR_OVERLOADED'))).toHaveLength(1);
   });
 
-  test("keep a holder's revocation behind its earlier writes", async () => {
+  test("are not overtaken by a later lease revocation from the lease's holder", async () => {
     const { taken, write, pass, names } = setUp();
     for (const key of ['a', 'b']) write(put(key));
     write({ kind: 'revokeLease', id: 1, generation: 1 });

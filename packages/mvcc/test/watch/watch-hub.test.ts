@@ -172,7 +172,7 @@ describe('progress', () => {
     expect((await silent.drain()).batches).toHaveLength(2);
   });
 
-  test('follows a compaction, and only the latest one waits for an absent consumer', async () => {
+  test('is reported after a compaction, and only the latest report is queued for an idle consumer', async () => {
     const world = new WatchWorld();
     const ranges = [keyAlone('rare')];
     const watch = world.hub.watch({ ranges, prev: false, initial: false, progress: true, overflow: 'resume' });
