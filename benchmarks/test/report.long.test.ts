@@ -100,15 +100,16 @@ describe('the benchmark report', () => {
     expect(pages.map(read)).toEqual(first);
   });
 
-  it('marks unresolved ratios in both pages, and shows the cold rows', async () => {
+  it('shows the margins of ratios in both pages, and the cold and large rows in the README', async () => {
     const ratios = [{ against: 'etcd-go', value: 3, marginPercent: 24.2, unresolved: true }] as const;
     const marked = (row: Row): boolean => row.system === 'coterie' && labelOf(row) === 'Put, 64 clients';
     store({ rows: rows.map((row) => (marked(row) ? { ...row, ratios, unresolved: true } : row)) });
     await publish(root);
-    expect(read('README.md')).toMatch(/Put, 64 clients +\| +30,000 \(3\.0×, unresolved\) \| +15,000 \(1\.5×\)/);
+    expect(read('README.md')).toMatch(/Put, 64 clients +\| +30,000 \(3\.0× ±25%\) \| +15,000 \(1\.5×\)/);
+    expect(read('README.md').match(/^\| (Put|.*[Rr]ange).*1,000,000 keys/gm)).toHaveLength(3);
     expect(read('README.md')).toMatch(/Cold put, 1 client +\| +30,000/);
     expect(read('docs/operations/performance.md')).toContain('in-process 3.0× ±25% unresolved<br>connect() 1.5× |');
-    for (const page of pages) expect(read(page)).toContain('A figure is unresolved if');
+    expect(read('docs/operations/performance.md').match(/A figure is unresolved if/g)).toHaveLength(1);
     for (const page of pages) expect(read(page)).not.toContain('These figures predate');
   });
 

@@ -87,7 +87,7 @@ export function appSummary(run: Run): { before: string; lines: string[][]; after
   ];
   const after = [
     'Recommended options are `touchAfterMs: 600_000` and `slack: 10` for Coterie, and `disableTouch` for Redis.',
-    'Ratios compare like options.',
+    'Sessions last an hour. Ratios compare like options.',
     'With its default settings, Redis acknowledges a write before it is on disk or on a replica.',
     ...legendOf(rows),
   ];

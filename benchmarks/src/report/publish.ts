@@ -46,7 +46,7 @@ export async function publish(root: string): Promise<string[]> {
   const rows = run.rows as readonly Row[];
   const files = new Map([['benchmarks/results/cluster.html', htmlReport(run)]]);
   const blocks: Record<string, string> = {
-    run: `${describeRun(run)}${methodOf(run)}${rows.some(({ unresolved }) => unresolved) ? ` ${marginLegend}` : ''}`,
+    run: `${describeRun(run)}${methodOf(run)} ${marginLegend}`,
     network: networkBlock(network),
   };
   for (const section of sections.filter((each) => each !== networkSection)) {
@@ -108,26 +108,32 @@ function networkBlock(run: Run): string {
   return [
     `${describeRun(run)}${methodOf(run)}\n[network.json](../../${storedOf('network')}) has the data.`,
     markdownTable(sectionTable(rows, networkSection)),
-    notesOf({ ...run, rows }).join('\n\n'),
+    // The page has the legend further up.
+    notesOf({ ...run, rows })
+      .filter((note) => note !== marginLegend)
+      .join('\n\n'),
   ].join('\n\n');
 }
 
 function readmeBlock(run: Run): string {
   const { machine, etcd } = run;
-  const cases = ['put', 'get', 'cold-put', 'cold-get'];
+  const cases = ['put', 'get', 'put-large', 'range-large', 'cold-put', 'cold-get'];
   const rows = rowsOf(run.rows as Row[], { cases }).filter(({ system }) => compared.includes(system));
   const notes = [
     ...(rows.some((row) => row.case.startsWith('cold-'))
       ? ['Cold rows are the first 1,000 calls of new processes, on 1,000 keys.']
       : []),
-    ...(rows.some(({ unresolved }) => unresolved) ? [marginLegend] : []),
+    'The percentage is the margin of error of the ratio.',
+    ...rows.filter(({ note }) => note !== undefined).map(shortfallOf),
   ];
   return [
-    `Operations per second, and as a multiple of etcd ${etcd}. Three members and the clients share ${machine.cores} cores. Values have 256 bytes, and the store has 100,000 keys. Clients call the leader. ${conditionsOf(run)}${methodOf(run)}`,
+    `Operations per second, and as a multiple of etcd ${etcd}. Three members and the clients share ${machine.cores} cores. Values have 256 bytes, and the store has 100,000 keys unless a row says otherwise. Clients call the leader. ${conditionsOf(run)}${methodOf(run)}`,
     readmeTable(rows),
-    ...notes,
+    notes.join(' '),
   ].join('\n\n');
 }
+
+const shortfallOf = (row: Row): string => `"${labelOf(row)}" (${systemsOf([row])[0]!.title}): ${row.note}.`;
 
 function conditionsOf({ delays, disk }: Run): string {
   if (delays !== undefined) return describeDelays(delays);
@@ -139,8 +145,9 @@ function readmeTable(rows: readonly Row[]): string {
   const shown = systemsOf(rows);
   const cellOf = (label: string, system: string): string => {
     const row = rowAt(rows, label, system)!;
-    const ratio = ratioAt(rows, label, system) + (baselineRatioOf(row)?.unresolved ? ', unresolved' : '');
-    return whole(row.opsPerSec) + (system === 'etcd-go' ? '' : ` (${ratio})`);
+    const percent = baselineRatioOf(row)?.marginPercent;
+    const margin = percent === undefined ? '' : ` ±${Math.ceil(percent)}%`;
+    return whole(row.opsPerSec) + (system === 'etcd-go' ? '' : ` (${ratioAt(rows, label, system)}${margin})`);
   };
   return markdownTable([
     ['Case', ...shown.map(({ title }) => title)],
