@@ -71,11 +71,28 @@ export async function build(root) {
   console.error(`built in ${((performance.now() - started) / 1000).toFixed(1)} s (${cached} projects from the cache)`);
 }
 
-/** Compiles the demo and what it imports. It bundles nothing, and so leaves no stamp. @param {string} root */
+/**
+ * The log's thread starts without the options of its process, so it cannot find other packages' compiled modules.
+ *
+ * @param {string} root
+ */
+async function bundleLogThread(root) {
+  // Imported late, because this script also installs it.
+  const rolldown = await import('rolldown');
+  await rolldown.build({
+    input: path.join(root, 'packages/wal/build/log/wal-thread.js'),
+    platform: 'node',
+    resolve: { conditionNames: ['@coterie/modules', 'node', 'import'] },
+    output: { file: path.join(root, 'packages/wal/dist/log/wal-thread.js') },
+  });
+}
+
+/** Compiles the demo and what it imports. This is not a whole build, so it leaves no stamp. @param {string} root */
 export async function compileDemo(root) {
   const started = performance.now();
   const tsc = path.join(root, 'node_modules', 'typescript-native', 'bin', 'tsc');
   const { code } = await withProgress('compiling', () => runNode(tsc, ['-b', 'examples'], { cwd: root }));
   if (code !== 0) throw new Error('the build failed; its output is above');
+  await bundleLogThread(root);
   console.error(`compiled in ${((performance.now() - started) / 1000).toFixed(1)} s`);
 }

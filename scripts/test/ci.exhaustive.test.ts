@@ -174,7 +174,7 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', { timeout: 180_000 }, () => {
     expect(ci('', '--all', 'demo', 'dmeo')).toMatchObject({ status: 2, commands: [] });
     const listed = ci('', '--all', '--list');
     expect(listed).toMatchObject({ status: 0, commands: [] });
-    expect(listed.stdout).toMatch(/ tests +to do\n[^]* docs +passed at [^]* demo +FAILED at /);
+    expect(listed.stdout).toMatch(/ demo +FAILED at [^]* tests +to do\n[^]* docs +passed at /);
   });
 
   it('forgets only the pass of the shard that gains a file', () => {
