@@ -21,32 +21,32 @@ const generators: Record<string, (string | RegExp)[]> = {
   'testing.md#chaos-tests': ['examples/test/chaos/run.long'],
   'testing.md#the-soak-test': [/^npm run -s soak/],
   'testing.md#random-programs': [
-    'packages/raft/test/core/random-cluster',
+    'packages/raft/test/core/random-cluster.exhaustive',
     'packages/store/test/store-property.long',
     'packages/mvcc/test/model/past-reads.long',
-    'packages/mvcc/test/lease/lease-property',
+    'packages/mvcc/test/lease/lease-property.exhaustive',
     'packages/mvcc/test/watch/watch-property',
     'packages/coterie/test/etcd/differential.long',
   ],
   'testing.md#disk-fault-injection': [
     'packages/mvcc/test/faults/crash-everywhere.long',
-    'packages/peer/test/recovery/crash-points',
+    'packages/peer/test/recovery/crash-points.exhaustive',
   ],
   'testing.md#fuzzing': [
     'packages/mvcc/test/fuzz/fuzz.long',
-    ...['wal', 'transport-ws', 'etcd-gateway'].map((name) => `packages/${name}/test/fuzz/fuzz`),
+    ...['wal', 'transport-ws', 'etcd-gateway'].map((name) => `packages/${name}/test/fuzz/fuzz.exhaustive`),
   ],
   'testing.md#generated-commands-for-apply': ['packages/mvcc/test/generated-apply/apply'],
-  'testing.md#interrupted-reads': ['packages/coterie/test/streams/interrupted-reads'],
-  'testing.md#a-fault-at-every-call-of-a-recipe': ['packages/coterie/test/sweep/all-cells'],
+  'testing.md#interrupted-reads': ['packages/coterie/test/streams/interrupted-reads.exhaustive'],
+  'testing.md#a-fault-at-every-call-of-a-recipe': ['packages/coterie/test/sweep/all-cells.exhaustive'],
   'testing.md#a-fault-at-every-call-of-a-scheduled-backup': [
-    'packages/backups/test/faults',
+    'packages/backups/test/faults.exhaustive',
     'packages/backups/test/drill.long',
   ],
   'testing.md#the-same-scenario-on-two-releases': ['packages/coterie/test/compare/releases.long'],
   'testing.md#your-own-streams-and-state-machine': [
     'packages/coterie/test/own-streams/cluster.long',
-    'packages/state-machine/test/generated',
+    'packages/state-machine/test/generated.exhaustive',
   ],
 };
 const takeovers = ['open-shared-peer', 'reopening', 'workers'].map((name) => `packages/shared-peer/test/${name}.long`);
