@@ -111,7 +111,7 @@ describe("tls: 'secret'", () => {
   test.each<[string, object]>([
     ['a listener', {}],
     ['a listener that also accepts the pre-shared key', { pskCallback: () => Buffer.alloc(32) }],
-  ])('does not count as a certificate for %s', async (_, more) => {
+  ])('cannot connect to %s if that listener requires a client certificate', async (_, more) => {
     const served = { ...certificate('n2'), requestCert: true, ...more };
     const listener = await open(2, { listen: { port: 0, tls: served }, secrets: [secret], checkNames: true });
     expect(await faultOf(bySecret, listener)).toMatchObject({

@@ -42,7 +42,7 @@ describe('the number of voters', () => {
     expect(next([...times(5, 'voter'), 'learner'])).toMatchObject({ demote: [5] });
   });
 
-  test('does not change while one of seven members restarts', () => {
+  test('stays at five while one of two learners is silent', () => {
     expect(next([...times(5, 'voter'), 'learner', 'learner silent'])).toBeUndefined();
   });
 

@@ -184,7 +184,7 @@ describe('bootstrap from discovered peers', () => {
     expect([...world.committed]).toEqual([uid]);
   });
 
-  test('a commit that only the lost proposer knew of is not withdrawn', () => {
+  test('the remaining peers adopt the cluster uid that a proposer committed but never announced', () => {
     const world = new World('abcde', 5);
     world.step('bcdeabcdea', 'abcde');
     world.step('b', 'ab', false);

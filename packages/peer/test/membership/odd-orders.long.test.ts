@@ -33,7 +33,7 @@ test('a founder that has just left rejoins with an empty directory', async () =>
   await untilRoster(a, 'a b');
 });
 
-test('a name that was removed, rejoined and was dropped can be removed again', async () => {
+test('a peer removed again after it rejoined and autopilot dropped it gets ERR_REMOVED on restart', async () => {
   const dataDir = mkdtempSync(path.join(tmpdir(), 'coterie-members-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
   const open = opener();

@@ -100,7 +100,7 @@ test('an expiring certificate is logged as due for renewal, not as a connection 
   expect(texts).toEqual(['a certificate must be renewed']);
 });
 
-test("a problem found in a peer's messages is listed despite a healthy link, and expires unless it is repeated", () => {
+test('a problem in the messages of a peer is listed despite a healthy link, and later expires', () => {
   const { world, problems } = desk();
   problems.link(2, undefined);
   const error = new CoterieError('ERR_NO_LEADER', { message: 'it was founded anew' });

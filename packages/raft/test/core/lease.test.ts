@@ -180,7 +180,7 @@ describe('a transfer and the lease', () => {
 });
 
 describe('a follower’s lease promise not to vote or campaign', () => {
-  test('stays in force after forgetLeader', () => {
+  test('makes it ignore forgetLeader: it keeps its leader and does not campaign', () => {
     const cluster = leading();
     const follower = cluster.core(2);
     follower.forgetLeader();
