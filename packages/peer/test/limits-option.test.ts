@@ -13,7 +13,7 @@ function matchesIn(file: string, pattern: RegExp): string[] {
   return fs.readFileSync(new URL(file, import.meta.url), 'utf8').match(pattern) ?? [];
 }
 
-const documentedField = /(?<=\*\/\s+readonly )\w+(?=\?: number;)/g;
+const documentedField = /(?<=\*\/\s+readonly )\w+(?=\?: Limit;)/g;
 const storeFields = matchesIn('../../mvcc/src/local/store-limits-option.ts', documentedField);
 const peerFields = [...storeFields, ...matchesIn('../src/options/peer-limits-option.ts', documentedField)];
 
@@ -59,5 +59,14 @@ describe('the type of the limits option', () => {
     assertType<OpenStoreOptions['limits']>({ watches: '1' });
     // @ts-expect-error a limit is a number
     assertType<PeerOptions['limits']>({ lagBytes: '1' });
+  });
+
+  test('can be extended by an interface, and indexed after a spread', () => {
+    interface Own extends NonNullable<PeerOptions['limits']> {
+      readonly watches: number;
+    }
+    const copyOf = (limits: NonNullable<PeerOptions['limits']>) => ({ ...limits });
+    const name = String('watches' satisfies keyof Own);
+    expect(copyOf({ watches: 1 } satisfies Own)[name]).toBe(1);
   });
 });
