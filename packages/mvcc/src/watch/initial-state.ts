@@ -4,12 +4,7 @@ import type { KeyedRecord, StoreView } from '@coterie/store';
 import { rawEntry } from '../apply/txn/record.js';
 
 const pageBytes = 256 * 1024;
-/** What an event counts besides its key and value. */
-const eventBytes = 64;
-/**
- * From this many ranges on, small ones share a page, and single keys are looked up. Each would otherwise cost a LevelDB
- * iterator, and a client a round trip.
- */
+/** From this many ranges on, single keys are looked up. Each would otherwise cost a LevelDB iterator. */
 const manyRanges = 4;
 
 /** Shares one view among the watches that start at the same revision: a store has few views, and many watches. */
@@ -64,17 +59,12 @@ export class InitialState {
   /** The next page as an 'initial' batch, or 'synced' at the end. With `only: 'delete'` there are no pages. */
   async page(request: WatchRequest): Promise<RawBatch> {
     const { revision } = this.#view;
-    const events: RawEvent[] = [];
-    const enoughBytes = this.#hasManyRanges ? pageBytes : 1;
-    for (let bytes = 0; request.only !== 'delete' && bytes < enoughBytes;) {
+    while (request.only !== 'delete') {
       const records = await this.#records();
       if (records === undefined) break;
-      for (const { key, record } of records) {
-        events.push({ type: 'put', entry: rawEntry(key, record) });
-        bytes += eventBytes + key.length + record.value.length;
-      }
+      const events = records.map(({ key, record }): RawEvent => ({ type: 'put', entry: rawEntry(key, record) }));
+      if (events.length > 0) return { kind: 'initial', revision, events };
     }
-    if (events.length > 0) return { kind: 'initial', revision, events };
     this.close();
     return { kind: 'synced', revision, events: [] };
   }

@@ -29,14 +29,9 @@ test.each([3, 4, 5])('the initial state of %i keys and ranges is complete, which
   }
 });
 
-test.each([
-  { valueBytes: 10, pageLengths: [8] },
-  { valueBytes: 100_000, pageLengths: [3, 3, 2] },
-])('keys with $valueBytes-byte values share a page until it is full', async ({ valueBytes, pageLengths }) => {
+test('each range has its own page, so a paused watch of many keys holds only one value', async () => {
   const keys = Array.from({ length: 8 }, (_, at) => `k${at}`);
-  const pages = await initialPages(keys, 'x'.repeat(valueBytes), keys.map(keyAlone));
-  expect(pages.flat()).toEqual(keys);
-  expect(pages.map((page) => page.length)).toEqual(pageLengths);
+  expect(await initialPages(keys, 'x', keys.map(keyAlone))).toEqual(keys.map((key) => [key]));
 });
 
 test('a closed initial state ends its scan, although other watches keep the view open', async () => {
