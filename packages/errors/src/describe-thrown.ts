@@ -52,7 +52,7 @@ function describeError(error: Fields, message: string): string {
   // The `toString` of Node's errors only adds the code, which follows anyway. Another realm's adds nothing.
   const addsOnlyCode = typeof code === 'string' && text?.replace(` [${code}]`, '') === standard;
   if (text === undefined || text === name || addsOnlyCode) return standard;
-  return text.includes(message) ? text : `${text}: ${message}`;
+  return text.includes(message) ? text : `${truncate(text, ownLengthMax / 2)}: ${message}`;
 }
 
 /** A cause is often the input that failed. So one without a message is never asked for its own text. */

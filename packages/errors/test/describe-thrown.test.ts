@@ -114,3 +114,7 @@ test('any value in any place has a bounded text without credentials', () => {
     expect(/\p{Surrogate}/u.test(text), 'half of a surrogate pair').toBe(false);
   }
 });
+
+test("a long toString does not displace an error's message", () => {
+  expect(describeThrown(errorWith({ message: 'refused', toString: () => 'x'.repeat(5_000) }))).toMatch(/x: refused$/);
+});
