@@ -1,11 +1,9 @@
 import type { RawBatch, RawEvent, WatchRequest } from '@coterie/kv';
-import { disjointRanges, onlyKey, type KeyRange } from '@coterie/kv/commands';
+import { disjointRanges, type KeyRange } from '@coterie/kv/commands';
 import type { KeyedRecord, StoreView } from '@coterie/store';
 import { rawEntry } from '../apply/txn/record.js';
 
 const pageBytes = 256 * 1024;
-/** From this many ranges on, single keys are looked up. Each would otherwise cost a LevelDB iterator. */
-const manyRanges = 4;
 
 /** Shares one view among the watches that start at the same revision: a store has few views, and many watches. */
 export class SharedViews {
@@ -42,14 +40,12 @@ export class SharedViews {
 export class InitialState {
   readonly #view: StoreView;
   readonly #ranges: KeyRange[];
-  readonly #hasManyRanges: boolean;
   #pages: AsyncIterableIterator<readonly KeyedRecord[]> | undefined;
   #closed = false;
 
   constructor(view: StoreView, ranges: readonly KeyRange[]) {
     this.#view = view;
     this.#ranges = [...disjointRanges(ranges)];
-    this.#hasManyRanges = this.#ranges.length >= manyRanges;
   }
 
   get revision(): number {
@@ -83,11 +79,6 @@ export class InitialState {
       if (this.#pages === undefined) {
         const range = this.#ranges.shift();
         if (range === undefined || this.#closed) return undefined;
-        const key = this.#hasManyRanges ? onlyKey(range) : undefined;
-        if (key !== undefined) {
-          const record = await this.#view.get(key);
-          return record === undefined ? [] : [{ key, record }];
-        }
         this.#pages = this.#view.scan({ range, reverse: false, pageBytes });
       }
       const page = await this.#pages.next();

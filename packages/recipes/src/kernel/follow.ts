@@ -1,6 +1,7 @@
 import { hasCode } from '@coterie/errors';
 import type { Kv, Range, WatchEvent } from '@coterie/kv';
 import { isPassing, revisionIsGone } from './errors.js';
+import { readWindowOf } from './read-window.js';
 import { readRange, type RangeState } from './read-range.js';
 import { Retries, type Loop } from './retry.js';
 
@@ -17,9 +18,8 @@ export interface Following extends Loop {
   /**
    * How fresh a whole state is. The default, `'replica'`, is the local state, which may lack writes acknowledged
    * elsewhere. `'now'` includes every write acknowledged before, and waits for a leader. `'changes'` leaves it empty.
-   * `'leader'` is as fresh as `'now'`, but always opens a watch, and needs one read instead of one for each target.
    */
-  readonly since?: 'replica' | 'now' | 'leader' | 'changes' | undefined;
+  readonly since?: 'replica' | 'now' | 'changes' | undefined;
   /** Skips no later revision that the store still has. With `'now'`, this is the revision of the first state. */
   readonly revision?: number | undefined;
 }
@@ -48,9 +48,7 @@ export async function* follow<V>(
         // A suspended generator retains its variables.
         state.events = [];
       }
-      // A watch's initial state is never older than what its store has read before.
-      if (since === 'leader') await kv.range(rangeOf(anyOf[0]!), { signal, limit: 1, keysOnly: true });
-      const start = at === undefined ? { initial: since !== 'changes' } : { fromRevision: at + 1 };
+      const start = at === undefined ? { initial: since === 'replica' } : { fromRevision: at + 1 };
       await using watch = kv.watch(anyOf.length === 1 ? anyOf[0]! : { anyOf }, { ...start, signal });
       if (at === undefined && since === 'changes')
         yield { isWhole: true, revision: (at = (await watch.ready).revision), events: [] };
@@ -76,8 +74,6 @@ export async function* follow<V>(
   return undefined;
 }
 
-const rangeOf = (target: Range | string): Range => (typeof target === 'string' ? { gte: target, lte: target } : target);
-
 async function readAll<V>(
   kv: Kv<string, V>,
   targets: readonly (Range | string)[],
@@ -85,10 +81,17 @@ async function readAll<V>(
   signal: AbortSignal,
 ): Promise<{ isWhole: true; revision: number; events: WatchEvent<string, V>[] }> {
   const events: WatchEvent<string, V>[] = [];
-  for (const target of targets) {
-    const read: RangeState<V> = await readRange(kv, rangeOf(target), { signal, revision });
-    revision ??= read.revision;
-    for (const entry of read.entries) events.push({ type: 'put', entry });
+  const window = readWindowOf(kv);
+  if (!window.tryEnter()) await window.enter(signal);
+  try {
+    for (const target of targets) {
+      const range = typeof target === 'string' ? { gte: target, lte: target } : target;
+      const read: RangeState<V> = await readRange(kv, range, { signal, revision });
+      revision ??= read.revision;
+      for (const entry of read.entries) events.push({ type: 'put', entry });
+    }
+  } finally {
+    window.leave();
   }
   return { isWhole: true, revision: revision!, events };
 }

@@ -29,7 +29,7 @@ export class State<V> extends Map<string, Entry<string, V>> {
 /** Like {@link follow}, but yields the state of the ranges at each revision. */
 export async function* statesOf<V>(
   kv: Kv<string, V>,
-  ranges: readonly (Range | string)[],
+  ranges: readonly Range[],
   following: Following,
 ): AsyncGenerator<State<V>, undefined> {
   await pauseOf(kv);

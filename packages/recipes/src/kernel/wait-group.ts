@@ -1,7 +1,6 @@
 import type { Kv } from '@coterie/kv';
-import { isLasting } from './errors.js';
-import { follow, type Change, type Following } from './follow.js';
-import { State } from './states.js';
+import type { Change, Following } from './follow.js';
+import type { State } from './states.js';
 
 /** One key, or all keys with a prefix. */
 export type Target = string | { readonly prefix: string };
@@ -25,7 +24,10 @@ interface Member<V> {
 const covers = (target: Target, key: string): boolean =>
   typeof target === 'string' ? key === target : key.startsWith(target.prefix);
 
-/** Waits that begin together, and share one watch until the last of them has left. */
+/**
+ * Waits that share one watch until the last of them has left. Each has read its own first state, and gets every change
+ * after that revision. So it sees the same states as with a watch of its own, however late this one opens.
+ */
 export class WaitGroup<V> {
   readonly #members = new Map<Wait<V>, Member<V>>();
   #empty: AbortController | undefined;
@@ -39,8 +41,8 @@ export class WaitGroup<V> {
    *
    * @returns true once the wait is over or has left, and false if it must go on alone
    */
-  join(wait: Wait<V>): Promise<boolean> {
-    return new Promise((end, fail) => this.#members.set(wait, { state: new State(), end, fail }));
+  join(wait: Wait<V>, state: State<V>): Promise<boolean> {
+    return new Promise((end, fail) => this.#members.set(wait, { state, end, fail }));
   }
 
   leave(wait: Wait<V>): void {
@@ -49,14 +51,14 @@ export class WaitGroup<V> {
     if (this.size === 0) this.#empty?.abort();
   }
 
-  async run(kv: Kv<string, V>, loop: WaitLoop): Promise<void> {
+  async run(kv: Kv<string, V>): Promise<void> {
     if (this.size === 0) return;
     this.#empty = new AbortController();
-    const targets = (): Target[] => [...this.#members.keys()].flatMap((wait) => wait.targets);
-    const since = loop.since === 'now' ? 'leader' : loop.since;
-    const changes = follow(kv, targets, { ...loop, since, signal: this.#empty.signal, isFatal: isLasting });
+    const anyOf = [...this.#members.keys()].flatMap((wait) => wait.targets);
+    const fromRevision = Math.min(...[...this.#members.values()].map(({ state }) => state.revision)) + 1;
     try {
-      for await (const change of changes) this.#deliver(change);
+      await using watch = kv.watch({ anyOf }, { fromRevision, signal: this.#empty.signal });
+      for await (const { revision, events } of watch) this.#deliver({ isWhole: false, revision, events });
     } catch {
       // The error may concern a single wait, such as a key that it may not read. That one meets it again by itself.
     }
@@ -67,7 +69,7 @@ export class WaitGroup<V> {
   #deliver(change: Change<V>): void {
     for (const [wait, { state, fail }] of this.#members) {
       const events = change.events.filter(({ entry }) => wait.targets.some((target) => covers(target, entry.key)));
-      if (!change.isWhole && events.length === 0) continue;
+      if (change.revision <= state.revision || events.length === 0) continue;
       try {
         if (!wait.isOver(state.apply({ ...change, events }))) continue;
       } catch (error) {

@@ -21,7 +21,7 @@ export function waitLimits(opts: CallOptions = {}): WaitLimits {
   return { signal, timeoutMs: timeoutMs === Infinity ? undefined : timeoutMs };
 }
 
-function aborted(signal: AbortSignal): CoterieError<'ERR_ABORTED'> {
+export function aborted(signal: AbortSignal): CoterieError<'ERR_ABORTED'> {
   return new CoterieError('ERR_ABORTED', { message: 'the wait was aborted by its signal', cause: signal.reason });
 }
 

@@ -2,7 +2,8 @@ import { getEventListeners } from 'node:events';
 import { hasCode, type CoterieError } from '@coterie/errors';
 import type { CallOptions, Kv } from '@coterie/kv';
 import { describe, expect, it, vi } from 'vitest';
-import { createBarriers, createQueue } from '../../src/index.js';
+import { createBarriers, createQueue, type RecipeClock } from '../../src/index.js';
+import { waitWatchesOf } from '../../src/kernel/wait-watches.js';
 import { threeProcesses } from '../world.js';
 
 interface Kind {
@@ -11,7 +12,9 @@ interface Kind {
   end(kv: Kv, name: string): Promise<unknown>;
 }
 
-const queueIn = (kv: Kv) => createQueue<string>(kv, { name: 'q', resultRetentionMs: 100 });
+/** The clock of the process that waits. */
+let clock: RecipeClock;
+const queueIn = (kv: Kv) => createQueue<string>(kv, { name: 'q', resultRetentionMs: 100, clock });
 const kinds: Record<string, Kind> = {
   results: {
     begin: (kv, id) => queueIn(kv).add(id, { id }),
@@ -25,23 +28,25 @@ const kinds: Record<string, Kind> = {
   },
   barriers: {
     begin: (kv, name) => createBarriers(kv).barrier(name).hold(),
-    wait: (kv, name, opts) => createBarriers(kv).barrier(name).wait(opts),
+    wait: (kv, name, opts) => createBarriers(kv, { clock }).barrier(name).wait(opts),
     end: (kv, name) => createBarriers(kv).barrier(name).release(),
   },
   latches: {
     begin: (kv, name) => createBarriers(kv).latch(name).init(1),
-    wait: (kv, name, opts) => createBarriers(kv).latch(name).wait(opts),
+    wait: (kv, name, opts) => createBarriers(kv, { clock }).latch(name).wait(opts),
     end: (kv, name) => createBarriers(kv).latch(name).countDown('only'),
   },
 };
-/** So many waits have a watch each. */
-const alone = 128;
+/** So many waits have a watch each. The benchmark `habits` reaches the real number. */
+const alone = 4;
 const names = Array.from({ length: 70 }, (_, n) => `n${n}`);
 
-/** After `crowd()`, further waits of the same event-loop iteration share their watches. */
+/** After `crowd()`, further waits share their watches. */
 async function setUp() {
   const { world, a, b } = threeProcesses();
-  const barrier = createBarriers(a.kv).barrier('crowd');
+  clock = a.clock;
+  waitWatchesOf(a.kv).aloneMax = alone;
+  const barrier = createBarriers(a.kv, { clock }).barrier('crowd');
   await barrier.hold();
   const crowd = () => {
     for (let n = 0; n < alone; n++) barrier.wait().catch(() => undefined);
@@ -53,6 +58,11 @@ async function setUp() {
       (error: unknown) => ended.set(name, (error as CoterieError).code),
     );
   return { world, a, b, ended, track, crowd };
+}
+
+async function gathered(world: ReturnType<typeof threeProcesses>['world']) {
+  await world.settle();
+  await world.pass(20, 20);
 }
 
 const all = (chosen: string[], outcome: string) => new Map(chosen.map((name) => [name, outcome]));
@@ -68,13 +78,14 @@ describe.each(Object.entries(kinds))('many waits for %s', (_, { begin, wait, end
 
   it.each([0, 2])('share watches, and each ends with its own key, after %i broken watches', async (broken) => {
     const { world, a, b, ended } = await waiting();
-    await world.settle();
+    await gathered(world);
     expect(a.openWatches).toBe(alone + 2);
     a.watchesBreak = broken;
     for (const name of ['n1', 'n69']) await end(b.kv, name);
-    await expect.poll(() => ended, { interval: 5, timeout: 30_000 }).toEqual(all(['n1', 'n69'], 'done'));
+    await world.pass(2_000);
+    expect(ended).toEqual(all(['n1', 'n69'], 'done'));
     await Promise.all(names.map((name) => end(b.kv, name)));
-    await world.settle();
+    await gathered(world);
     expect(ended).toEqual(all(names, 'done'));
     expect(a.openWatches).toBe(alone);
   });
@@ -82,35 +93,38 @@ describe.each(Object.entries(kinds))('many waits for %s', (_, { begin, wait, end
   it.each(['before', 'after'])('can be aborted %s their watch opens, and the last one goes on', async (when) => {
     const abort = new AbortController();
     const { world, a, b, ended } = await waiting((name) => (name === 'n69' ? {} : { signal: abort.signal }));
-    if (when === 'after') await world.settle();
+    if (when === 'after') await gathered(world);
     abort.abort();
-    await world.settle();
+    await gathered(world);
     expect(ended).toEqual(all(names.slice(0, -1), 'ERR_ABORTED'));
     expect([a.openWatches, getEventListeners(abort.signal, 'abort')]).toEqual([alone + 1, []]);
     await end(b.kv, 'n69');
-    await world.settle();
+    await gathered(world);
     expect([ended.get('n69'), a.openWatches]).toEqual(['done', alone]);
   });
 
   it('reject when the store closes', async () => {
     const { world, a, ended } = await waiting();
-    await world.settle();
+    await gathered(world);
     await a.close();
-    await world.settle();
+    await gathered(world);
     expect(ended).toEqual(all(names, 'ERR_CLOSED'));
   });
 
-  it('do not delay a later wait, which must see its key before the next writes of its process', async () => {
-    const { world, a, ended, track } = await waiting();
+  it('see an end that is undone before their watch opens, but not one from before they began', async () => {
+    const { world, a, b, ended, track, crowd } = await setUp();
+    await begin(b.kv, 'n');
+    crowd();
+    track('early', wait(a.kv, 'n'));
     await world.settle();
-    await begin(a.kv, 'later');
-    const range = vi.spyOn(world.engine, 'range');
-    track('later', wait(a.kv, 'later'));
-    await end(a.kv, 'later');
+    await end(b.kv, 'n');
+    await createBarriers(b.kv).latch('n').delete();
+    await begin(b.kv, 'n');
+    track('late', wait(a.kv, 'n'));
     await world.settle();
-    // A group reads only to be up to date, and takes its state from a watch that opens after that.
-    expect(range.mock.calls.filter(([request]) => request.limit === 1 && request.keysOnly)).toEqual([]);
-    expect(ended).toEqual(all(['later'], 'done'));
+    expect(a.openWatches).toBe(alone);
+    await gathered(world);
+    expect(ended).toEqual(all(['early'], 'done'));
   });
 
   it('keep equal names in two namespaces apart', async () => {
@@ -118,9 +132,9 @@ describe.each(Object.entries(kinds))('many waits for %s', (_, { begin, wait, end
     for (const space of ['x/', 'y/']) await begin(b.kv.namespace(space), 'n');
     crowd();
     for (const space of ['x/', 'y/']) track(space, wait(a.kv.namespace(space), 'n'));
-    await world.settle();
+    await gathered(world);
     await end(b.kv.namespace('y/'), 'n');
-    await world.settle();
+    await gathered(world);
     expect(ended).toEqual(all(['y/'], 'done'));
   });
 });
@@ -139,14 +153,14 @@ describe('waits that share a watch', () => {
     });
     crowd();
     for (const name of ['x', 'y']) track(name, wait(a.kv, name));
-    await world.settle();
+    await gathered(world);
     for (const name of ['x', 'y']) await begin(b.kv, name);
     catchUp();
-    await world.settle();
+    await gathered(world);
     expect(ended).toEqual(new Map());
     expect(a.openWatches).toBe(alone + 1);
     await end(b.kv, 'y');
-    await world.settle();
+    await gathered(world);
     expect(ended).toEqual(all(['y'], 'done'));
   });
 
@@ -156,9 +170,9 @@ describe('waits that share a watch', () => {
     for (const [name, { begin }] of mixed) await begin(b.kv, name);
     crowd();
     for (const [name, { wait }] of mixed) track(name, wait(a.kv, name));
-    await world.settle();
+    await gathered(world);
     for (const [name, { end }] of mixed) await end(b.kv, name);
-    await world.settle();
+    await gathered(world);
     expect(ended).toEqual(all(Object.keys(kinds), 'done'));
   });
 
@@ -167,13 +181,13 @@ describe('waits that share a watch', () => {
     await queueIn(b.kv).addBulk(names.map((id) => ({ id, data: id })));
     crowd();
     for (const id of names) track(id, queueIn(a.kv).result(id));
-    await world.settle();
+    await gathered(world);
     a.cut = true;
     queueIn(b.kv).process(({ data }) => data, { concurrency: 70 });
     await world.pass(500);
     expect(await queueIn(b.kv).get('n69')).toBeUndefined();
     a.cut = false;
-    await world.settle();
+    await gathered(world);
     expect(ended).toEqual(new Map(names.map((id) => [id, id])));
   });
 
@@ -184,9 +198,30 @@ describe('waits that share a watch', () => {
     await begin(b.kv, 'good');
     crowd();
     for (const name of ['bad', 'good']) track(name, wait(a.kv, name));
-    await world.settle();
+    await gathered(world);
     await end(b.kv, 'good');
-    await world.settle();
+    await gathered(world);
     expect(ended).toEqual(all(['good'], 'done'));
   });
+});
+
+it('at most 4,096 waits read at once, and one that is aborted before its turn leaves the queue', async () => {
+  const { world, a, ended, track } = await setUp();
+  let answer = (): void => undefined;
+  const answered = new Promise<void>((resolve) => (answer = resolve));
+  const range = world.engine.range.bind(world.engine);
+  const reads = vi.spyOn(world.engine, 'range').mockImplementation((...args) => answered.then(() => range(...args)));
+  const open = createBarriers(a.kv).barrier('open');
+  const abort = new AbortController();
+  const first = Promise.all(Array.from({ length: 4_096 }, () => open.wait()));
+  track('aborted', open.wait({ signal: abort.signal }));
+  const last = open.wait();
+  await vi.waitUntil(() => world.settle().then(() => reads.mock.calls.length >= 4_096), 30_000);
+  await world.settle();
+  abort.abort();
+  await world.settle();
+  expect([reads.mock.calls.length, ended]).toEqual([4_096, all(['aborted'], 'ERR_ABORTED')]);
+  answer();
+  await Promise.all([first, last]);
+  expect(reads.mock.calls.length).toBe(4_097);
 });
