@@ -223,6 +223,17 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
 
   if (!kind.plugin) return;
 
+  test("a download's short asynchronous hook ends before the store closes", async () => {
+    const { visit, stop, hooks } = await scene(kind);
+    const download = await visit();
+    download.response.on('finish', () => void sleep(20).then(() => hooks.push('response')));
+    download.response.end(body);
+    const { closed } = await stop();
+    await download.read();
+    await closed;
+    expect(hooks.filter((hook) => hook !== 'before the store')).toEqual(['response', 'after the store']);
+  });
+
   test('cuts a stalled download at drainTimeoutMs', async () => {
     const { visit, stop } = await scene(kind, 200);
     const download = await visit();

@@ -101,6 +101,8 @@ function drainOnClose(app: FastifyInstance, timeoutMs: number): { answered(): Pr
     async answered() {
       while (timer !== undefined && !responses.areAnswered) await pause(pollMs);
       endOtherIdle();
+      // The `onResponse` hooks of downloads have only just started, and Fastify does not wait for them.
+      if (timer !== undefined && !responses.isEmpty) await pause(pollMs);
     },
     async sent() {
       while (timer !== undefined && (tracker.hasDownloads || !responses.isEmpty)) await pause(pollMs);
