@@ -22,11 +22,16 @@ const once = (name, write) => kv.txn(unlessExists(prefix.markers + name, op.put(
 
 /** The id under which your application would add this job again. @param {Job} job @param {Queue} from */
 async function idOf(job, from) {
-  // Several jobs can have one deduplication id, for example after its `ttl`. Only one of them holds it.
   const deduplicationId = await redis.hget(from.toKey(String(job.id)), 'deid');
+  if (job.opts.jobId) {
+    if (deduplicationId && deduplicationId !== job.id)
+      console.log(`${from.name}: job ${job.id} keeps its jobId, and loses its deduplication id ${deduplicationId}`);
+    return String(job.id);
+  }
+  // Several jobs can have one deduplication id, for example after its `ttl`. Only one of them holds it.
   if (deduplicationId && (await redis.get(from.toKey(`de:${deduplicationId}`))) === job.id) return deduplicationId;
   // BullMQ numbers its jobs. Without a prefix, job 2 would block a new job whose id is that of user 2.
-  return job.opts.jobId ? String(job.id) : `bullmq-${job.id}`;
+  return `bullmq-${job.id}`;
 }
 
 /** @param {Job} job @param {Queue} from @param {ExtendedQueue<unknown>} to @returns why the job stays, if it does */

@@ -139,6 +139,13 @@ describe.skipIf(skip)('moving jobs from BullMQ', { timeout: 120_000 }, () => {
     expect(jobs).toEqual(['bullmq-1 plain', '70 digest', 'bullmq-3 earlier', 'throttled later', '1 new', '2 new']);
   });
 
+  it('keeps the jobId of a job that also has a deduplication id', async () => {
+    const scene = await Scene.start();
+    await scene.bullQueue('emails').add('both', 0, { jobId: 'order-7', deduplication: { id: 'user-3' } });
+    await scene.migrate('emails');
+    expect(await drain(await scene.openPeer(), 'emails')).toMatchObject([{ id: 'order-7' }]);
+  });
+
   it('moves the jobs behind listed ids whose data is gone', async () => {
     const scene = await Scene.start();
     await scene.bullQueue('emails').addBulk(numbers(1_202).map((data) => ({ name: 'email', data })));
