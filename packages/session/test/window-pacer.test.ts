@@ -56,11 +56,20 @@ test('a blocked event loop is not taken for congestion', () => {
 test.each([
   ['no blocks', 100, 25, [256, 512, 1024, 2048]],
   ['blocks of 300 ms', 600, 300, [256, 512, 1024, 2048]],
-  ['blocks of a second', 3_000, 1_000, [256, 512, 512, 512]],
-])('with leases and %s, the window grows only while its writes take under 2 s', (_, ms, tickMs, windows) => {
+  ['blocks of a second on a fast link', 2_000, 1_000, [256, 512, 896, 1568]],
+  ['blocks of a second on a slow link', 4_000, 1_000, [256, 512, 512]],
+  ['blocks of two seconds', 4_000, 2_000, [256, 512, 512]],
+])('with leases and %s, the window grows only while a renewal can wait for it', (_, ms, tickMs, windows) => {
   const { pacer, rounds } = session();
   pacer.protectLeases(0);
-  expect(rounds(4, ms, { tickMs })).toEqual(windows);
+  expect(rounds(windows.length, ms, { tickMs })).toEqual(windows);
+});
+
+test('with leases, quick writes after a very late one do not widen the window beside blocks', () => {
+  const { pacer, rounds } = session();
+  pacer.protectLeases(0);
+  rounds(1, 6_000, { tickMs: 1_000 });
+  expect(rounds(4, 2_000, { tickMs: 1_000 }).at(-1)).toBe(512);
 });
 
 test('with leases, the long tick after a pause is not taken for a block', () => {
