@@ -167,6 +167,14 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
     await closed;
   });
 
+  test("cuts a stalled download at the application's own socket timeout", async () => {
+    const { visit, stop } = await scene(kind);
+    const download = await visit();
+    download.response.setTimeout(400).end(body);
+    await stop();
+    await vi.waitFor(() => expect(download.response.req.socket.destroyed).toBe(true), patience);
+  });
+
   test('stops waiting for a client that leaves', async () => {
     const { visit, stop, exit } = await scene(kind);
     const download = await visit();

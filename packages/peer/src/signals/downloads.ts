@@ -55,6 +55,7 @@ export function detachDownload(socket: object, responses: readonly object[]): vo
  */
 function finishEarly(socket: Socket & Internals, responses: readonly ServerResponse[]): void {
   if (socket.destroyed) return;
+  const { timeout = 0 } = socket;
   if (socket.parser) socket.parser.onIncoming = () => 0;
   for (const response of responses) {
     // Node's own listener passes the socket on to the next response, and then emits `close`.
@@ -62,7 +63,7 @@ function finishEarly(socket: Socket & Internals, responses: readonly ServerRespo
     response.emit('finish');
     response.removeAllListeners('finish');
   }
-  // That listener has also started the keep-alive timeout.
-  socket.setTimeout(0);
+  // That listener has also replaced the application's timeout with that of keep-alive.
+  socket.setTimeout(timeout);
   socket.destroySoon();
 }
