@@ -122,7 +122,8 @@ export function closeOnSignals(things: readonly Closing[], opts: OrSilent<CloseO
       await new Promise((resolve) => setImmediate(resolve));
       for (const { timeoutMs } of ending ? [] : open)
         logger.warn({ warning: 'FAULT', signal, timeoutMs }, 'closing took too long: exiting');
-      end(signal);
+      // Node prints a process warning on the next tick.
+      process.nextTick(end, signal);
     });
   };
   const stopListening = onStopRequest(signals, onSignal);
