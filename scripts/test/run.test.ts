@@ -2,9 +2,10 @@ import { spawn } from 'node:child_process';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { lacks } from '@coterie/test-support/requirements';
-import { isBuilt } from '../run/build.mjs';
+import { compileDemo, isBuilt } from '../run/build.mjs';
+import { quick, testArguments } from '../run/test-filters.mjs';
 import { root } from '../tidy/source-tree.js';
 
 const scratch = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-run-'));
@@ -93,4 +94,25 @@ it("ignores a file among the packages, such as Finder's", () => {
   fs.mkdirSync(path.join(tree, 'packages/raft'), { recursive: true });
   fs.writeFileSync(path.join(tree, 'packages/.DS_Store'), '');
   expect(isBuilt(tree)).toBe(false);
+});
+
+it("the demo's partial build bundles the log's thread, and does not count as a whole build", async () => {
+  const tree = path.join(scratch, 'demo');
+  // An empty program stands in for the compiler.
+  for (const file of ['node_modules/typescript-native/bin/tsc', 'packages/wal/build/log/wal-thread.js']) {
+    fs.mkdirSync(path.dirname(path.join(tree, file)), { recursive: true });
+    fs.writeFileSync(path.join(tree, file), '');
+  }
+  fs.mkdirSync(path.join(tree, '.nx'));
+  const progress = vi.spyOn(console, 'error').mockReturnValue();
+  onTestFinished(() => progress.mockRestore());
+  await compileDemo(tree);
+  expect(fs.existsSync(path.join(tree, 'packages/wal/dist/log/wal-thread.js'))).toBe(true);
+  expect(isBuilt(tree)).toBe(false);
+});
+
+it('a filter that matches one quick file and a slow one selects only the quick tests', async () => {
+  // It matches this file and `run-examples.long.test.ts`.
+  const filter = 'scripts/test/run';
+  expect(await testArguments(root, [filter])).toEqual([...quick, filter]);
 });
