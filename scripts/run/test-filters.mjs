@@ -19,7 +19,12 @@ export async function testArguments(root, args) {
   const vitest = await createVitest('test', { root, watch: false, project: quickProjects });
   try {
     const matches = await Promise.all(filter.map((each) => vitest.globTestSpecifications([each.replace(/:\d+$/, '')])));
-    return matches.every((files) => files.length > 0) ? [...quick, ...args] : args;
+    if (matches.every((files) => files.length > 0)) return [...quick, ...args];
+    // All projects are needed now, so the other filters are replaced by their quick files.
+    return args.flatMap((arg) => {
+      const files = /:\d+$/.test(arg) ? [] : (matches[filter.indexOf(arg)] ?? []);
+      return files.length > 0 ? files.map(({ moduleId }) => moduleId) : arg;
+    });
   } finally {
     await vitest.close();
     // Vite sets variables such as NODE_ENV, which the tests would inherit.

@@ -12,3 +12,8 @@ it.each([
   const args = line.split(' ').filter(Boolean);
   expect(await testArguments(root, args)).toEqual(isQuick ? [...quick, ...args] : args);
 });
+
+it('a filter for slow tests does not add the slow tests of another filter', async () => {
+  const args = await testArguments(root, ['scripts/test/run', 'generated-apply']);
+  expect(args).toEqual([expect.stringMatching(/scripts\/test\/run\.test\.ts$/), 'generated-apply']);
+});
