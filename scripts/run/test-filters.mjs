@@ -10,7 +10,7 @@ export const quick = quickProjects.map((name) => `--project=${name}`);
  * @param {string[]} args
  */
 export async function testArguments(root, args) {
-  if (args.every((arg) => arg.startsWith('-'))) return [...quick, ...args];
+  if (args.every((arg) => /^-(?!-project)/.test(arg))) return [...quick, ...args];
   // Imported late, because this script also installs it.
   const { createVitest, parseCLI } = await import('vitest/node');
   const { filter, options } = parseCLI(['vitest', 'run', ...args]);

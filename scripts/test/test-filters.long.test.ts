@@ -7,6 +7,7 @@ it.each([
   ['packages/raft', true],
   ['-t election', true],
   ['generated-apply', false],
+  ['--project=long', false],
   ['packages/raft --project long', false],
 ])('npm test -- %s runs only quick tests: %s', async (line, isQuick) => {
   const args = line.split(' ').filter(Boolean);
