@@ -66,7 +66,7 @@ describe('the type of the limits option', () => {
       readonly watches: number;
     }
     const copyOf = (limits: NonNullable<PeerOptions['limits']>) => ({ ...limits });
-    const name = String('watches' satisfies keyof Own);
-    expect(copyOf({ watches: 1 } satisfies Own)[name]).toBe(1);
+    const copy = copyOf({ watches: 1 } satisfies Own);
+    expect(Object.keys(copy).map((name) => copy[name])).toEqual([1]);
   });
 });

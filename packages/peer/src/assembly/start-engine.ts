@@ -84,7 +84,7 @@ export async function startEngine(prepared: PreparedPeer, storage: PeerStorage):
     learner: options.learner ?? cluster.learner,
     zone: options.zone,
     autopilot,
-    joinTimeoutMs: options.limits?.['joinTimeoutMs'],
+    joinTimeoutMs: options.limits?.joinTimeoutMs as number | undefined,
     clientNames: Object.keys(options.clients ?? {}),
     ports: { clock, turns: systemTurns, wall: systemWall, random: systemRandom },
     storage,
