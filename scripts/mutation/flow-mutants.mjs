@@ -42,20 +42,6 @@ export const flowMutants = [
     world: importing({ members: [far], clients: [far] }),
   },
   {
-    name: 'pacer-ignores-real-time',
-    place: ['session/window-pacer', 'WindowPacer.protectLeases'],
-    broken: () => () => undefined,
-    why: 'a blocked event loop hides a slow link, so the window grows until the lease expires',
-    seed: 1,
-    world: importing({
-      kind: 'busy importer',
-      members: [thin],
-      clients: [thin],
-      values: 400,
-      blocked: { machine: 1, sliceMs: 1_000 },
-    }),
-  },
-  {
     name: 'lag-limit-never-delays',
     place: ['raft/node/lag-limit', 'LagLimit.delays'],
     broken: () => () => false,

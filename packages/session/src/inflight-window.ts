@@ -9,9 +9,9 @@ import {
   replicatedLimits,
   type WriteRequest,
 } from '@coterie/kv/commands';
+import type { Flight } from '@coterie/system';
 import type { Call } from './call.js';
 import { CommandWindow } from './command-window.js';
-import type { SessionFlight } from './renewal-window.js';
 import { WindowPacer } from './window-pacer.js';
 import { requestBytes } from './write-queue.js';
 
@@ -34,7 +34,7 @@ export interface InflightCommand {
   substitute?: Uint8Array;
   readonly trace?: WriteTrace | undefined;
   /** Set by `push`. */
-  flight?: SessionFlight | undefined;
+  flight?: Flight | undefined;
 }
 
 /**
@@ -97,11 +97,6 @@ export class InflightWindow {
   endSlowStart(): void {
     this.#commands.endSlowStart();
     this.#pacer.endSlowStart();
-  }
-
-  /** @see WindowPacer.protectLeases */
-  protectLeases(nowMs: number): void {
-    this.#pacer.protectLeases(nowMs);
   }
 
   lost(): void {

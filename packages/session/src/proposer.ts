@@ -119,8 +119,6 @@ export class Proposer implements SessionListener {
         error instanceof CoterieError ? refused.withOutcome(error, 'not-applied') : (error as Error),
       );
     }
-    if (request.kind === 'grantLease' || request.kind === 'renewLeases')
-      window.protectLeases(this.#options.clock.now());
     return new Promise((resolve, reject) => {
       const abandon = signal === undefined ? undefined : () => this.#aborted(call, signal);
       const call = new Call(resolve, reject, this.#deadline(control.timeoutMs), signal, abandon);

@@ -1,12 +1,9 @@
-import { allowedFlightMs, resizedWindow } from '@coterie/system';
-import { RenewalWindow, type SessionFlight } from './renewal-window.js';
+import { allowedFlightMs, resizedWindow, type Flight } from '@coterie/system';
 
 /** A session is idle after this long without writes. */
 const idleMs = 500;
 /** A blocked event loop counts for at most this long. A narrower window would not shorten that wait. */
 const blockedMsMax = 100;
-/** Without a grant or renewal for this long, a session has no lease, or one that can wait twice as long. */
-const renewalIntervalMsMax = 15_000;
 /** The first window, and the narrowest. */
 const bytesMin = 128 * 1024;
 /** What an idle session keeps. It may have measured alone, and many sessions can resume together. */
@@ -23,8 +20,6 @@ const bytesMax = 8 * 1024 * 1024;
  */
 export class WindowPacer {
   readonly #flushBytes: number;
-  readonly #renewals = new RenewalWindow();
-  #leasesUntilMs = -Infinity;
   #windowBytes = bytesMin;
   /** Lower than `bytesMax` after a loss. */
   #ceilingBytes = bytesMax;
@@ -42,8 +37,7 @@ export class WindowPacer {
   }
 
   get limitBytes(): number {
-    const renewalBytes = this.#tickedMs < this.#leasesUntilMs ? this.#renewals.limitBytes : Infinity;
-    return Math.min(this.#flushBytes, renewalBytes, Math.max(bytesMin, this.#windowBytes));
+    return Math.min(this.#flushBytes, Math.max(bytesMin, this.#windowBytes));
   }
 
   get isIdle(): boolean {
@@ -55,21 +49,13 @@ export class WindowPacer {
     return inFlightBytes + (inFlightBytes < bytesMin ? 0 : nextBytes / 2) < this.limitBytes;
   }
 
-  /** Only a session with leases pays for their safety beside a blocked event loop, with slower bulk writes. */
-  protectLeases(clockMs: number): void {
-    this.#leasesUntilMs = clockMs + renewalIntervalMsMax;
-  }
-
   endSlowStart(): void {
-    this.#renewals.endSlowStart();
     this.#windowBytes = Infinity;
   }
 
   /** Call it periodically, also for a while after the last command has settled. */
   tick(clockMs: number, inFlightBytes: number): void {
-    const elapsedMs = Math.round(clockMs - this.#tickedMs);
-    this.#nowMs += Math.min(blockedMsMax, elapsedMs);
-    this.#renewals.tick(elapsedMs, inFlightBytes > 0);
+    this.#nowMs += Math.round(Math.min(blockedMsMax, clockMs - this.#tickedMs));
     this.#tickedMs = clockMs;
     if (inFlightBytes > 0) this.#busyMs = this.#tickedMs;
     if (!this.isIdle) return;
@@ -78,23 +64,19 @@ export class WindowPacer {
   }
 
   /** @param inFlightBytes including the new command */
-  issued(inFlightBytes: number, oldest: SessionFlight | undefined): SessionFlight {
+  issued(inFlightBytes: number, oldest: Flight | undefined): Flight {
     const startMs = this.#nowMs;
-    const realStartMs = this.#renewals.nowMs;
-    const ageMs = startMs - (oldest?.startMs ?? startMs);
-    const realAgeMs = realStartMs - (oldest?.realStartMs ?? realStartMs);
-    return { bytes: inFlightBytes, startMs, ageMs, realStartMs, realAgeMs };
+    return { startMs, bytes: inFlightBytes, ageMs: startMs - (oldest?.startMs ?? startMs) };
   }
 
   /** @param laterBytes those that are still in flight */
-  settled(flight: SessionFlight, commandBytes: number, laterBytes: number): void {
+  settled(flight: Flight, commandBytes: number, laterBytes: number): void {
     const tookMs = this.#nowMs - flight.startMs;
     // So little says nothing about the rate, and has not waited behind its own session.
     if (flight.bytes + laterBytes < bytesMin) {
       this.#roundTripMs = tookMs;
       return;
     }
-    this.#renewals.settled(flight);
     this.#busyMs = this.#tickedMs;
     this.#roundTripMs = Math.min(this.#roundTripMs, tookMs);
     this.#ceilingBytes = Math.min(bytesMax, this.#ceilingBytes + (bytesMin * commandBytes) / this.#ceilingBytes);

@@ -53,40 +53,6 @@ test('a blocked event loop is not taken for congestion', () => {
   expect(session().rounds(3, 3_000, { tickMs: 1_000 })).toEqual([256, 512, 1024]);
 });
 
-test.each([
-  ['no blocks', 100, 25, [256, 512, 1024, 2048]],
-  ['blocks of 300 ms', 600, 300, [256, 512, 1024, 2048]],
-  ['blocks of a second on a fast link', 2_000, 1_000, [256, 512, 896, 1568]],
-  ['blocks of a second on a slow link', 4_000, 1_000, [256, 512, 512]],
-  ['blocks of two seconds', 4_000, 2_000, [256, 512, 512]],
-])('with leases and %s, the window grows only while a renewal can wait for it', (_, ms, tickMs, windows) => {
-  const { pacer, rounds } = session();
-  pacer.protectLeases(0);
-  expect(rounds(windows.length, ms, { tickMs })).toEqual(windows);
-});
-
-test('with leases, quick writes after a very late one do not widen the window beside blocks', () => {
-  const { pacer, rounds } = session();
-  pacer.protectLeases(0);
-  rounds(1, 6_000, { tickMs: 1_000 });
-  expect(rounds(4, 2_000, { tickMs: 1_000 }).at(-1)).toBe(512);
-});
-
-test('with leases, the long tick after a pause is not taken for a block', () => {
-  const { pacer, round, rounds, wait } = session();
-  pacer.protectLeases(0);
-  rounds(3, 100);
-  wait(1_000);
-  expect(round(10_000, { tickMs: 10_000 })).toBe(2048);
-});
-
-test('once the renewals have ended, blocks do not limit the window', () => {
-  const { pacer, rounds, wait } = session();
-  pacer.protectLeases(0);
-  wait(15_000);
-  expect(rounds(3, 3_000, { tickMs: 1_000 })).toEqual([256, 512, 1024]);
-});
-
 test('after a loss it is halved, and widens slowly', () => {
   const { pacer, rounds } = session();
   rounds(5, 100);

@@ -9,8 +9,6 @@ const overseas = { ...fast, roundTripMs: 700 };
 const usual = { members: [fast, fast, fast], clients: [fast], learners: 0, writers: [1], memoryBytes: 2 ** 29 };
 const steady = { kind: 'slow minority', valueBytes: 75_000, values: 1, rounds: 160, everyMs: 50 } as const;
 const blocked = { kind: 'blocked event loop', blocked: { machine: 0, sliceMs: 300 } } as const;
-const thin = { ...fast, linkRate: 625, roundTripMs: 20 };
-const busy = { kind: 'busy importer', valueBytes: 50_000, blocked: { machine: 1, sliceMs: 1_000 } } as const;
 
 it.each<[string, Partial<Capacities>]>([
   [
@@ -25,12 +23,6 @@ it.each<[string, Partial<Capacities>]>([
   ["a client's import through that peer", { ...blocked, members: [fast] }],
   ["a follower's import through a leader with a blocked event loop", blocked],
   ["a client's import through that leader", { ...blocked, writers: [3] }],
-  ["a busy client's import over a thin link", { ...busy, members: [thin], clients: [thin], values: 300 }],
-  ["a busy follower's import over thin links", { ...busy, members: [thin, thin, thin], values: 150 }],
-  [
-    "a busy follower's import of small values",
-    { ...busy, members: [thin, thin, thin], valueBytes: 10_000, values: 625 },
-  ],
   [
     'periodic batches between distant members',
     { kind: 'periodic batches', members: [far, far, far], valueBytes: 50_000, values: 20, everyMs: 2_000 },

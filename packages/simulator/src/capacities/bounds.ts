@@ -60,8 +60,6 @@ export function bulkMsMax(drawn: Capacities, leader: number, copied: { join: num
     (all / defaultCoreConfig.maxInflightBytes) * (latencyMs / 2) + (copied.join / windows.snapshot) * tripMs,
     Math.max(each / windows.client, values / replicatedLimits.openOperations) * latencyMs,
     (copied.backup / windows.backup) * tripMs,
-    // Its lease matters more than its speed, so it may stay at the narrowest `RenewalWindow`.
-    drawn.kind === 'busy importer' ? (each / (MiB / 2)) * latencyMs : 0,
   );
   // A join takes a request, a change of the members, and the polls between them.
   return 2 * leastMs + 6 * (latencyMs + 25) + (drawn.join ? 2_000 + 6 * latencyMs : 0);

@@ -17,7 +17,6 @@ export type ScenarioKind =
   | 'steady load'
   | 'periodic batches'
   | 'blocked event loop'
-  | 'busy importer'
   | 'slow minority'
   | 'outage in the quorum';
 

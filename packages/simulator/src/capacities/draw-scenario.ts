@@ -21,7 +21,6 @@ const scenarios: Readonly<Record<ScenarioKind, Draw>> = {
   'steady load': steadyLoad,
   'periodic batches': periodicBatches,
   'blocked event loop': blockedLoop,
-  'busy importer': busyImporter,
   'slow minority': slowMinority,
   'outage in the quorum': (burst, random) => {
     const drawn = anyLoad(burst, random);
@@ -90,19 +89,6 @@ function blockedLoop(burst: Capacities, random: SeededRandom): Capacities {
   const writer = random.nextInt(members.length + 1);
   const blocked = { machine: random.pick([writer, writer, 0]), sliceMs: random.pick([50, 150, 300, 300]) };
   return { ...plain(burst), members, clients: [machine], writers: [writer], valueBytes: 50_000, values: 100, blocked };
-}
-
-/** An import of 20 s over thin links, by a follower or a client that works in long synchronous slices. */
-function busyImporter(burst: Capacities, random: SeededRandom): Capacities {
-  const machine = { linkRate: random.pick([625, 900, 1_250]), roundTripMs: 20, diskRate: 200_000, syncMs: 1 };
-  const members = Array.from({ length: random.pick([1, 3]) }, () => machine);
-  const writer = 1 + random.nextInt(members.length);
-  const valueBytes = random.pick([10_000, 50_000, 100_000]);
-  const values = Math.ceil((20_000 * machine.linkRate) / Math.max(1, members.length - 1) / valueBytes);
-  const blocked = { machine: writer, sliceMs: 400 + 100 * random.nextInt(7) };
-  // With a small budget, a blocked member's apply would wait for its checkpoints, whatever its session's window is.
-  const memoryBytes = writer < members.length ? 512 * MiB : burst.memoryBytes;
-  return { ...plain(burst), members, clients: [machine], writers: [writer], valueBytes, values, blocked, memoryBytes };
 }
 
 /** The learners and the voters beyond a quorum are slower, even below the minimum, or have outages. */
