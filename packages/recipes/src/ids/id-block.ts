@@ -137,9 +137,7 @@ export class CounterIdBlock implements IdBlock {
       if (this.#spans.length > 0) return this.next();
       // Each round waits for a block. Waiters resume in order, so none starves.
       const timeoutMs = until === undefined ? undefined : Math.max(0, until - this.#clock.now());
-      // Thousands of callers can come here for each block, so those without limits skip the bookkeeping.
-      if (timeoutMs === undefined && waiting.signal === undefined) await this.#fetch();
-      else await within(this.#fetch(), { ...waiting, timeoutMs }, this.#clock);
+      await within(this.#fetch(), { ...waiting, timeoutMs }, this.#clock);
     }
   }
 

@@ -62,13 +62,17 @@ export async function within<T>(
   clock: RecipeClock,
   wholeMs = timeoutMs,
 ): Promise<T> {
+  if (signal === undefined && timeoutMs === undefined) {
+    // Later waiters get a new reaction. With the earlier one, they would overtake this waiter.
+    waitersByWork.delete(work);
+    return work;
+  }
   let unlisten: (() => void) | undefined;
   let timer: unknown;
   const givenUp = new Promise<never>((_resolve, reject) => {
     if (signal !== undefined) unlisten = onceAborted(signal, () => reject(aborted(signal)));
     if (timeoutMs !== undefined) timer = startTimer(forCalls(clock), () => reject(timedOut(wholeMs!)), timeoutMs);
   });
-  // A waiter without limits joins the set too, or later ones would overtake it.
   const waiters = waitersOf(Promise.resolve(work));
   let waiter!: Waiter;
   try {
