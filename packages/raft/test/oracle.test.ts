@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 
 const program = fileURLToPath(new URL('../../../scripts/oracle.mjs', import.meta.url));
 
-it('the oracle prints one line and exits with code 1 if the test data directory is missing', async () => {
+it('scripts/oracle.mjs prints one line and exits with code 1 if its test data directory is missing', async () => {
   const [code, output] = await new Promise<[unknown, string]>((resolve) => {
     execFile(process.execPath, [program, '/nonexistent'], (error, stdout, stderr) =>
       resolve([error?.code, stdout + stderr]),

@@ -63,7 +63,7 @@ describe('only one membership change may be pending', () => {
 });
 
 describe('membership changes', () => {
-  test('add, promote, demote and remove members, but never remove or demote the last voter', () => {
+  test('can add, promote, demote and remove members, but never remove or demote the last voter', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     const after = (op: ConfChangeStep['op'], id: number) => {

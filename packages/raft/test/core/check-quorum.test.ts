@@ -47,8 +47,8 @@ describe('a leader that checks its quorum (thesis §6.2)', () => {
   });
 });
 
-describe('a follower that hears its leader (thesis §4.2.3)', () => {
-  test('ignores candidates for an election timeout, and votes after it', () => {
+describe('a follower that has recently heard from its leader (thesis §4.2.3)', () => {
+  test('ignores vote requests for one election timeout, and then grants them', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.isolate(1);
@@ -132,7 +132,7 @@ describe('a member whose term is ahead of its leader’s', () => {
     for (const id of [1, 3]) expect([cluster.core(id).isLeader, cluster.core(id).term]).toEqual([false, 2]);
   });
 
-  test('does not arise with pre-vote: a partitioned member keeps its term and rejoins without an election', () => {
+  test('is prevented by pre-vote: a partitioned member keeps its term and rejoins without an election', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     cluster.isolate(3);
@@ -147,7 +147,7 @@ describe('a member whose term is ahead of its leader’s', () => {
   });
 });
 
-test('a voter votes though its own configuration does not name it', () => {
+test('a member that is missing from its own configuration still grants a vote, but does not campaign', () => {
   const config = { ...testConfig, preVote: false };
   // 2 is a voter since an entry that it has not applied.
   const cluster = new ScriptedCluster(initOf(1, confOf([1, 2]), { config }), initOf(2, confOf([1]), { config }));

@@ -46,7 +46,7 @@ test('a leader commits the index that a majority holds, but only if that entry i
   }
 });
 
-test('messages of a leader of an earlier term, however late, change no log', () => {
+test('delayed appends and heartbeats from the leader of an earlier term change no member’s log', () => {
   const cluster = ScriptedCluster.of(3);
   cluster.elect(1);
   cluster.propose(1, 'kept');

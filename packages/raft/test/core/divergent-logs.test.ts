@@ -33,7 +33,7 @@ describe('divergent logs', () => {
     for (const id of ids) expect(termsOf(cluster.core(id))).toEqual([...(figure[0] ?? []), 8]);
   });
 
-  test('are repaired with at most one probe a term', () => {
+  test('are repaired with at most 7 rejected probes if they span 7 terms (one probe per term)', () => {
     const terms = (...from: Term[]) =>
       fc.array(fc.constantFrom(...from), { maxLength: 40 }).map((some) => [...some].sort((a, b) => a - b));
     // Logs that Raft can bring about: equal up to a point, and with no term in common behind it.

@@ -47,7 +47,7 @@ describe('competing candidates and successive leaders', () => {
     ]);
   });
 
-  test('a candidate concedes to the leader of its term, and takes its log', () => {
+  test('a candidate that hears from the leader of its term becomes a follower and replicates its log', () => {
     const cluster = ScriptedCluster.of(3, plain);
     cluster.isolate(1);
     cluster.core(1).campaign();
@@ -63,7 +63,7 @@ describe('competing candidates and successive leaders', () => {
     expect([cluster.core(1).lastIndex, cluster.core(1).commit]).toEqual([2, 2]);
   });
 
-  test('a candidate yields to whoever leads its term or a later one, by append or heartbeat', () => {
+  test('a candidate becomes a follower on an append or heartbeat from a leader of its term or a later one', () => {
     for (const term of [1, 2]) {
       for (const type of ['append', 'heartbeat'] as const) {
         for (const preVote of [false, true]) {
@@ -83,7 +83,7 @@ describe('competing candidates and successive leaders', () => {
   });
 
   /** 1 led term 1 and reached 2 with an entry; then 3 led term 2 with the votes of 4 and 5, and reached nobody. */
-  test('a new leader overwrites an uncommitted entry even if its term is above that of the leader’s last entry', () => {
+  test('a new leader overwrites an uncommitted entry even if that has a higher term than its own last entry', () => {
     const ids = [1, 2, 3, 4, 5];
     const init = (id: number, terms: number[], vote: number) => {
       const hardState = { term: vote === 1 ? 1 : 2, vote, commit: 0 };

@@ -86,7 +86,7 @@ describe('entries of earlier terms (Raft §5.4.2)', () => {
     expect([1, 2, 3, 4, 5].map((id) => cluster.core(id).commit)).toEqual([1, 1, 1, 1, 1]);
   });
 
-  test('commit after a change of leaders though nobody proposes anything', () => {
+  test('are committed by a new leader’s empty entry, without any proposal', () => {
     const cluster = leftBehind(() => true);
     expect([1, 2, 3, 4, 5].map((id) => cluster.core(id).commit)).toEqual([4, 4, 4, 4, 4]);
     expect(cluster.of(5).applied.map(({ term, kind }) => [term, kind])).toEqual([

@@ -31,7 +31,7 @@ function collisions(rounds: number, cores: () => readonly RaftCore[]): number {
 }
 
 describe('the election timeout (Raft §9.3)', () => {
-  test('of a follower is anything from T to 2T, drawn anew in every term', () => {
+  test('of a follower is random, from electionTicks to just under twice that, and redrawn in every term', () => {
     const core = new RaftCore(initOf(1, confOf([1, 2]), { config, random: new SeededRandom(1) }));
     const seen = new Set<number>();
     for (let round = 0; round < 300; round++) {
@@ -41,7 +41,7 @@ describe('the election timeout (Raft §9.3)', () => {
     expect([...seen].sort((a, b) => a - b)).toEqual(allTimeouts);
   });
 
-  test('of a candidate ranges from T to 2T, drawn anew for every campaign', () => {
+  test('of a candidate is random, from electionTicks to just under twice that, and redrawn per campaign', () => {
     const core = new RaftCore(initOf(1, confOf([1, 2]), { config, random: new SeededRandom(2) }));
     core.campaign();
     const seen = new Set<number>();
@@ -51,12 +51,12 @@ describe('the election timeout (Raft §9.3)', () => {
   });
 
   // The lowest of five draws from ten values is unique in 77 of 100 cases.
-  test('expires first on several of five followers at once in under 30 percent of elections', () => {
+  test('makes two or more of five followers tie for the first campaign in under 30 percent of elections', () => {
     const random = new SeededRandom(3);
     expect(collisions(1000, () => five(random))).toBeLessThan(300);
   });
 
-  test('expires first on several of five candidates at once in under 30 percent of elections', () => {
+  test('makes two or more of five candidates tie for the next campaign in under 30 percent of elections', () => {
     const cores = five(new SeededRandom(4));
     const again = () => {
       for (const core of cores) core.campaign();

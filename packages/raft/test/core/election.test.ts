@@ -12,7 +12,7 @@ function voteRequest(term: Term, more: Partial<Message & { type: 'vote' }> = {})
 }
 
 describe('elections (Raft §5.2)', () => {
-  test('a follower that hears no leader campaigns in the next term, votes for itself and asks everybody', () => {
+  test('at its election timeout, a follower starts the next term, votes for itself and requests votes', () => {
     const cluster = new ScriptedCluster(initOf(1, confOf([1, 2, 3]), { config: plain }));
     cluster.tick(1, 10);
     expect(cluster.core(1).role).toBe('follower');
@@ -26,7 +26,7 @@ describe('elections (Raft §5.2)', () => {
     ]);
   });
 
-  test('a candidate that is not answered begins another term', () => {
+  test('a candidate that gets no response within its election timeout campaigns again in the next term', () => {
     const cluster = new ScriptedCluster(initOf(1, confOf([1, 2, 3]), { config: plain }));
     cluster.tick(1, 11);
     cluster.pump();
@@ -118,7 +118,7 @@ describe('elections (Raft §5.2)', () => {
     }
   });
 
-  test('a voter refuses a log that ends before its own, by term first and then by length', () => {
+  test('a voter rejects a candidate whose log is behind its own, comparing last term first and then length', () => {
     const table = [
       { ours: [1, 2], lastTerm: 1, lastIndex: 1, granted: false },
       { ours: [1, 2], lastTerm: 1, lastIndex: 2, granted: false },
@@ -198,7 +198,7 @@ describe('elections (Raft §5.2)', () => {
     }
   });
 
-  test('a member that is in no configuration does not campaign', () => {
+  test('a member with an empty configuration does not campaign', () => {
     const cluster = new ScriptedCluster(initOf(1, confOf([])));
     cluster.tick(1, 100);
     cluster.core(1).campaign();
@@ -249,7 +249,7 @@ describe('votes and the disk', () => {
     expect(cluster.rolesAndTerms(1, 2)).toEqual(['leader 1', 'follower 1']);
   });
 
-  test('the completion of an earlier write does not make the self-vote count', () => {
+  test('a candidate’s self-vote does not count when only a write from before its campaign is durable', () => {
     const cluster = ScriptedCluster.of(3, { preVote: false });
     const core = cluster.core(1);
     core.step(voteRequest(1, { from: 3 }));

@@ -64,7 +64,7 @@ describe('a follower that needs entries which the leader has only on disk', () =
     expect(cluster.of(1).snapshotsTo).toEqual([3]);
   });
 
-  test('causes no further disk reads after a failed one until it responds again', () => {
+  test('causes no retry of a failed disk read while it is unreachable, and one when it responds again', () => {
     const { cluster } = lagging(5);
     const [index] = wanted(cluster) as [number];
     cluster.isolate(3);
@@ -77,7 +77,7 @@ describe('a follower that needs entries which the leader has only on disk', () =
     expect(wanted(cluster)).toEqual([index]);
   });
 
-  test('gets a snapshot if the entries were compacted during the read', () => {
+  test('gets a snapshot if the entries were compacted during the disk read', () => {
     const { cluster } = lagging(5);
     const [index] = wanted(cluster) as [number];
     cluster.core(1).compact(4);
@@ -97,7 +97,7 @@ describe('a follower that needs entries which the leader has only on disk', () =
     expect(cluster.of(1).fetches).toEqual([{ index: 3, term: 1 }]);
   });
 
-  test('is sent nothing if the leader steps down during the read', () => {
+  test('is sent no append if the leader steps down during the disk read', () => {
     const { cluster } = lagging(5);
     const [index] = wanted(cluster) as [number];
     cluster.core(1).stepDown();

@@ -55,7 +55,7 @@ describe('flow control', () => {
     expect(cluster.core(3).commit).toBe(102);
   });
 
-  test('entries that need a follower above maxUnappliedBytes are committed once it resumes applying', () => {
+  test('if the quorum needs a follower that exceeds maxUnappliedBytes, commits wait until it applies again', () => {
     const cluster = ScriptedCluster.of(3, { maxUnappliedBytes: 1 });
     cluster.elect(1);
     cluster.isolate(2);
@@ -203,7 +203,7 @@ describe('flow control', () => {
     expect(cluster.core(1).status().progress[1]?.state).toBe('replicate');
   });
 
-  test('proposals beyond maxUncommittedBytes are refused until entries apply, except first and empty ones', () => {
+  test('a proposal beyond maxUncommittedBytes is refused, unless it is empty or no other is pending', () => {
     const cluster = ScriptedCluster.of(3, { maxUncommittedBytes: 100 });
     const core = cluster.elect(1);
     cluster.isolate(1);

@@ -22,7 +22,7 @@ describe('proposals on a member that is not the leader', () => {
     }
   });
 
-  test('a follower refuses local proposals with the leader’s id, and drops forwarded ones', () => {
+  test('a follower refuses local proposals and names the leader in the refusal, and drops forwarded ones', () => {
     const cluster = ScriptedCluster.of(3);
     cluster.elect(1);
     const before = cluster.sent.length;

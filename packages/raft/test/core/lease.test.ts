@@ -108,7 +108,7 @@ describe('a leader’s read lease (thesis §6.4.1)', () => {
     expect(core.leasePosition).toBe(0);
   });
 
-  test('ends after a membership change if the members that promised are no quorum of the new configuration', () => {
+  test('ends after a membership change if the members that confirmed it are no longer a quorum', () => {
     const cluster = leading();
     const core = cluster.core(1);
     const before = core.leasePosition;
@@ -138,7 +138,7 @@ describe('a leader’s read lease (thesis §6.4.1)', () => {
   });
 });
 
-describe('a transfer and the lease', () => {
+describe('a leadership transfer and the read lease', () => {
   test('the lease ends when a transfer begins, and returns if the transfer times out before timeoutNow is sent', () => {
     const cluster = leading();
     const core = cluster.core(1);
@@ -229,7 +229,7 @@ describe('a follower’s lease promise not to vote or campaign', () => {
     expect(cluster.core(2).isLeader).toBe(true);
   });
 
-  test('a member that was just started may have promised: it neither votes nor campaigns for an election timeout', () => {
+  test('is assumed at startup, so the member neither votes nor campaigns for one election timeout', () => {
     const hardState = { term: 3, vote: 0, commit: 0 };
     const fresh = (config = testConfig) => new RaftCore(initOf(2, confOf([1, 2, 3]), { config, hardState }));
     const core = fresh({ ...testConfig, ...takesLeases });
@@ -245,7 +245,7 @@ describe('a follower’s lease promise not to vote or campaign', () => {
     expect(plain.term).toBe(4);
   });
 
-  test('a cluster of members that were all just started elects a leader', () => {
+  test('does not prevent an election when all members have just started', () => {
     const cluster = ScriptedCluster.of(3, takesLeases);
     cluster.tickAll(40);
     const leader = [1, 2, 3].find((id) => cluster.core(id).isLeader)!;

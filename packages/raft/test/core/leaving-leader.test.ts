@@ -41,7 +41,7 @@ test('a leader that remains a voter leaves the joint configuration without a tra
   expect(cluster.core(2).conf).toMatchObject({ voters: [2], votersOutgoing: [] });
 });
 
-test('a leader refuses proposals after the entry that removes it, so the remaining voter can win its vote', () => {
+test('a leader refuses proposals after the entry that removes it, so the remaining voter can still be elected', () => {
   const cluster = joint(false);
   const leader = cluster.core(1);
   leader.campaign();

@@ -50,7 +50,7 @@ describe('the log', () => {
     expect([log.lastIndex, log.lastTerm, log.bytes]).toEqual([4, 3, 0]);
   });
 
-  test('compacts only what is applied', () => {
+  test('throws on compaction beyond the applied index', () => {
     const log = new RaftLog(origin, entries(1, 1, 1, 1), 2, 1);
     expect(() => log.compact(2)).toThrow(/invariant/);
   });

@@ -195,7 +195,7 @@ describe('changing members', () => {
     expect(cluster.change(2, [{ op: 'addLearner', id: 5 }]).ok).toBe(true);
   });
 
-  test('a member with a committed change it has not applied does not campaign, in any way', () => {
+  test('an unapplied committed change keeps a member from campaigning on timeout, request or timeoutNow', () => {
     const cluster = founded();
     cluster.elect(1);
     cluster.holdApply(2);

@@ -5,7 +5,7 @@ import { confOf, initOf, ScriptedCluster, testConfig } from './scripted-cluster.
 
 const head = { group: 0, from: 2, to: 1 } as const;
 
-test('nothing that comes from the network makes a core throw', () => {
+test('the Raft core does not throw on random malformed messages, as a leader or as a follower', () => {
   const wild = fc.oneof(fc.nat(12), fc.integer(), fc.double(), fc.constantFrom(undefined, null, 'x', -1, 2 ** 53, NaN));
   const entry = fc.record({
     term: wild,

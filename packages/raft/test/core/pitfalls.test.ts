@@ -23,8 +23,8 @@ function founded(others: readonly NodeId[] = []): ScriptedCluster {
   );
 }
 
-describe('elections that get stuck', () => {
-  test('a voter that does not know the candidate yet votes for it', () => {
+describe('situations that could block an election', () => {
+  test('a voter grants its vote to a candidate that is not yet in its configuration', () => {
     const conf = confOf([1, 2]);
     const cluster = new ScriptedCluster(initOf(1, conf), initOf(2, conf), initOf(3, confOf([1, 2, 3])));
     cluster.isolate(1);
@@ -110,7 +110,7 @@ describe('elections that get stuck', () => {
     expect(cluster.core(leader as NodeId).commit).toBe(index);
   });
 
-  test('a member that cannot campaign still votes once its leader is silent', () => {
+  test('a member that cannot campaign because of an unapplied change still votes once its leader is silent', () => {
     const cluster = founded();
     cluster.elect(1);
     cluster.holdApply(2);
@@ -144,7 +144,7 @@ describe('removed members', () => {
     expect([cluster.core(1).isLeader, cluster.core(1).term, cluster.core(2).term]).toEqual([true, 2, 2]);
   });
 
-  test('the remaining member of two commits alone after the leader has handed over and been removed', () => {
+  test('in a cluster of two, one member commits alone after it takes over leadership and removes the other', () => {
     const conf = confOf([1, 2]);
     const cluster = new ScriptedCluster(initOf(1, conf), initOf(2, conf));
     cluster.elect(1);

@@ -33,7 +33,7 @@ describe('an election with pre-vote (thesis §9.6)', () => {
     }
   });
 
-  test('is not begun without a majority', () => {
+  test('does not start, and no term rises, while no majority is reachable', () => {
     for (const size of [2, 3, 4, 5]) {
       const cluster = ScriptedCluster.of(size);
       for (let id = (size >> 1) + 1; id <= size; id++) cluster.isolate(id);
@@ -67,7 +67,7 @@ describe('an election with pre-vote (thesis §9.6)', () => {
     expect(cluster.rolesAndTerms(2, 3)).toEqual(['leader 2', 'follower 2']);
   });
 
-  test.each([1, 2])('is not blocked by a pre-candidate with %i entries that reaches no quorum', (length) => {
+  test.each([1, 2])('is not blocked by a pre-candidate that reaches no quorum (log length %i)', (length) => {
     const five = [1, 2, 3, 4, 5];
     const entriesOf = (id: number) => logOf(1, 1).slice(0, id === 1 ? length : 1);
     const cluster = new ScriptedCluster(...five.map((id) => initOf(id, confOf(five), { entries: entriesOf(id) })));
@@ -147,7 +147,7 @@ describe('a member that receives a pre-vote request', () => {
   });
 });
 
-describe('answers to a pre-vote', () => {
+describe('pre-vote responses', () => {
   test('a rejection with a higher term makes the pre-candidate a follower in that term', () => {
     const later = { entries: logOf(1, 4), hardState: { term: 6, vote: 0, commit: 0 } };
     const cluster = new ScriptedCluster(initOf(1, conf), initOf(2, conf, later));

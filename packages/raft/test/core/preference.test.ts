@@ -90,7 +90,7 @@ describe('a member with a higher leaderPriority', () => {
     expect(refused / ticks).toBeLessThan(0.05);
   });
 
-  test('regains leadership less than once in 40 ticks if it fails after each election', () => {
+  test('regains leadership less than once per 40 ticks on average if it fails after each election', () => {
     const c = cluster(0, 0, 9);
     c.elect(1);
     let led = 0;

@@ -120,7 +120,7 @@ describe('a leader’s record of a follower’s progress', () => {
     expect(member.flow.paused).toBe(false);
   });
 
-  test('an acknowledgement only raises the match index, and the next index stays above it', () => {
+  test('an acknowledgement above the match index advances match and next, and a repeated one does nothing', () => {
     const { member, acknowledge } = leaderWith('replicate', 4, 5);
     expect(acknowledge(4)).toBe(false);
     expect(acknowledge(9)).toBe(true);
@@ -142,7 +142,7 @@ describe('a leader’s record of a follower’s progress', () => {
     expect([member.next, member.flow.paused]).toEqual([6, true]);
   });
 
-  test('a rejection of the latest probe moves next back to the hint, and other rejections are ignored', () => {
+  test('a rejection of the latest probe lowers the next index by its hint; other rejections are ignored', () => {
     const { member, refuse } = leaderWith('probe', 2, 9);
     expect(refuse(7, 3)).toBe(false);
     expect(refuse(8, 5)).toBe(true);
@@ -151,7 +151,7 @@ describe('a leader’s record of a follower’s progress', () => {
     expect(member.next).toBe(3);
   });
 
-  test('probing resumes after the snapshot’s index if it arrived, and after match if it failed', () => {
+  test('probing resumes after the snapshot’s index if its transfer succeeds, else after the match index', () => {
     const { s, member } = leaderWith('probe', 1, 2);
     member.recordSnapshot(10);
     expect([member.flow.paused, member.next]).toEqual([true, 11]);

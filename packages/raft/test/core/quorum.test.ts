@@ -45,25 +45,22 @@ describe('the highest index that a majority holds', () => {
   test('ignores the match indexes of learners', () => expect(majorityIndex([3, 1, 2, 99, 99, 99], 3)).toBe(2));
 });
 
-describe('the vote of a majority', () => {
+describe('an election', () => {
   test.each([
-    { granted: 0, rejected: 0, total: 0, result: 'won' },
-    { granted: 1, rejected: 0, total: 1, result: 'won' },
-    { granted: 1, rejected: 0, total: 2, result: 'pending' },
-    { granted: 0, rejected: 1, total: 2, result: 'lost' },
-    { granted: 2, rejected: 1, total: 3, result: 'won' },
-    { granted: 1, rejected: 1, total: 3, result: 'pending' },
-    { granted: 1, rejected: 2, total: 3, result: 'lost' },
-    { granted: 2, rejected: 2, total: 4, result: 'lost' },
-    { granted: 2, rejected: 2, total: 5, result: 'pending' },
-  ])(
-    'is, with $granted votes granted and $rejected rejected among $total voters, $result',
-    ({ granted, rejected, total, result }) => {
-      expect(majorityVote(granted, rejected, total)).toBe(result);
-    },
-  );
+    [0, 0, 0, 'won'],
+    [1, 0, 1, 'won'],
+    [1, 0, 2, 'pending'],
+    [0, 1, 2, 'lost'],
+    [2, 1, 3, 'won'],
+    [1, 1, 3, 'pending'],
+    [1, 2, 3, 'lost'],
+    [2, 2, 4, 'lost'],
+    [2, 2, 5, 'pending'],
+  ])('with %i granted and %i rejected of %i votes is %s', (granted, rejected, total, result) => {
+    expect(majorityVote(granted, rejected, total)).toBe(result);
+  });
 
-  test('wins exactly when an index that the granting voters hold would be committed', () => {
+  test('is won if and only if the granting voters would also be a quorum for a commit', () => {
     fc.assert(
       fc.property(fc.array(fc.constantFrom(0, 1), { minLength: 1, maxLength: 9 }), (votes) => {
         const granted = votes.filter((vote) => vote === 1).length;

@@ -39,32 +39,33 @@ describe.each<{ name: string } & Omit<ClusterOptions, 'seed'>>([
   { name: 'five members', voters: 5, spares: 0, memberships: false },
   { name: 'five members without pre-vote', voters: 5, spares: 0, memberships: false, config: { preVote: false } },
   {
-    name: 'three members with neither pre-vote nor check of the quorum',
+    name: '3 members, no preVote or checkQuorum',
     voters: 3,
     spares: 0,
     memberships: false,
     config: { preVote: false, checkQuorum: false },
   },
-  { name: 'changing members', voters: 3, spares: 3, memberships: true },
-  { name: 'logs that are mostly on the disk', voters: 3, spares: 0, memberships: false, config: { memoryBytes: 0 } },
+  { name: 'membership changes', voters: 3, spares: 3, memberships: true },
+  { name: 'logs mostly evicted from memory', voters: 3, spares: 0, memberships: false, config: { memoryBytes: 0 } },
   {
-    name: 'changing members, logs half on the disk',
+    name: 'membership changes, logs half evicted',
     voters: 3,
     spares: 3,
     memberships: true,
     config: { memoryBytes: 300 },
   },
-  { name: 'changing members, leaders too', voters: 3, spares: 2, memberships: true, removeLeaders: true },
+  { name: 'membership changes that remove leaders', voters: 3, spares: 2, memberships: true, removeLeaders: true },
   {
-    name: 'changing members, removed leaders stay',
+    name: 'removed leaders that do not step down',
     voters: 3,
     spares: 2,
     memberships: true,
     removeLeaders: true,
     config: { stepDownOnRemoval: false },
   },
-])('a random cluster: $name', (options) => {
-  test(`violates no safety invariant in ${steps} steps of ${seeds} seeds, and recovers`, { timeout: 600_000 }, () => {
+])('a cluster under random faults ($name)', (options) => {
+  const recovery = options.removeLeaders === true ? '' : ', and recovers';
+  test(`violates no safety invariant in ${steps} steps of ${seeds} seeds${recovery}`, { timeout: 600_000 }, () => {
     let committed = 0;
     let reads = 0;
     let terms = 0;

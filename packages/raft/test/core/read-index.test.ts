@@ -3,7 +3,7 @@ import { pendingReadsMax, readRoundsMax } from '../../src/core/read-index.js';
 import type { Message } from '../../src/core/messages.js';
 import { bytes, confOf, initOf, ScriptedCluster } from './scripted-cluster.js';
 
-describe('reads without the log (thesis §6.4)', () => {
+describe('ReadIndex reads, which bypass the log (thesis §6.4)', () => {
   test('the leader of a single-member cluster answers a read at once', () => {
     const cluster = ScriptedCluster.of(1);
     cluster.elect(1);
@@ -95,7 +95,7 @@ describe('reads without the log (thesis §6.4)', () => {
     expect(cluster.of(1).reads).toEqual([{ token: 2, index: 1 }]);
   });
 
-  test('a read through a follower waits for the quorum as well', () => {
+  test('among five voters, a read on the leader or on a follower waits for a quorum of heartbeat responses', () => {
     for (const reader of [1, 2]) {
       const cluster = ScriptedCluster.of(5);
       cluster.elect(1);
@@ -201,22 +201,25 @@ describe('reads without the log (thesis §6.4)', () => {
     expect(cluster.of(1).reads).toEqual([{ token: 7 }]);
   });
 
-  test.each(['stepDown', 'transfer', 'conf'] as const)('losing leadership refuses pending reads: %s', (event) => {
-    const cluster = ScriptedCluster.of(3);
-    const core = cluster.elect(1);
-    cluster.isolate(1);
-    core.readIndex(7);
-    cluster.drain();
-    core.readIndex(8);
-    if (event === 'stepDown') core.stepDown();
-    else if (event === 'transfer') {
-      core.step({ type: 'heartbeat', group: 0, from: 2, to: 1, term: 5, commit: 0, context: 0 });
-    } else {
-      for (let i = 0; i < 25; i++) core.tick();
-    }
-    cluster.drain();
-    expect(cluster.of(1).reads).toEqual([{ token: 7 }, { token: 8 }]);
-  });
+  test.each(['stepDown', 'a higher term', 'a failed quorum check'] as const)(
+    'a leader refuses its pending reads when it loses leadership through %s',
+    (event) => {
+      const cluster = ScriptedCluster.of(3);
+      const core = cluster.elect(1);
+      cluster.isolate(1);
+      core.readIndex(7);
+      cluster.drain();
+      core.readIndex(8);
+      if (event === 'stepDown') core.stepDown();
+      else if (event === 'a higher term') {
+        core.step({ type: 'heartbeat', group: 0, from: 2, to: 1, term: 5, commit: 0, context: 0 });
+      } else {
+        for (let i = 0; i < 25; i++) core.tick();
+      }
+      cluster.drain();
+      expect(cluster.of(1).reads).toEqual([{ token: 7 }, { token: 8 }]);
+    },
+  );
 });
 
 describe('reads of a follower', () => {
@@ -227,7 +230,7 @@ describe('reads of a follower', () => {
     expect(cluster.of(2).reads).toEqual([{ token: 7 }]);
   });
 
-  test('are refused when the leader is forgotten or another term begins', () => {
+  test('are refused if forgetLeader is called or a new term begins while they are pending', () => {
     for (const end of ['forget', 'term'] as const) {
       const cluster = ScriptedCluster.of(3);
       cluster.elect(1);

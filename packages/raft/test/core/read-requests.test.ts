@@ -19,8 +19,8 @@ function immediateAnswers(cluster: ScriptedCluster, message: Message): (number |
   return cluster.sentOf('readIndexResponse', before).map(({ index }) => index);
 }
 
-describe('a forwarded read', () => {
-  test('skips the heartbeat round exactly if its sender and the leader are a quorum, for any four members', () => {
+describe('a read that a follower forwards to the leader', () => {
+  test('skips the heartbeat round if and only if sender and leader are a quorum, for any four members', () => {
     const ids = [1, 2, 3, 4];
     const subsets = Array.from({ length: 16 }, (_, bits) => ids.filter((id) => (bits >> (id - 1)) & 1));
     const isMajority = (half: number[]): boolean =>
@@ -36,7 +36,7 @@ describe('a forwarded read', () => {
     }
   });
 
-  test('takes two messages among three voters', () => {
+  test('needs only a request and a response in a cluster of three voters', () => {
     const cluster = ledByOne(confOf([1, 2, 3]));
     const index = cluster.propose(1);
     cluster.pump();

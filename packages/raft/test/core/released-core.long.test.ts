@@ -40,7 +40,7 @@ test(`the core behaves like release 0.6.0 for ${stepsWanted} random steps`, { ti
 });
 
 test.each(plantedDifferences)(
-  'comparison with 0.6.0 detects a planted change: %s',
+  'the comparison with the core of release 0.6.0 detects an injected change: %s',
   { timeout: 300_000 },
   (_, text, replacement) => {
     const Changed = releasedCore((source) => source.replace(text, replacement));

@@ -38,7 +38,7 @@ describe('replication (Raft §5.3)', () => {
     expect(sent[0]?.entries).toBe(sent[1]?.entries);
   });
 
-  test('an entry commits with the acknowledgements of a majority, whoever they come from', () => {
+  test('an entry commits once any majority has acknowledged it, with or without the leader', () => {
     for (const size of [3, 5]) {
       for (let acks = 0; acks < 2 ** (size - 1); acks++) {
         for (const ownDisk of [true, false]) {
@@ -106,17 +106,22 @@ describe('replication (Raft §5.3)', () => {
   });
 });
 
-describe('what a follower does with an append', () => {
+describe('a follower that receives an append', () => {
   const log = [1, 1, 2, 2];
 
   test.each([
-    { name: 'nothing new', message: append(3, 4, 2, []), terms: log, index: 4 },
-    { name: 'what it has already', message: append(3, 1, 1, [1, 2]), terms: log, index: 3 },
-    { name: 'a continuation', message: append(3, 4, 2, [3]), terms: [...log, 3], index: 5 },
-    { name: 'a conflict', message: append(3, 2, 1, [3]), terms: [1, 1, 3], index: 3 },
-    { name: 'a conflict behind a match', message: append(3, 1, 1, [1, 2, 3, 3]), terms: [1, 1, 2, 3, 3], index: 5 },
-    { name: 'another beginning', message: append(3, 0, 0, [3, 3]), terms: [3, 3], index: 2 },
-  ])('updates its log as needed and acknowledges an append that contains $name', ({ message, terms, index }) => {
+    { name: 'no entries', message: append(3, 4, 2, []), terms: log, index: 4 },
+    { name: 'only entries that are already stored', message: append(3, 1, 1, [1, 2]), terms: log, index: 3 },
+    { name: 'the next entry', message: append(3, 4, 2, [3]), terms: [...log, 3], index: 5 },
+    { name: 'a conflicting entry', message: append(3, 2, 1, [3]), terms: [1, 1, 3], index: 3 },
+    {
+      name: 'matching, then conflicting entries',
+      message: append(3, 1, 1, [1, 2, 3, 3]),
+      terms: [1, 1, 2, 3, 3],
+      index: 5,
+    },
+    { name: 'a conflicting first entry of the log', message: append(3, 0, 0, [3, 3]), terms: [3, 3], index: 2 },
+  ])('acknowledges it and ends with a matching log if it contains $name', ({ message, terms, index }) => {
     const cluster = new ScriptedCluster(initOf(1, confOf([1, 2, 3]), { entries: logOf(...log) }));
     cluster.core(1).step(message);
     cluster.pump();
@@ -125,24 +130,21 @@ describe('what a follower does with an append', () => {
   });
 
   test.each([
-    { name: 'a gap', message: append(3, 6, 2, [3]), hint: 4, logTerm: 2 },
-    { name: 'another term there', message: append(3, 4, 1, [3]), hint: 2, logTerm: 1 },
-    { name: 'a later term there', message: append(3, 3, 3, [3]), hint: 3, logTerm: 2 },
-  ])(
-    'rejects one that does not match its log ($name), with a hint of where the logs may agree',
-    ({ message, hint, logTerm }) => {
-      const cluster = new ScriptedCluster(initOf(1, confOf([1, 2, 3]), { entries: logOf(...log) }));
-      cluster.core(1).step(message);
-      cluster.pump();
-      expect(termsOf(cluster.core(1))).toEqual(log);
-      const { prevIndex } = message as Message & { type: 'append' };
-      expect(cluster.sentOf('appendResponse')).toMatchObject([
-        { index: prevIndex, reject: true, rejectHint: hint, logTerm },
-      ]);
-    },
-  );
+    { name: 'prevIndex is beyond its log', message: append(3, 6, 2, [3]), hint: 4, logTerm: 2 },
+    { name: 'prevTerm is below its entry’s term', message: append(3, 4, 1, [3]), hint: 2, logTerm: 1 },
+    { name: 'prevTerm is above its entry’s term', message: append(3, 3, 3, [3]), hint: 3, logTerm: 2 },
+  ])('rejects it, with a hint of where the logs may agree, if $name', ({ message, hint, logTerm }) => {
+    const cluster = new ScriptedCluster(initOf(1, confOf([1, 2, 3]), { entries: logOf(...log) }));
+    cluster.core(1).step(message);
+    cluster.pump();
+    expect(termsOf(cluster.core(1))).toEqual(log);
+    const { prevIndex } = message as Message & { type: 'append' };
+    expect(cluster.sentOf('appendResponse')).toMatchObject([
+      { index: prevIndex, reject: true, rejectHint: hint, logTerm },
+    ]);
+  });
 
-  test('answers an append from before its commit index with that index', () => {
+  test('responds with its commit index if the append starts below that index', () => {
     const cluster = new ScriptedCluster(
       initOf(1, confOf([1, 2, 3]), { entries: logOf(...log), hardState: { term: 2, vote: 0, commit: 3 } }),
     );
@@ -153,9 +155,9 @@ describe('what a follower does with an append', () => {
   });
 
   test.each([
-    { name: 'all of the message', message: append(3, 4, 2, [3], 9), commit: 5 },
-    { name: 'the leader has committed less', message: append(3, 4, 2, [3], 2), commit: 2 },
-    { name: 'no further than what was compared', message: append(3, 2, 1, [], 4), commit: 2 },
+    { name: 'the append’s last index is lower', message: append(3, 4, 2, [3], 9), commit: 5 },
+    { name: 'the leader’s commit index is lower', message: append(3, 4, 2, [3], 2), commit: 2 },
+    { name: 'an empty append ends inside the log', message: append(3, 2, 1, [], 4), commit: 2 },
   ])(
     'commits up to the lower of the leader’s commit index and the append’s last index: $name',
     ({ message, commit }) => {

@@ -42,8 +42,8 @@ describe('while a slow link delivers bytes but no complete message', () => {
   });
 
   test.each([
-    ["the leader's data keeps it in office", 1, 1],
-    ["another follower's data is no heartbeat", 3, 0],
+    ['with bytes from the leader, it keeps following', 1, 1],
+    ['with bytes from another follower, it times out', 3, 0],
   ])('only bytes from the leader count as a heartbeat for a follower: %s', (_, from, leader) => {
     const cluster = elected();
     cluster.only(({ to }) => to === 1);

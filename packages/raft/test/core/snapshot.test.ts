@@ -41,7 +41,7 @@ describe('a leader that has compacted entries which a follower needs', () => {
     expect(cluster.of(3).applied.map((entry) => entry.index)).toEqual([1, 11]);
   });
 
-  test('tells the member how far the log is committed before the snapshot comes', () => {
+  test('reports its commit index to the follower before the snapshot arrives, with tellsOfSnapshots', () => {
     const cluster = compacted({ tellsOfSnapshots: true });
     cluster.tickAll(3);
     expect([cluster.core(3).commit, cluster.core(3).heardCommit]).toEqual([1, 10]);
@@ -115,7 +115,7 @@ describe('a leader that has compacted entries which a follower needs', () => {
     expect(cluster.sentOf('append', before).filter(({ to }) => to === 3)).toMatchObject([{ prevIndex: 10 }]);
   });
 
-  test('leaves the snapshot state only for an acknowledgement from which its log can continue', () => {
+  test('keeps the follower in the snapshot state until it acknowledges the last compacted index', () => {
     const cluster = compacted();
     cluster.tickAll(2);
     const core = cluster.core(1);
@@ -177,7 +177,7 @@ describe('a member that receives a snapshot', () => {
     entries: terms.map((term, i) => ({ term, index: prevIndex + 1 + i, kind: 'normal', data: bytes('x') })),
   });
 
-  test('restarts its log after it, but acknowledges it and adopts its configuration only once it is durable', () => {
+  test('resets its log at once, but acknowledges the snapshot and adopts its configuration only when durable', () => {
     const core = new RaftCore(init);
     expect(core.restoreSnapshot(meta, 2)).toBe(true);
     expect([core.firstIndex, core.lastIndex, core.commit, core.termAt(10)]).toEqual([11, 10, 10, 3]);
@@ -228,7 +228,7 @@ describe('a member that receives a snapshot', () => {
     }
   });
 
-  test('only advances its commit index if its log already has the snapshot’s last entry', () => {
+  test('keeps its log and just advances its commit index if it already has the snapshot’s last entry', () => {
     const core = new RaftCore({ ...init, entries: logOf(1, 1, 2, 2, 3) });
     expect(core.restoreSnapshot({ ...meta, index: 4, term: 2 }, 2)).toBe(false);
     expect([core.commit, core.firstIndex, core.lastIndex]).toEqual([4, 1, 5]);
@@ -266,7 +266,7 @@ describe('a member that receives a snapshot', () => {
     }
   });
 
-  test('accepts one whose configuration omits it, and does not campaign until it is added', () => {
+  test('accepts it even if it is not in the snapshot’s configuration, and does not campaign until added', () => {
     const fresh = new RaftCore(initOf(9, emptyConf));
     expect(fresh.restoreSnapshot(meta, 2)).toBe(true);
     fresh.appendDurable(fresh.ready().append?.seq ?? 0);
@@ -293,7 +293,7 @@ describe('a member that receives a snapshot', () => {
     expect(core.ready().committed.map((entry) => entry.index)).toEqual([21]);
   });
 
-  test('does not acknowledge the snapshot when an earlier write completes', () => {
+  test('acknowledges it when the snapshot’s own write is durable, not when an earlier write is', () => {
     const core = new RaftCore(init);
     core.step(append(3, 2, [3, 3], 0));
     const before = core.ready().append;
@@ -349,7 +349,7 @@ describe('compaction', () => {
 });
 
 describe('a core that starts from stored state', () => {
-  test('raises its commit index to the applied index', () => {
+  test('raises its commit index to the applied index if the stored one is lower', () => {
     const hardState = { term: 1, vote: 0, commit: 1 };
     const core = new RaftCore(initOf(1, confOf([1, 2]), { entries: logOf(1, 1, 1), hardState, applied: 3 }));
     expect(core.commit).toBe(3);
@@ -357,10 +357,18 @@ describe('a core that starts from stored state', () => {
 
   test.each([
     ['an id of 0', { id: 0 }, 'ERR_INVALID_ARGUMENT'],
-    ['no election timeout', { config: { electionTicks: 0 } }, 'ERR_INVALID_ARGUMENT'],
-    ['slow heartbeats', { config: { electionTicks: 3, heartbeatTicks: 3 } }, 'ERR_INVALID_ARGUMENT'],
-    ['entries of an unknown term', { entries: logOf(5), hardState: { term: 4, vote: 0, commit: 0 } }, 'ERR_CORRUPT'],
-    ['commits beyond the log', { entries: logOf(1), hardState: { term: 1, vote: 0, commit: 2 } }, 'ERR_CORRUPT'],
+    ['an electionTicks of 0', { config: { electionTicks: 0 } }, 'ERR_INVALID_ARGUMENT'],
+    [
+      'a heartbeatTicks as long as electionTicks',
+      { config: { electionTicks: 3, heartbeatTicks: 3 } },
+      'ERR_INVALID_ARGUMENT',
+    ],
+    [
+      'an entry whose term is above the stored term',
+      { entries: logOf(5), hardState: { term: 4, vote: 0, commit: 0 } },
+      'ERR_CORRUPT',
+    ],
+    ['a commit index beyond the log', { entries: logOf(1), hardState: { term: 1, vote: 0, commit: 2 } }, 'ERR_CORRUPT'],
   ])('throws if it is given %s', (_, more, code) => {
     const base = initOf(1, confOf([1]));
     const config = { ...base.config, ...('config' in more ? more.config : {}) };

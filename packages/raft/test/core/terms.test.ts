@@ -41,7 +41,7 @@ const messagesOf = (term: Term): readonly Message[] => [
 ];
 
 describe('a message with a later term', () => {
-  test('makes a follower forget its vote and follow', () => {
+  test('makes a follower adopt that term and clear its vote', () => {
     const cluster = memberInRole('follower');
     const core = cluster.core(1);
     core.step({ ...head, type: 'vote', term: 4, lastIndex: 9, lastTerm: 3 });
@@ -198,7 +198,7 @@ describe('roles', () => {
     expect([leader.role, leader.term, leader.leader]).toEqual(['follower', roleTerm, 0]);
   });
 
-  test('a granted vote with a later term makes the candidate a follower instead of counting', () => {
+  test('a granted vote with a later term is not counted, and makes the candidate a follower', () => {
     const cluster = ScriptedCluster.of(3, { preVote: false });
     cluster.core(1).campaign();
     cluster.dropAll();

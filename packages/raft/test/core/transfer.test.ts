@@ -95,7 +95,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(core.propose([bytes('x')]).ok).toBe(true);
   });
 
-  test('keeps local proposals, forwarded proposals and membership changes out of the log', () => {
+  test('keeps local proposals, forwarded proposals and membership changes out of the log while it runs', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.isolate(3);
@@ -250,7 +250,7 @@ describe('leadership transfer (thesis §3.10)', () => {
     expect(alone.core(1).transferLeadership(0)).toBe(false);
   });
 
-  test('with alternating targets does not postpone the quorum check', () => {
+  test('requested repeatedly with alternating targets does not keep a partitioned leader from stepping down', () => {
     const cluster = ScriptedCluster.of(3);
     const core = cluster.elect(1);
     cluster.cut([1], [2, 3]);

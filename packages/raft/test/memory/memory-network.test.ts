@@ -57,7 +57,7 @@ describe('a memory network', () => {
     expect(b.heard.length + b.bytes.length).toBe(delivered);
   });
 
-  it('repeats frames, sometimes after newer ones', () => {
+  it('delivers frames twice with the duplicate fault, sometimes after newer ones', () => {
     const { time, network, a, b } = pair({ duplicate: 0.5, maxLatencyMs: 20 });
     for (let i = 1; i <= 100; i++) a.beat(b, i);
     time.run();
@@ -81,7 +81,7 @@ describe('a memory network', () => {
     expect(b.heard).toEqual([4]);
   });
 
-  it('partitions groups and heals', () => {
+  it('delivers only within each group during a partition, and to all members after heal', () => {
     const { time, network, a, b } = pair();
     a.list(2, 3);
     b.list(1, 3);
@@ -156,7 +156,7 @@ describe('a memory network', () => {
     expect(b.heard.at(-1)).toBe(16);
   });
 
-  it('shares no state between sender and receiver, nor between two deliveries', () => {
+  it('copies message bytes, so that sender, receiver and duplicate deliveries share no buffer', () => {
     const { time, a, b } = pair({ duplicate: 1 });
     // A Buffer, whose slice would be a view.
     const data = Buffer.of(1, 2, 3);
@@ -252,7 +252,7 @@ describe('snapshots on a memory network', () => {
     expect([await transfer, log]).toEqual(['failed', ['abort']]);
   });
 
-  it('arrive whole through loss and delay', async () => {
+  it('arrive complete despite message loss and latency', async () => {
     const { time, network, a, b } = pair({ loss: 0.5, minLatencyMs: 1, maxLatencyMs: 9 });
     const { sink, log } = gathering();
     b.sink = () => sink;
@@ -262,12 +262,12 @@ describe('snapshots on a memory network', () => {
   });
 
   it.each<[string, (network: MemoryNetwork, a: NetworkEnd, b: NetworkEnd) => void]>([
-    ['there is cut', (network) => network.cut(1, 2)],
-    ['back is cut', (network) => network.cut(2, 1)],
-    ['back is no longer listed', (_, a) => a.transport.setPeers([])],
-    ['there leads to a dead receiver', (_, __, b) => void b.transport.close()],
-    ['there begins at a dead sender', (_, a) => void a.transport.close()],
-  ])('fail and abort the sink if, during the transfer, the route %s', async (_, interfere) => {
+    ['the link to the receiver is cut', (network) => network.cut(1, 2)],
+    ['the link back to the sender is cut', (network) => network.cut(2, 1)],
+    ['the sender removes the receiver from its peers', (_, a) => a.transport.setPeers([])],
+    ['the receiver closes', (_, __, b) => void b.transport.close()],
+    ['the sender closes', (_, a) => void a.transport.close()],
+  ])('fail and abort the receiver’s sink if, during the transfer, %s', async (_, interfere) => {
     const { time, network, a, b } = pair({ minLatencyMs: 1, maxLatencyMs: 1 });
     const { sink, log } = gathering();
     let writes = 0;
@@ -286,7 +286,7 @@ describe('snapshots on a memory network', () => {
     expect([await transfer, log, writes, aborted]).toEqual(['failed', ['abort'], 2, true]);
   });
 
-  it('go one at a time to each member', async () => {
+  it('fail if another transfer to the same member is in progress', async () => {
     const { time, a, b } = pair();
     b.sink = () => gathering().sink;
     const first = a.transport.sendSnapshot(2, meta, source, { signal: signal() });

@@ -37,7 +37,7 @@ describe('faults of a memory network', () => {
     expect(a.unreachable).toEqual([[2, 'overflow']]);
   });
 
-  it('a reset loses the messages in flight, notifies both ends, and lets later messages through', () => {
+  it('a connection reset loses the messages in flight, notifies both ends, and lets new messages through', () => {
     const { network, run, a, b } = world({ minLatencyMs: 5, maxLatencyMs: 5 }, { maxFrames: 2 });
     a.beat(b, 1);
     a.beat(b, 2);
@@ -71,7 +71,7 @@ describe('faults of a memory network', () => {
     expect(network.counters.stale).toBe(0);
   });
 
-  it('latencies follow an exponential distribution with a heavy tail', () => {
+  it('meanExtraMs adds exponentially distributed latency, and the tail fault multiplies latency by 20', () => {
     const { time, run, a, b } = world({ meanExtraMs: 10, reconnect: 1 });
     for (let i = 0; i < 1000; i++) a.beat(b, 1);
     run(10);

@@ -24,20 +24,23 @@ describe('the time of one simulated process', () => {
   it.each([
     ['leap', 100, 110],
     ['stand', 0, 10],
-  ] as const)('defers callbacks while paused, and runs each once on resume (clock: %s)', (kind, atResume, later) => {
-    const { own, run } = process();
-    const done: string[] = [];
-    own.clock.setInterval(() => done.push(`tick ${own.now}`), 30);
-    own.pause(kind);
-    own.turns.defer(() => done.push('turn'));
-    run(100);
-    expect(done).toEqual([]);
-    own.resume();
-    run(0);
-    expect(done).toEqual(['turn', `tick ${atResume}`]);
-    run(10);
-    expect(own.now).toBe(later);
-  });
+  ] as const)(
+    'defers callbacks while paused, and runs each once on resume (pause mode "%s")',
+    (kind, atResume, later) => {
+      const { own, run } = process();
+      const done: string[] = [];
+      own.clock.setInterval(() => done.push(`tick ${own.now}`), 30);
+      own.pause(kind);
+      own.turns.defer(() => done.push('turn'));
+      run(100);
+      expect(done).toEqual([]);
+      own.resume();
+      run(0);
+      expect(done).toEqual(['turn', `tick ${atResume}`]);
+      run(10);
+      expect(own.now).toBe(later);
+    },
+  );
 
   it('runs no callbacks after the process has died, not even queued ones', () => {
     let dead = false;

@@ -50,7 +50,7 @@ function world(
   return { applier, foreseen, loaded: () => open?.(), wait: (ms) => (now += ms) };
 }
 
-it('the applier yields to the event loop within a thousand commands, and continues in the next slice', () => {
+it('the applier yields to the event loop after fewer than 1,000 commands, and continues in the next slice', () => {
   const { applier, loaded } = world();
   const many = Array.from({ length: 2_500 }, (_, i) => entry(i + 1));
   applier.push(many);
@@ -74,7 +74,7 @@ it('the applier yields to the event loop within a thousand commands, and continu
   expect(seen).toEqual(seen.map((_, i) => Math.min(2_500, (i + 1) * slice)));
 });
 
-it('the applier also yields on a leader if entries are slow to apply', () => {
+it('on a leader, the applier yields to the event loop after five entries that take 10 ms each', () => {
   const { applier, loaded } = world(10, true);
   applier.push(Array.from({ length: 20 }, (_, i) => entry(i + 1)));
   applier.beginSlice();

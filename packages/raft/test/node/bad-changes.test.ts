@@ -10,8 +10,8 @@ describe('an invalid membership change', () => {
     ['a step of an unknown kind', { transition: 'auto', steps: [{ op: 'promote' as 'addVoter', id: 2 }] }, []],
     ['an id below zero', { transition: 'auto', steps: [{ op: 'addVoter', id: -1 }] }, []],
     ['an unknown transition', { transition: 'slow' as 'auto', steps: [learner] }, [record]],
-    ['more records than steps', { transition: 'auto', steps: [learner] }, [record, record]],
-    ['two members of one id', { transition: 'auto', steps: [learner, learner] }, [record, record]],
+    ['more member records than steps', { transition: 'auto', steps: [learner] }, [record, record]],
+    ['two new members with the same id', { transition: 'auto', steps: [learner, learner] }, [record, record]],
   ];
 
   for (const [what, change, records] of bad) {
@@ -42,7 +42,7 @@ it('a stopped member refuses membership changes and leadership transfers', () =>
   expect(leader.node.transferLeadership(0)).toBe(false);
 });
 
-it('the core rejects a change that is not a Uint8Array', () => {
+it('proposeConfChange throws ERR_INVALID_ARGUMENT for a change that is not a Uint8Array', () => {
   const core = new RaftCore({
     id: 1,
     config: defaultCoreConfig,

@@ -14,7 +14,7 @@ function joining(speed: number, options: Partial<NodeOptions> = {}): BusyCluster
   return cluster;
 }
 
-describe('a member that needs a snapshot under writes', () => {
+describe('a member that needs a snapshot while the cluster is under write load', () => {
   it.each([0.5, 1.5])('catches up after one snapshot if it receives at %f times the write rate', async (speed) => {
     const cluster = joining(speed);
     await cluster.settle(60_000, () => cluster.caughtUp);
@@ -59,9 +59,9 @@ describe('a member that needs a snapshot under writes', () => {
   });
 
   it.each([
-    ['its snapshot', 4000],
-    ['the log after it', 18_000],
-  ])('stops throttling writes and retaining the leader’s log if it stalls during %s', async (_, afterMs) => {
+    ['the snapshot transfer', 4000],
+    ['replication after the snapshot', 18_000],
+  ])('no longer makes the leader throttle writes or retain its log if it stalls during %s', async (_, afterMs) => {
     const cluster = joining(0.5);
     expect(await cluster.settle(afterMs)).toBeLessThan(0.6);
     cluster.joinerBytesPerSecond = 0;
@@ -73,7 +73,7 @@ describe('a member that needs a snapshot under writes', () => {
     expect(cluster.longestLog).toBeLessThan(longestLogMax);
   });
 
-  it('throttles writes only for snapshotTransferMs if it is too slow ever to catch up', async () => {
+  it('throttles writes for at most snapshotTransferMs at a time if it is too slow ever to catch up', async () => {
     const cluster = joining(0.25, { snapshotTransferMs: 8000 });
     await cluster.settle(12_000);
     expect(cluster.actions('catchUp').slice(0, 2)).toEqual(['throttled', 'timeLimit']);

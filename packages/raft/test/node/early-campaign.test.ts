@@ -11,7 +11,7 @@ function world(seed: number): DriverWorld {
   return made;
 }
 
-describe('members whose votes take a while, as their disks are slow', () => {
+describe('five members whose disks take 100 ms to sync a vote', () => {
   it('elect a leader within 500 ms when they start together', () => {
     for (const seed of seeds) {
       const members = world(seed);
@@ -36,7 +36,7 @@ describe('members whose votes take a while, as their disks are slow', () => {
 
 describe('the two survivors of a killed leader', () => {
   it.each([2, 40])(
-    'elect a leader in one term without a timeout at a round trip of %i ms, whichever notices first or is ahead',
+    'elect a leader in one term, before the election timeout, whichever notices first or has more log (RTT %i ms)',
     (rttMs) => {
       const slow = seeds.filter((seed) => {
         const members = new DriverWorld(3, seed);

@@ -12,27 +12,30 @@ function cutBeforeCommit(world: DriverWorld, leader: TestMember, member: TestMem
   world.network.cut(leader.id, member.id);
 }
 
-describe('a voter that missed the commit of a demotion', () => {
-  it.each([1, 2, 3])('is elected although the demoted member has a longer log (seed %i)', (seed) => {
-    const world = new DriverWorld(4, seed);
-    const leader = world.leader();
-    world.run(500);
-    const [demoted, ...voters] = world.members.filter((each) => each !== leader) as [TestMember, ...TestMember[]];
-    const index = leader.node.commitIndex + 1;
-    leader.node.changeMembership({ transition: 'auto', steps: [{ op: 'addLearner', id: demoted.id }] }, []);
-    for (const voter of voters) cutBeforeCommit(world, leader, voter, index);
-    leader.node.submit([command('only on the demoted member')]);
-    world.run(50);
-    world.kill(leader);
-    expect(demoted.node.status()).toMatchObject({ commit: index, lastIndex: index + 1 });
-    expect(voters.map(({ node }) => node.commitIndex)).toEqual([index - 1, index - 1]);
-    const next = world.leader();
-    expect(voters).toContain(next);
-    expect(next.notices).toContainEqual({ type: 'hint', action: 'commit' });
-  });
+describe('a voter that missed the commit of another member’s demotion', () => {
+  it.each([1, 2, 3])(
+    'is elected after the leader dies, although the demoted member has a longer log (seed %i)',
+    (seed) => {
+      const world = new DriverWorld(4, seed);
+      const leader = world.leader();
+      world.run(500);
+      const [demoted, ...voters] = world.members.filter((each) => each !== leader) as [TestMember, ...TestMember[]];
+      const index = leader.node.commitIndex + 1;
+      leader.node.changeMembership({ transition: 'auto', steps: [{ op: 'addLearner', id: demoted.id }] }, []);
+      for (const voter of voters) cutBeforeCommit(world, leader, voter, index);
+      leader.node.submit([command('only on the demoted member')]);
+      world.run(50);
+      world.kill(leader);
+      expect(demoted.node.status()).toMatchObject({ commit: index, lastIndex: index + 1 });
+      expect(voters.map(({ node }) => node.commitIndex)).toEqual([index - 1, index - 1]);
+      const next = world.leader();
+      expect(voters).toContain(next);
+      expect(next.notices).toContainEqual({ type: 'hint', action: 'commit' });
+    },
+  );
 });
 
-describe('a hint that a membership change is committed', () => {
+describe('an election hint, which reports that a membership change is committed,', () => {
   const change = encodeConfChange({ transition: 'auto', steps: [{ op: 'addLearner', id: 3 }] }, new Uint8Array(0));
   /** Entry 2 of three is a membership change. */
   const follower = (): RaftCore => {
@@ -47,7 +50,7 @@ describe('a hint that a membership change is committed', () => {
     expect(core.status()).toMatchObject({ commit: 3, role: 'follower', term: 2 });
   });
 
-  it('also ends the campaign if the commit is learned from a snapshot', () => {
+  it('is not needed if a snapshot reports the commit: that also ends the campaign', () => {
     const core = follower();
     core.campaign();
     core.restoreSnapshot({ index: 3, term: 2, conf: confOf([1, 2]), size: 0 }, 2);
@@ -55,8 +58,8 @@ describe('a hint that a membership change is committed', () => {
   });
 
   it.each([
-    ['the log has another entry there', { index: 3, term: 1 }, 2],
-    ['the log ends before it', { index: 4, term: 2 }, 2],
+    ['the local entry at its index has another term', { index: 3, term: 1 }, 2],
+    ['the local log ends before its index', { index: 4, term: 2 }, 2],
     ['its sender is in a later term', { index: 3, term: 2 }, 3],
     ['it commits no membership change', { index: 1, term: 1 }, 2],
   ])('is ignored if %s', (_, entry, term) => {
@@ -65,7 +68,7 @@ describe('a hint that a membership change is committed', () => {
   });
 });
 
-describe('the encoding of a hint', () => {
+describe('the encoding of an election hint', () => {
   const hint: ElectionHint = { term: 3, commit: { index: 9, term: 2 }, stampMs: 70, logTimeMs: 80, sure: true };
 
   it('round-trips, and cannot be decoded as a command list, so earlier releases drop it', () => {

@@ -36,14 +36,17 @@ function pauseDisks(members: readonly TestMember[]): () => void {
   };
 }
 
-it.each(['its own disk', 'its quorum'])('a leader stops appending at its lag limit while %s is stalled', (slow) => {
-  const { world, leader, followers, write } = cluster();
-  const resume = pauseDisks(slow === 'its own disk' ? [leader] : followers);
-  expect(write(20, 300)).toBe(firstWindow);
-  resume();
-  world.run(50);
-  expect(leader.machine.commands.length).toBe(20);
-});
+it.each(['its own disk', 'its quorum'])(
+  'a leader appends only 256 KiB of queued writes while %s is stalled, and the rest afterwards',
+  (slow) => {
+    const { world, leader, followers, write } = cluster();
+    const resume = pauseDisks(slow === 'its own disk' ? [leader] : followers);
+    expect(write(20, 300)).toBe(firstWindow);
+    resume();
+    world.run(50);
+    expect(leader.machine.commands.length).toBe(20);
+  },
+);
 
 it('a re-elected leader resets its limit on uncommitted writes to the initial value', () => {
   const { world, leader, followers, write } = cluster();

@@ -7,7 +7,7 @@ import { command, DriverWorld } from './driver-world.js';
 const without = (id: number): ConfChange => ({ transition: 'auto', steps: [{ op: 'remove', id }] });
 
 describe('a change that removes the leader', () => {
-  it('of two members first transfers leadership, and the remaining member keeps committing', () => {
+  it('of a two-member cluster first transfers leadership, and the remaining member keeps committing', () => {
     const world = new DriverWorld(2, 30);
     const first = world.leader();
     world.run(500);
@@ -55,7 +55,7 @@ describe('a change that removes the leader', () => {
     ).toBe(3);
   });
 
-  it('also picks a successor if the change leaves a joint configuration', () => {
+  it('picks a successor if the removal takes effect by leaving a joint configuration', () => {
     const leave: ConfChange = { transition: 'auto', steps: [] };
     const of = (voters: number[], votersOutgoing: number[]) =>
       successorBefore(leave, { ...status(voters), conf: confOf(voters, { votersOutgoing }) });

@@ -138,7 +138,7 @@ describe('lease reads', () => {
     expect(leader.node.leaseHeld).toBe(false);
   });
 
-  it('keep a follower from campaigning at once when the leader’s process is gone', () => {
+  it('delay the election of a new leader by over 800 ms after the leader is killed', () => {
     const world = new DriverWorld(3, 7, on);
     const leader = world.leader();
     world.run(1000);

@@ -71,7 +71,7 @@ describe('log retention for a lagging member', () => {
     expect(leader.released).toEqual([60, 75, 88]);
   });
 
-  it('a leader keeps the maximum number of entries until it knows the member’s position', () => {
+  it('a leader keeps 20 times trailingEntries until it knows the member’s match index', () => {
     const leader = new Leader({ trailingEntries: 2, trailingBytes: 1 << 20 });
     leader.checkpoints(80, 90, 100);
     expect(leader.released).toEqual([40, 50]);
@@ -107,7 +107,7 @@ describe('log retention for a lagging member', () => {
   });
 });
 
-describe('the log is released', () => {
+describe('old log entries are released', () => {
   it('only up to the second-latest checkpoint', () => {
     const leader = new Leader();
     leader.checkpoints(40);
@@ -133,7 +133,7 @@ describe('the log is released', () => {
 });
 
 describe('a snapshot transfer retains the log', () => {
-  it('entirely while the snapshot is created, and then from its index on', () => {
+  it('entirely while the snapshot is being opened, and then from the snapshot’s index on', () => {
     const leader = new Leader();
     leader.holds.begun(3);
     leader.checkpoints(40, 60);
@@ -165,21 +165,21 @@ describe('a snapshot transfer retains the log', () => {
   });
 
   it.each([
-    ['its transfer failed', (leader: Leader) => leader.holds.ended(3, false)],
+    ['the transfer fails', (leader: Leader) => leader.holds.ended(3, false)],
     [
-      'its time is over',
+      'snapshotTransferMs has passed after the transfer',
       (leader: Leader) => {
         leader.holds.ended(3, true);
         leader.now = passMs + 1;
       },
     ],
     [
-      'the member was removed',
+      'the receiving member is removed',
       (leader: Leader) =>
         void leader.core.applyConfChange({ transition: 'auto', steps: [{ op: 'remove', id: 3 }] }, 1000),
     ],
-    ['another one leads', (leader: Leader) => leader.core.stepDown()],
-  ])('only until the member can no longer use it: %s', (_, end) => {
+    ['the leader steps down', (leader: Leader) => leader.core.stepDown()],
+  ])('only until %s', (_, end) => {
     const leader = new Leader();
     leader.holds.begun(3);
     leader.holds.opened(3, 30, 0);

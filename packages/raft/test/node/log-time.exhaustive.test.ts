@@ -124,40 +124,46 @@ describe('log time', () => {
     expect(world.members.map(({ node }) => node.logTimeAhead)).toEqual([false, false, false]);
   });
 
-  it.each([true, false])('keeps idle time if a restarted leader writes at once (saved time: %s)', (noted) => {
-    const world = new DriverWorld(2, 18);
-    const first = world.leader();
-    const note = noted ? first.node.logTimeNote() : undefined;
-    world.run(1000);
-    const before = stamped(world, first);
-    world.run(60_000);
-    world.kill(first);
-    world.run(500);
-    // The other member must not time out first.
-    world.members.find((each) => each !== first)!.process.setRate(0.001);
-    const again = world.boot(first.id, first.log, note);
-    world.until('it leads again', () => again.node.isLeader);
-    expect(stamped(world, again).stampMs - before.stampMs).toBeGreaterThan(59_800);
-  });
+  it.each([true, false])(
+    'includes the idle time before a leader’s restart if it writes at once (log time saved: %s)',
+    (noted) => {
+      const world = new DriverWorld(2, 18);
+      const first = world.leader();
+      const note = noted ? first.node.logTimeNote() : undefined;
+      world.run(1000);
+      const before = stamped(world, first);
+      world.run(60_000);
+      world.kill(first);
+      world.run(500);
+      // The other member must not time out first.
+      world.members.find((each) => each !== first)!.process.setRate(0.001);
+      const again = world.boot(first.id, first.log, note);
+      world.until('it leads again', () => again.node.isLeader);
+      expect(stamped(world, again).stampMs - before.stampMs).toBeGreaterThan(59_800);
+    },
+  );
 
-  it.each([true, false])('after a restart, logTimeSure is false until a new timestamp (saved time: %s)', (noted) => {
-    const world = new DriverWorld(3, 19);
-    const leader = world.leader();
-    const away = world.members.find((each) => each !== leader)!;
-    const note = noted ? away.node.logTimeNote() : undefined;
-    world.run(1000);
-    stamped(world, leader);
-    world.run(60_000);
-    world.kill(away);
-    const back = world.boot(away.id, away.log, note);
-    world.run(1000);
-    expect(back.node.logTimeSure).toBe(false);
-    stamped(world, leader);
-    world.run(500);
-    expect(back.node.logTimeSure).toBe(true);
-  });
+  it.each([true, false])(
+    'after a restart, logTimeSure is false until a new timestamp (log time saved: %s)',
+    (noted) => {
+      const world = new DriverWorld(3, 19);
+      const leader = world.leader();
+      const away = world.members.find((each) => each !== leader)!;
+      const note = noted ? away.node.logTimeNote() : undefined;
+      world.run(1000);
+      stamped(world, leader);
+      world.run(60_000);
+      world.kill(away);
+      const back = world.boot(away.id, away.log, note);
+      world.run(1000);
+      expect(back.node.logTimeSure).toBe(false);
+      stamped(world, leader);
+      world.run(500);
+      expect(back.node.logTimeSure).toBe(true);
+    },
+  );
 
-  it('a member that was down reports logTimeBehind until it has seen a current timestamp', () => {
+  it('a member that was down reports logTimeBehind until it applies a new entry and logTimeSeen is called', () => {
     const world = new DriverWorld(3, 15);
     const leader = world.leader();
     stamped(world, leader);

@@ -30,16 +30,20 @@ it('the log writer reports a stall for overdue entries, but not for a write of o
 // A number appends a batch of so many KB, and `wait` lets 900 ms pass.
 it.each([
   ['grows with the size of a batch', [250], 2_000],
-  ['includes the batches before it', [250, 250, 'durable'], 3_000],
-  ['excludes those that are durable', [250, 'durable', 250], 2_000],
+  ['allows time for earlier batches that were still pending', [250, 250, 'durable'], 3_000],
+  ['allows no time for earlier batches that were already durable', [250, 'durable', 250], 2_000],
   ['is never before that of the previous batch', [500, 'durable', 1], 3_000],
-  ['has a limit', [2_000], 4_000],
-  ['counts from the last durable batch', [0, 250, 'wait', 'durable'], 2_900],
-  ['allows for the space that the last group took', [250, 0, 'wait', 'durable'], 2_900],
-  ['includes the later batches of its group', [0, 0, 250, 'durable'], 2_000],
-  ['excludes what arrives during a stall', [0, 0, 'durable', 2_000], 1_000],
-  ['has a limit although the disk advances', [0, 0, 2_000, 'wait', 'durable'], 4_000],
-] as const)('the log writer reports a stall only after a write’s deadline, which %s', (_, steps, deadlineMs) => {
+  ['is at most 4 × stalledMs after the append, even for a very large batch', [2_000], 4_000],
+  ['restarts when the previous batch becomes durable', [0, 250, 'wait', 'durable'], 2_900],
+  ['allows time to preallocate as much space as the previous sync used', [250, 0, 'wait', 'durable'], 2_900],
+  ['allows time for later batches that share its sync', [0, 0, 250, 'durable'], 2_000],
+  ['is not extended by a batch that is appended while the disk makes no progress', [0, 0, 'durable', 2_000], 1_000],
+  [
+    'stays within 4 × stalledMs of a small append, even if earlier batches complete',
+    [0, 0, 2_000, 'wait', 'durable'],
+    4_000,
+  ],
+] as const)('the log writer reports a stalled disk only after a write’s deadline, which %s', (_, steps, deadlineMs) => {
   let now = 0;
   const ignore = (): void => undefined;
   const clock = { now: () => now } as never;

@@ -23,6 +23,6 @@ it.each([
   ['electionTimeoutMs', { electionTimeoutMs: 2 ** 40 }],
   ['electionTimeoutMs', { electionTimeoutMs: Infinity }],
   ['heartbeatMs', { heartbeatMs: 2 ** 31 }],
-])('%s above the maximum timer delay is rejected with ERR_INVALID_ARGUMENT', (argument, given) => {
+])('%s above the maximum timer delay is rejected with ERR_INVALID_ARGUMENT: %o', (argument, given) => {
   expect(() => completeNodeOptions(given)).toThrow(expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT', argument }));
 });

@@ -31,7 +31,7 @@ describe('a member that was restarted', () => {
   });
 });
 
-describe('a store or a transport that never answers', () => {
+describe('a snapshot store or a transport that never responds', () => {
   it.each(['openSnapshot', 'sendSnapshot'] as const)(
     'a hanging %s does not block the leader, and is retried after a timeout',
     async (hangs) => {
@@ -69,7 +69,7 @@ describe('a store or a transport that never answers', () => {
 });
 
 describe('a received snapshot', () => {
-  it('is installed only once its mark is durable, and pending earlier entries are never applied', async () => {
+  it('is installed only once its log record is durable, and pending earlier entries are never applied', async () => {
     const lone = new LoneNode({});
     lone.machine.holdPrepare = true;
     const head = { type: 'append', group: 0, from: 2, to: 1, term: 2 } as const;

@@ -16,8 +16,8 @@ class OnceEach implements CommandFilter {
   }
 }
 
-describe('the driver of a member', () => {
-  it('puts the commands of one turn into one entry, and applies them everywhere in order', () => {
+describe('a RaftNode', () => {
+  it('batches the commands of one event-loop iteration into one entry, which all members apply in order', () => {
     const world = new DriverWorld(3, 1);
     const leader = world.leader();
     world.run(500);
@@ -106,7 +106,7 @@ describe('the driver of a member', () => {
     expect(follower.machine.commands.slice(6)).toEqual(['c']);
   });
 
-  it('forwards no more than 64 KiB in one frame, and a larger command in one of its own', () => {
+  it('forwards at most 64 KiB of commands per frame, and a larger command in a frame of its own', () => {
     const world = new DriverWorld(3, 2, { options: { entryBytes: 16 << 20 } });
     const leader = world.leader();
     world.run(500);
@@ -164,7 +164,7 @@ describe('the driver of a member', () => {
     expect(world.time.now - died).toBeLessThan(1000);
   });
 
-  it('answers reads with an index that covers every acknowledged write, on leader and follower', () => {
+  it('serves a read, as leader or follower, only after applying a write that completed before it', () => {
     const world = new DriverWorld(3, 6);
     const leader = world.leader();
     world.run(500);
@@ -181,7 +181,7 @@ describe('the driver of a member', () => {
     }
   });
 
-  it('a deposed leader that is cut off serves no read', () => {
+  it('serves no read as a partitioned leader, and serves the pending read after the partition heals', () => {
     const world = new DriverWorld(3, 7);
     const leader = world.leader();
     world.run(500);
@@ -197,7 +197,7 @@ describe('the driver of a member', () => {
     world.until('served after the heal', () => served);
   });
 
-  it('a leader whose disk stands still steps down, and another one leads', () => {
+  it('steps down as leader if its disk stalls, and another member takes over', () => {
     const world = new DriverWorld(3, 8);
     const leader = world.leader();
     world.run(500);

@@ -71,7 +71,10 @@ test('a follower’s read completes with the late response to its first request,
 describe.each<[string, (queue: ReadQueue) => void]>([
   ['a leader', () => undefined],
   ["the leader's response", (queue) => queue.open(0)],
-  ['the local replica', (queue) => queue.answered([{ token: queue.open(0), index: 7 }], () => undefined)],
+  [
+    'the local state machine to catch up',
+    (queue) => queue.answered([{ token: queue.open(0), index: 7 }], () => undefined),
+  ],
 ])('reads that wait for %s', (_, advance) => {
   test('stop counting toward the queue limit once cancelled, and the other reads are served in order', () => {
     const queue = new ReadQueue(4);
@@ -95,7 +98,7 @@ describe.each<[string, (queue: ReadQueue) => void]>([
   });
 });
 
-test('cancelled reads leave nothing in the heap of a member that lags', () => {
+test('cancelled reads retain under 16 bytes of heap each on a member whose state machine lags', () => {
   const readsMax = 10_000;
   const reads = 20 * readsMax;
   const queue = new ReadQueue(readsMax);

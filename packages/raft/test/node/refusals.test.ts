@@ -43,7 +43,7 @@ describe('commands that are forwarded to a busy leader', () => {
     expect(applied()).toBe('abcd');
   });
 
-  it('are applied before later commands from the same follower', () => {
+  it('are applied before commands that the same follower sends once the leader is no longer busy', () => {
     const { leader, follower, applied } = forwarded(['a', 'b']);
     leader.busy = false;
     follower.node.submit([command('c')]);

@@ -55,7 +55,7 @@ function receiver(transferMs: number): {
   return { store, transfers, wait };
 }
 
-test('an incoming snapshot is aborted if its sender falls silent, so that another can be received', async () => {
+test('an incoming snapshot is aborted if its sender stops sending, so that another can be received', async () => {
   const { store, transfers, wait } = receiver(600_000);
   const first = await transfers.receive(2, meta);
   await first.write(new Uint8Array(1));

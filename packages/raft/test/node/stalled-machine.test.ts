@@ -42,7 +42,7 @@ describe('a leader whose state machine stalls', () => {
     expect(leader.node.isLeader).toBe(false);
   });
 
-  it('steps down when its successor does not take over', () => {
+  it('steps down if the target of its leadership transfer does not take over', () => {
     const { world, leader } = withLeader(2);
     world.run(100);
     // Everybody is caught up; the one who is told first cannot hear it.

@@ -75,7 +75,7 @@ describe('a member at startup', () => {
     expect(again.node.isLeader).toBe(true);
   });
 
-  it('with leaseReads first waits for any lease promise from before the start to expire', () => {
+  it('with leaseReads waits for any earlier lease promise to expire before it leads, even as the only member', () => {
     const world = new DriverWorld(1, 6, { options: { leaseReads: true } });
     world.run(900);
     expect(world.members[0]!.node.isLeader).toBe(false);

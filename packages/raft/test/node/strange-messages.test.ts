@@ -6,11 +6,11 @@ describe('an invalid message', () => {
   const entry = { term: 0, index: 0, kind: 'normal', data: new Uint8Array([9, 9, 9]) } as const;
   const strange: [string, (from: number, to: number) => unknown][] = [
     [
-      'entries that nobody has read',
+      'a proposal whose entry cannot be decoded',
       (from, to) => ({ type: 'propose', group: 0, from, to, term: 0, entries: [entry] }),
     ],
-    ['nothing', () => null],
-    ['not even that', () => undefined],
+    ['null', () => null],
+    ['undefined', () => undefined],
     ['a number', () => 7],
   ];
 

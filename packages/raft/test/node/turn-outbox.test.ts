@@ -18,7 +18,7 @@ function append(to: NodeId, commit: number, entries: readonly Entry[] = [], term
 }
 
 describe('the outbox of an event-loop iteration', () => {
-  it('defers an append that carries only a commit index, and replaces it with a later append', () => {
+  it('defers an append that carries only a commit index, and replaces it with the next one to that member', () => {
     const { outbox, frames } = box();
     outbox.push(append(2, 4));
     outbox.push(append(3, 4));

@@ -29,7 +29,7 @@ const inOrder = 'what is done is there after a restart, in order';
 
 const table: Broken[] = [
   {
-    breaks: 'says done before it is durable',
+    breaks: 'calls back before the batch is durable',
     test: 'a crash loses nothing that was done',
     suite: () =>
       suiteOf((log) => ({
@@ -41,7 +41,7 @@ const table: Broken[] = [
       })),
   },
   {
-    breaks: 'says done twice',
+    breaks: 'calls back twice',
     test: 'empty batches are answered in their turn',
     suite: () =>
       suiteOf((log) => ({
@@ -53,7 +53,7 @@ const table: Broken[] = [
       })),
   },
   {
-    breaks: 'says done from inside append',
+    breaks: 'calls back synchronously from append',
     test: inOrder,
     suite: () =>
       suiteOf((log) => ({
@@ -64,7 +64,7 @@ const table: Broken[] = [
       })),
   },
   {
-    breaks: 'says done in another order',
+    breaks: 'calls back out of order',
     test: inOrder,
     suite: () =>
       suiteOf((log) => {
@@ -88,7 +88,7 @@ const table: Broken[] = [
       })),
   },
   {
-    breaks: 'keeps what was behind a replaced entry',
+    breaks: 'keeps the entries after a replaced one',
     test: 'a later entry replaces its index and everything behind it',
     suite: () =>
       suiteOf((log) => {
@@ -106,7 +106,7 @@ const table: Broken[] = [
       }),
   },
   {
-    breaks: 'loses the vote with what was released',
+    breaks: 'loses the term and vote after a release',
     test: 'term and vote outlive the release of what was written after them',
     suite: () =>
       suiteOf((log) => {
@@ -124,7 +124,7 @@ const table: Broken[] = [
       }),
   },
   {
-    breaks: 'forgets the configuration of a mark',
+    breaks: 'loses the configuration of a snapshot mark',
     test: 'a snapshot mark is the new start, before the entries of its batch',
     suite: () =>
       suiteOf((log) => ({
@@ -140,7 +140,7 @@ const table: Broken[] = [
     suite: () => suiteOf((log) => ({ release: ({ index, term }) => log.release({ index: index + 1, term }) })),
   },
   {
-    breaks: 'reads back what was replaced',
+    breaks: 'reads the old version of a replaced entry',
     test: 'an entry that was replaced is read in its last form',
     suite: () =>
       suiteOf((log) => {
@@ -155,17 +155,17 @@ const table: Broken[] = [
       }),
   },
   {
-    breaks: 'reads more than was asked for',
+    breaks: 'ignores the byte limit of a read',
     test: 'durable entries are read back, in this life and in the next',
     suite: () => suiteOf((log) => ({ read: (from, _maxBytes, done) => log.read(from, 1 << 20, done) })),
   },
   {
-    breaks: 'tries again after an error',
+    breaks: 'keeps accepting appends after a disk error',
     test: 'after an error everything fails',
     suite: () => suiteOf((log) => ({ append: (batch, done) => log.append(batch, done) })),
   },
   {
-    breaks: 'drops what was given when it closes',
+    breaks: 'drops pending appends on close',
     test: 'a close in the middle finishes what was given',
     suite: () =>
       suiteOf((log) => ({
@@ -176,8 +176,8 @@ const table: Broken[] = [
   },
 ];
 
-describe('broken logs', () => rejects(table, suiteOf));
+describe('the conformance suite for log storage', () => rejects(table, suiteOf));
 
-describe('a log in memory with a disk that can break', () => {
+describe('MemoryLogStorage with injectable disk errors', () => {
   suiteOf(undefined, it);
 });

@@ -59,12 +59,12 @@ const restarted = 'after a close it stands at its last checkpoint, and replay le
 
 const table: Broken[] = [
   {
-    breaks: 'takes checkpoints ahead of the log',
+    breaks: 'takes checkpoints ahead of the durable log',
     test: 'a checkpoint waits until the own log is durable',
     suite: () => suiteOf((machine) => ({ logDurable: () => machine.logDurable(Infinity) })),
   },
   {
-    breaks: 'does not notice that the log went back',
+    breaks: 'ignores a decrease of the durable index',
     test: 'a checkpoint waits when the log goes back',
     suite: () =>
       suiteOf((machine) => {
@@ -73,7 +73,7 @@ const table: Broken[] = [
       }),
   },
   {
-    breaks: 'tells of checkpoints from inside apply',
+    breaks: 'reports checkpoints synchronously from apply',
     test: 'checkpoints are told of in order, with their term',
     suite: () =>
       suiteOf((machine) => {
@@ -88,7 +88,7 @@ const table: Broken[] = [
       }),
   },
   {
-    breaks: 'tells of the wrong term',
+    breaks: 'reports checkpoints with the wrong term',
     test: 'checkpoints are told of in order, with their term',
     suite: hosting((real) => ({
       failed: (error) => real.failed(error),
@@ -96,7 +96,7 @@ const table: Broken[] = [
     })),
   },
   {
-    breaks: 'does not count entries without commands',
+    breaks: 'does not advance its applied index for entries without commands',
     test: 'applied, cluster and log time follow every entry, commands or not',
     suite: () =>
       suiteOf((machine) => {
@@ -115,7 +115,7 @@ const table: Broken[] = [
       }),
   },
   {
-    breaks: 'lets log time follow entries without a stamp',
+    breaks: 'takes its log time from entries without a timestamp',
     test: 'applied, cluster and log time follow every entry, commands or not',
     suite: () =>
       suiteOf((machine) => {
@@ -130,7 +130,7 @@ const table: Broken[] = [
       }),
   },
   {
-    breaks: 'decides by chance',
+    breaks: 'is not deterministic',
     test: 'the same entries give the same state, at any pace',
     suite: folding(
       () => '',
@@ -139,7 +139,7 @@ const table: Broken[] = [
     ),
   },
   {
-    breaks: 'keeps the bytes of an entry',
+    breaks: 'keeps a reference to the bytes of an entry',
     test: 'what an entry holds is neither changed nor kept',
     suite: folding<Uint8Array[]>(
       () => [],
@@ -161,23 +161,23 @@ const table: Broken[] = [
     ),
   },
   {
-    breaks: 'leaves every second entry out',
+    breaks: 'skips the commands of every second entry',
     test: 'every command counts',
     suite: () =>
       suiteOf((machine) => ({ apply: (e) => machine.apply(e.index % 2 === 0 ? e : { ...e, commands: [] }) })),
   },
   {
-    breaks: 'comes back without the members',
+    breaks: 'loses the membership in a restart',
     test: restarted,
     suite: () => suiteOf((machine) => (machine.cluster() === undefined ? {} : { cluster: () => undefined })),
   },
   {
-    breaks: 'comes back without log time',
+    breaks: 'loses the log time in a restart',
     test: restarted,
     suite: () => suiteOf((machine) => (machine.logTimeMs() === 0 ? {} : { logTimeMs: () => 0 })),
   },
   {
-    breaks: 'says ready from inside prepare',
+    breaks: 'calls ready synchronously from prepare',
     test: 'the same entries give the same state, at any pace',
     suite: () =>
       suiteOf(() => {
@@ -192,7 +192,7 @@ const table: Broken[] = [
       }),
   },
   {
-    breaks: 'talks after close',
+    breaks: 'reports a checkpoint after close',
     test: 'closes for good: idempotent, and silent afterwards',
     suite: () =>
       suiteOf((machine) => {
@@ -208,4 +208,4 @@ const table: Broken[] = [
   },
 ];
 
-describe('broken state machines', () => rejects(table, suiteOf));
+describe('the conformance suite for state machines', () => rejects(table, suiteOf));

@@ -94,7 +94,7 @@ const keepsMembers = (store: SnapshotStore, machine: MemoryStateMachine<string>)
 
 const table: Broken[] = [
   {
-    breaks: 'sends what is newest when it is read',
+    breaks: 'reads from the newest snapshot instead of the opened one',
     test: 'stays at its point in time while applies and checkpoints go on',
     suite: () =>
       suiteOf((store) => ({
@@ -109,7 +109,7 @@ const table: Broken[] = [
       })),
   },
   {
-    breaks: 'sends nothing as if it were something',
+    breaks: 'returns an empty snapshot before the first checkpoint',
     test: 'there is nothing to send before the first checkpoint',
     suite: () =>
       suiteOf((store) => ({
@@ -128,7 +128,7 @@ const table: Broken[] = [
       })),
   },
   {
-    breaks: 'names the configuration of now',
+    breaks: 'reports the current configuration instead of the snapshot’s',
     test: 'meta tells the truth',
     suite: () =>
       suiteOf((store, machine) => ({
@@ -141,7 +141,7 @@ const table: Broken[] = [
       })),
   },
   {
-    breaks: 'reads from the front, whatever the offset',
+    breaks: 'reads from the start instead of the given offset',
     test: 'reads at any offset',
     suite: () =>
       suiteOf((store) => ({
@@ -156,7 +156,7 @@ const table: Broken[] = [
       })),
   },
   {
-    breaks: 'reads after close',
+    breaks: 'allows reads after close',
     test: 'sources are independent, and closed for good',
     suite: () =>
       suiteOf((store) => ({
@@ -169,12 +169,12 @@ const table: Broken[] = [
       })),
   },
   {
-    breaks: 'installs half of it: the members stay the old ones',
+    breaks: 'keeps the old membership after an install',
     test: 'an installed snapshot is the state, at once and whole',
     suite: () => suiteOf(keepsMembers),
   },
   {
-    breaks: 'does so, and takes its time for checkpoints',
+    breaks: 'keeps the old membership after an install, and has slow checkpoints',
     test: 'an installed snapshot is the state, at once and whole',
     suite: () =>
       suiteOf(
@@ -184,7 +184,7 @@ const table: Broken[] = [
       ),
   },
   {
-    breaks: 'installs a little later',
+    breaks: 'installs asynchronously',
     test: 'an installed snapshot is the state, at once and whole',
     suite: () =>
       suiteOf((store) => ({
@@ -192,17 +192,17 @@ const table: Broken[] = [
       })),
   },
   {
-    breaks: 'makes it the state with the commit',
+    breaks: 'installs a snapshot as soon as its sink commits',
     test: 'receives beside the running state, which goes on',
     suite: receiving((sink, meta, store) => ({ commit: () => sink.commit().then(() => store.installSnapshot(meta)) })),
   },
   {
-    breaks: 'takes what is damaged',
+    breaks: 'accepts a damaged snapshot',
     test: 'a damaged snapshot is refused',
     suite: receiving((sink) => ({ commit: () => sink.commit().catch(() => undefined) })),
   },
   {
-    breaks: 'takes what is too short',
+    breaks: 'accepts a truncated snapshot',
     test: 'a snapshot of another length is refused',
     suite: receiving((sink, meta) => {
       let length = 0;
@@ -216,25 +216,25 @@ const table: Broken[] = [
     }),
   },
   {
-    breaks: 'says that a part is here which it threw away',
+    breaks: 'resumes a transfer after data that it has discarded',
     test: 'a broken transfer goes on where it stood',
     suite: forgetful(true),
   },
   {
-    breaks: 'goes on with a part of another snapshot',
+    breaks: 'resumes a transfer at the offset of another snapshot',
     test: 'only the very same snapshot is gone on with',
     suite: forgetful(false),
   },
   {
-    breaks: 'does not look at the log in a restart: a marked snapshot is not the state',
+    breaks: 'restarts without a snapshot whose mark is in the log',
     test: 'a crash between mark and install leaves the new state',
     suite: () => suiteOf(undefined, () => 0),
   },
   {
-    breaks: 'does not look at the log in a restart: a snapshot without a mark is the state',
+    breaks: 'restarts from a snapshot whose mark is not in the log',
     test: 'a close between commit and mark leaves the old state',
     suite: () => suiteOf(undefined, (logStart, committed) => Math.max(logStart, committed)),
   },
 ];
 
-describe('broken snapshot stores', () => rejects(table, suiteOf));
+describe('the conformance suite for snapshot stores', () => rejects(table, suiteOf));

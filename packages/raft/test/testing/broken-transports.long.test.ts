@@ -20,7 +20,7 @@ const everybody = Array.from({ length: 2_000 }, (_, i) => ({ id: i + 1, name: `n
 
 const table: Broken[] = [
   {
-    breaks: 'reorders',
+    breaks: 'reorders messages',
     test: 'keeps the order of what is sent on a connection',
     suite: () =>
       suiteOf((transport) => {
@@ -37,7 +37,7 @@ const table: Broken[] = [
       }),
   },
   {
-    breaks: 'delivers twice',
+    breaks: 'delivers messages twice',
     test: 'keeps the order of what is sent on a connection',
     suite: hearing((handler) => ({
       onMessages(from, messages) {
@@ -47,7 +47,7 @@ const table: Broken[] = [
     })),
   },
   {
-    breaks: 'changes what it carries',
+    breaks: 'changes a field of a message',
     test: 'delivers every kind of message, both ways, unchanged',
     suite: () =>
       suiteOf((transport) => ({
@@ -76,19 +76,19 @@ const table: Broken[] = [
     })),
   },
   {
-    breaks: 'believes the sender that a message names',
+    breaks: 'trusts the from field of a message',
     test: 'names the sender by its link, not by what the message says',
     suite: hearing((handler) => ({
       onMessages: (from, messages) => handler.onMessages(messages[0]?.from ?? from, messages),
     })),
   },
   {
-    breaks: 'delivers to strangers',
+    breaks: 'communicates with unlisted peers',
     test: 'neither hears nor serves those who are not listed',
     suite: () => suiteOf((transport) => ({ setPeers: () => transport.setPeers(everybody) })),
   },
   {
-    breaks: 'keeps links to those who are no longer listed',
+    breaks: 'keeps connections to removed peers',
     test: 'obeys setPeers: removed is silent, added again is heard',
     suite: () =>
       suiteOf((transport) => ({
@@ -98,7 +98,7 @@ const table: Broken[] = [
       })),
   },
   {
-    breaks: 'loses large pieces of bytes',
+    breaks: 'drops payloads of 64 KiB or more',
     test: 'carries opaque bytes of every size, beside messages',
     suite: () =>
       suiteOf((transport) => ({
@@ -108,12 +108,12 @@ const table: Broken[] = [
       })),
   },
   {
-    breaks: 'never reports anybody unreachable',
+    breaks: 'never reports a peer as unreachable',
     test: 'reports a peer that cannot be reached',
     suite: hearing(() => ({ onUnreachable: () => undefined })),
   },
   {
-    breaks: 'lets everything wait for a peer that does not read',
+    breaks: 'queues without limit for a peer that does not read',
     test: 'bounds what waits for a peer that does not read, and says so',
     suite: () =>
       suiteOf((transport) => {
@@ -129,7 +129,7 @@ const table: Broken[] = [
       }, 100_000),
   },
   {
-    breaks: 'drops without a word',
+    breaks: 'drops messages without reporting an overflow',
     test: 'bounds what waits for a peer that does not read, and says so',
     suite: hearing((handler) => ({
       onUnreachable: (id, reason) => {
@@ -138,12 +138,12 @@ const table: Broken[] = [
     })),
   },
   {
-    breaks: 'calls a slow peer a dead one',
+    breaks: 'reports an overflow as a refused connection',
     test: 'bounds what waits for a peer that does not read, and says so',
     suite: hearing((handler) => ({ onUnreachable: (id) => handler.onUnreachable(id, 'refused') })),
   },
   {
-    breaks: 'throws when there is nobody',
+    breaks: 'throws on a send to an unknown peer',
     test: 'send never throws: before start, to nobody, after close',
     suite: () =>
       suiteOf((transport) => ({
@@ -154,12 +154,12 @@ const table: Broken[] = [
       })),
   },
   {
-    breaks: 'does not let go of its address',
+    breaks: 'keeps its address after close',
     test: 'closes for good: idempotent, and the address is free at once',
     suite: () => suiteOf(() => ({ close: () => Promise.resolve() })),
   },
   {
-    breaks: 'calls every transfer a success',
+    breaks: 'reports every snapshot transfer as successful',
     test: 'reports a snapshot that failed, whoever broke it',
     suite: () =>
       suiteOf((transport) => ({
@@ -167,14 +167,14 @@ const table: Broken[] = [
       })),
   },
   {
-    breaks: 'begins every transfer at the front',
+    breaks: 'starts every snapshot transfer at offset 0',
     test: 'goes on with a snapshot where the sink stands',
     suite: hearing((handler) => ({
       onSnapshot: async (from, meta, opts) => changed(await handler.onSnapshot(from, meta, opts), { offset: 0 }),
     })),
   },
   {
-    breaks: 'forgets to commit',
+    breaks: 'aborts a received snapshot instead of committing it',
     test: 'moves a snapshot to a sink that commits it',
     suite: hearing((handler) => ({
       onSnapshot: async (from, meta, opts) => {
@@ -185,4 +185,4 @@ const table: Broken[] = [
   },
 ];
 
-describe('broken transports', () => rejects(table, suiteOf));
+describe('the conformance suite for transports', () => rejects(table, suiteOf));

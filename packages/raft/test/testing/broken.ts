@@ -27,10 +27,14 @@ function run(suite: Suite, name: string): Promise<void> {
 
 /** Checks that each broken implementation fails its test, and that the correct one passes. */
 export function rejects(table: readonly Broken[], healthy: () => Suite): void {
-  it.concurrent.each(table)('planted bug "$breaks" fails the suite’s "$test"', async ({ test, suite }) => {
+  const rows = table.map(({ breaks, test, suite }) => [breaks, test, suite] as const);
+  it.concurrent.each(rows)('an implementation that %s fails the test "%s"', async (_, test, suite) => {
     await expect(run(suite(), test)).rejects.toThrow();
   });
-  it.concurrent.each([...new Set(table.map(({ test }) => test))])('a correct one passes "%s"', async (test) => {
-    await expect(run(healthy(), test)).resolves.toBeUndefined();
-  });
+  it.concurrent.each([...new Set(table.map(({ test }) => test))])(
+    'a correct implementation passes the test "%s"',
+    async (test) => {
+      await expect(run(healthy(), test)).resolves.toBeUndefined();
+    },
+  );
 }

@@ -11,7 +11,7 @@ const withoutCrash = {
   },
 };
 
-it('a suite reports as skipped exactly the tests that need an unsupported crash or breakDisk', async () => {
+it('a conformance suite skips exactly the tests that need a missing crash or breakDisk hook', async () => {
   const logs = logStorageSuite(async () => {
     const log = new MemoryLogStorage({ defer: setImmediate });
     return { open: () => log };
@@ -27,7 +27,7 @@ it('a suite reports as skipped exactly the tests that need an unsupported crash 
   }
 });
 
-it('a skipped suite test calls skip on the test runner’s context, with the reason', async () => {
+it('a skipped conformance test calls skip on the test runner’s context, with the reason', async () => {
   const { tests } = stateMachineSuite(withoutCrash);
   const run = tests.find(({ name }) => name.startsWith('after a crash'))!.run as (context: object) => Promise<void>;
   const told: string[] = [];

@@ -35,23 +35,35 @@ async function outcomes(sendSnapshot: SendSnapshot | undefined, snapshots: Mode)
   return { passed: tests.length - failed - skipped, failed, skipped };
 }
 
-describe('the transport suite’s snapshot results, by transport behavior and declared mode', () => {
+describe('the five snapshot tests of the transport suite, by the mode in its snapshots option', () => {
   it.concurrent.each<[string, SendSnapshot | undefined, Mode, Awaited<ReturnType<typeof outcomes>>]>([
-    ['moves them, nothing said', undefined, undefined, { passed: 5, failed: 0, skipped: 0 }],
-    ['moves them, required', undefined, 'required', { passed: 5, failed: 0, skipped: 0 }],
-    ['moves them, none', undefined, 'none', { passed: 0, failed: 1, skipped: 4 }],
-    ['fails at once, nothing said', failsAtOnce, undefined, { passed: 0, failed: 0, skipped: 5 }],
-    ['fails at once, required', failsAtOnce, 'required', { passed: 0, failed: 5, skipped: 0 }],
-    ['fails at once, none', failsAtOnce, 'none', { passed: 1, failed: 0, skipped: 4 }],
-    ['says ok to nobody, nothing said', saysOk, undefined, { passed: 0, failed: 0, skipped: 5 }],
-    ['says ok to nobody, required', saysOk, 'required', { passed: 0, failed: 5, skipped: 0 }],
-    ['says ok to nobody, none', saysOk, 'none', { passed: 0, failed: 1, skipped: 4 }],
-    ['ignores an abort, nothing said', ignoresAbort, undefined, { passed: 0, failed: 1, skipped: 4 }],
-    ['rejects, nothing said', rejects, undefined, { passed: 0, failed: 2, skipped: 3 }],
-  ])(
-    'the expected numbers of snapshot tests pass, fail and are skipped for a transport that %s',
-    async (_what, sendSnapshot, mode, expected) => {
-      expect(await outcomes(sendSnapshot, mode)).toEqual(expected);
-    },
-  );
+    ['delivers snapshots, mode unset: all pass', undefined, undefined, { passed: 5, failed: 0, skipped: 0 }],
+    ['delivers snapshots, mode required: all pass', undefined, 'required', { passed: 5, failed: 0, skipped: 0 }],
+    ['delivers snapshots, mode none: 1 fails, 4 are skipped', undefined, 'none', { passed: 0, failed: 1, skipped: 4 }],
+    ['fails every transfer, mode unset: all are skipped', failsAtOnce, undefined, { passed: 0, failed: 0, skipped: 5 }],
+    ['fails every transfer, mode required: all fail', failsAtOnce, 'required', { passed: 0, failed: 5, skipped: 0 }],
+    [
+      'fails every transfer, mode none: 1 passes, 4 are skipped',
+      failsAtOnce,
+      'none',
+      { passed: 1, failed: 0, skipped: 4 },
+    ],
+    ['fakes success, mode unset: all are skipped', saysOk, undefined, { passed: 0, failed: 0, skipped: 5 }],
+    ['fakes success, mode required: all fail', saysOk, 'required', { passed: 0, failed: 5, skipped: 0 }],
+    ['fakes success, mode none: 1 fails, 4 are skipped', saysOk, 'none', { passed: 0, failed: 1, skipped: 4 }],
+    [
+      'ignores an abort, mode unset: 1 fails, 4 are skipped',
+      ignoresAbort,
+      undefined,
+      { passed: 0, failed: 1, skipped: 4 },
+    ],
+    [
+      'rejects its promise, mode unset: 2 fail, 3 are skipped',
+      rejects,
+      undefined,
+      { passed: 0, failed: 2, skipped: 3 },
+    ],
+  ])('for a transport that %s', async (_what, sendSnapshot, mode, expected) => {
+    expect(await outcomes(sendSnapshot, mode)).toEqual(expected);
+  });
 });

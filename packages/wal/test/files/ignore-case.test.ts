@@ -19,7 +19,7 @@ test('a case-insensitive memory disk finds a name in any case, and lists it as i
   expect(files.exists('/Data/First')).toBe(false);
 });
 
-test('by default, file names that differ only in case are different files', () => {
+test('on a case-sensitive memory disk, names that differ only in case are different files', () => {
   const { files } = diskOf(false);
   files.mkdir('/lock');
   files.close(files.open('/LOCK', 'create'));

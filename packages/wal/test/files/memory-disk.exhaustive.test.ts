@@ -22,7 +22,7 @@ function synced(disk: MemoryDisk, path: string, bytes: Uint8Array): number {
   return file;
 }
 
-describe('a power loss', () => {
+describe('a simulated power loss on a memory disk', () => {
   it('keeps everything synced and leaves any mixture of the unsynced sectors', () => {
     const mixtures = new Set<string>();
     for (let seed = 0; seed < 200; seed++) {
@@ -52,7 +52,7 @@ describe('a power loss', () => {
     expect([...seen].sort()).toEqual(['1', '1,0,0', '1,0,2', '1,2,0', '1,2,2']);
   });
 
-  it('forgets new names, renames and removals that no directory sync covered', () => {
+  it('may undo renames and removals that no directory sync covered, but a rename stays atomic', () => {
     const found = new Set<string>();
     for (let seed = 0; seed < 200; seed++) {
       const { disk } = diskOf(seed);
@@ -105,8 +105,8 @@ describe('a power loss', () => {
   });
 });
 
-describe('the death of a process', () => {
-  it('keeps what it wrote and invalidates its handles', () => {
+describe('a simulated process kill on a memory disk', () => {
+  it('keeps unsynced writes and invalidates open file handles', () => {
     const { disk } = diskOf(1);
     const file = disk.files.open('/a', 'create');
     disk.files.write(file, filled(600, 5), 0);
@@ -184,7 +184,7 @@ describe('a memory disk with faults', () => {
   });
 });
 
-describe('background operations', () => {
+describe('background operations of a memory disk', () => {
   it('take effect and call back after their latency in virtual time', () => {
     const { disk, time } = diskOf(1, { latencyMs: (operation, bytes) => (operation === 'write' ? bytes : 1) });
     const log: string[] = [];

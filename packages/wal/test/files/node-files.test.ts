@@ -28,7 +28,7 @@ function later<T>(run: (done: FileResult<T>) => void): Promise<T | undefined> {
 }
 
 describe('nodeFileSystem', () => {
-  it('writes and reads at positions, with zeros in between', () => {
+  it('writes and reads at given offsets, and reads unwritten gaps as zeros', () => {
     const path = join(dir, 'a');
     const file = fs.open(path, 'create');
     fs.write(file, bytes('tail'), 10);
@@ -44,7 +44,7 @@ describe('nodeFileSystem', () => {
     expect(fs.readFile(path)).toEqual(bytes('head'));
   });
 
-  it('refuses to create what exists and to open what does not, with system codes', () => {
+  it('throws EEXIST on creating an existing file, and ENOENT on opening a missing one', () => {
     const path = join(dir, 'a');
     fs.close(fs.open(path, 'create'));
     expect(() => fs.open(path, 'create')).toThrow(expect.objectContaining({ code: 'EEXIST' }));
@@ -67,7 +67,7 @@ describe('nodeFileSystem', () => {
     expect(fs.exists(join(dir, 'x/a'))).toBe(false);
   });
 
-  it('replaces a file atomically, over the remains of an earlier attempt', () => {
+  it('writeFileAtomically replaces a file even if an earlier attempt left its temporary file', () => {
     const path = join(dir, 'CURRENT');
     writeFileAtomically(fs, path, bytes('one'));
     fs.close(fs.open(`${path}.tmp`, 'create'));

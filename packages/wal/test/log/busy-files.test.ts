@@ -100,7 +100,7 @@ test('the next segment’s temporary file is reused, not recreated, after its re
   scanned.crashAndReopen();
 });
 
-test('a removed segment that vanishes only while the log is being opened is skipped', () => {
+test('opening a log skips a released segment that is listed but vanishes before it is read', () => {
   const scanned = new Scanned();
   scanned.write(30);
   scanned.held.add(segmentName(1));

@@ -41,7 +41,7 @@ describe('a log that is closed', () => {
     expect(new LogUnderTest(disk.files, '/log', options).loaded.entries).toEqual(entries(count + 1, 30, 2, 800));
   });
 
-  it('removes released segments, although it was never idle after the release', async () => {
+  it('removes released segments, even if it had no idle time between the release and the close', async () => {
     const disk = newDisk(1);
     const log = written(disk, 1);
     const before = segments(disk);

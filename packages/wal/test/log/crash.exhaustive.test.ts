@@ -178,7 +178,7 @@ describe.each([
   });
 });
 
-test('a process that dies at any byte while it clears the torn end of a log leaves a log that opens', () => {
+test('a log still opens if its process is killed at any byte while it zeroes a torn tail', () => {
   const [path, kept] = ['/log/0000000000000001.wal', entry(1)];
   for (let bytes = 0; bytes < 80; bytes++) {
     const disk = new MemoryDisk({ random: new SeededRandom(1), schedule: () => undefined });
@@ -212,7 +212,7 @@ test('a process that dies at any byte while it clears the torn end of a log leav
   }
 });
 
-describe('a failed operation', () => {
+describe('a failed file system call', () => {
   it.each(['write', 'datasync', 'rename', 'syncDirectory', 'unlink', 'open'] as const)(
     'EIO from %s stops the log permanently, and acknowledged entries survive a crash',
     async (operation) => {

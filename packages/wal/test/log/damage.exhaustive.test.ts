@@ -81,9 +81,9 @@ function withFlip(path: string, at: number, mask: number, check: () => void): vo
 
 describe('a log with a torn tail', () => {
   it.each([
-    ['the file ends there', (path: string, at: number) => truncateSync(path, at)],
+    ['the file is truncated', (path: string, at: number) => truncateSync(path, at)],
     [
-      'zeros follow',
+      'the rest is zeroed',
       (path: string, at: number) => {
         const bytes = readFileSync(path);
         writeFileSync(path, bytes.fill(0, at));
@@ -136,7 +136,7 @@ describe('a log with a torn tail', () => {
     expect(open().loaded.entries).toEqual([entry(1)]);
   });
 
-  it('ends at a lost sector, and the bytes after it are zeroed', async () => {
+  it('drops a last batch whose first sector was lost, and zeroes the rest of the segment on open', async () => {
     // One batch of two sectors and more, of which only the first sector was lost.
     await prepare([[entry(1)], [entry(2, 1, 1200)]]);
     const path = lastSegment();
@@ -152,8 +152,8 @@ describe('a log with a torn tail', () => {
   });
 });
 
-describe('a log that is damaged', () => {
-  it('by one bit, in any of ten records in the middle, is refused and not touched', async () => {
+describe('opening a log', () => {
+  it('fails with ERR_CORRUPT, changing no file, if a bit is flipped in any of ten middle records', async () => {
     await prepare(Array.from({ length: 20 }, (_, i) => [entry(i + 1, 1, 40)]));
     const path = lastSegment();
     const offsets = recordOffsets(path);
@@ -176,7 +176,7 @@ describe('a log that is damaged', () => {
     }
   });
 
-  it('by one bit in its last record is refused as well', async () => {
+  it('fails with ERR_CORRUPT if a bit is flipped in its last record', async () => {
     await prepare([[entry(1)], [entry(2, 1, 60)]]);
     const path = lastSegment();
     const [start, end] = recordOffsets(path).slice(-2) as [number, number];
@@ -185,7 +185,7 @@ describe('a log that is damaged', () => {
     }
   });
 
-  it('by one bit in any record of a segment head is refused', async () => {
+  it('fails with ERR_CORRUPT if a bit is flipped in any record of a segment header', async () => {
     const log = new LogUnderTest(fs, dir, options);
     const conf = { voters: [1], votersOutgoing: [], learners: [], learnersNext: [], autoLeave: false };
     log.write({ snapshot: { index: 5, term: 1, conf, size: 0 }, hardState: hardState(1, 1, 5) });
@@ -206,7 +206,7 @@ describe('a log that is damaged', () => {
     }
   });
 
-  it('by a synced sector that reads as zeros is refused when a later batch proves the sync', async () => {
+  it('fails with ERR_CORRUPT if a sector is zeroed that a later batch records as synced', async () => {
     await prepare(Array.from({ length: 15 }, (_, i) => [entry(i + 1, 1, 400)]));
     const path = lastSegment();
     for (let sector = 1; sector < 12; sector++) {
@@ -218,7 +218,7 @@ describe('a log that is damaged', () => {
     }
   });
 
-  it('by the loss of the last batch of any segment but the last is refused', async () => {
+  it('fails with ERR_CORRUPT if any segment but the last has lost its last batch', async () => {
     const log = open();
     for (let i = 1; i <= 150; i++) {
       log.write({ entries: [entry(i, 1, 100)] });
@@ -240,7 +240,7 @@ describe('a log that is damaged', () => {
     expect(open().loaded.entries).toHaveLength(150);
   });
 
-  it('by a valid record at the wrong offset is refused', async () => {
+  it('fails with ERR_CORRUPT if a valid record is at the wrong offset', async () => {
     await prepare(Array.from({ length: 10 }, (_, i) => [entry(i + 1, 1, 40)]));
     const path = lastSegment();
     const offsets = recordOffsets(path).slice(-8);
@@ -252,7 +252,7 @@ describe('a log that is damaged', () => {
     expectRefused('misdirected');
   });
 
-  it('by swapped or duplicated segments is refused', async () => {
+  it('fails with ERR_CORRUPT if segments are swapped or duplicated', async () => {
     await prepare(Array.from({ length: 120 }, (_, i) => [entry(i + 1, 1, 400)]));
     const [one, two] = [join(dir, segmentName(1)), join(dir, segmentName(2))];
     const [first, second] = [readFileSync(one), readFileSync(two)];
@@ -264,7 +264,7 @@ describe('a log that is damaged', () => {
     expectRefused('copied');
   });
 
-  it('a newer format version is refused with ERR_STORAGE, not as corruption', async () => {
+  it('fails with ERR_STORAGE, not ERR_CORRUPT, if it has a newer format version', async () => {
     await prepare([[entry(1)]]);
     const path = join(dir, segmentName(1));
     const bytes = fs.readFile(path);

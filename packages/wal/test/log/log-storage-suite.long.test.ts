@@ -10,7 +10,7 @@ import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
 
-describe('Wal on its thread', () => {
+describe('Wal with a worker thread', () => {
   logStorageSuite(async () => {
     const dir = fresh();
     const open = (): Wal =>
@@ -19,7 +19,7 @@ describe('Wal on its thread', () => {
   }, it);
 });
 
-describe('Wal without a thread', () => {
+describe('Wal without a worker thread', () => {
   logStorageSuite(async () => {
     let life = 0;
     /** Pending callbacks end with the simulated process. */

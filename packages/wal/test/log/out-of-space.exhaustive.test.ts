@@ -11,7 +11,7 @@ function pass(log: LogUnderTest, ms: number): void {
   while (log.time.now < end && log.time.step());
 }
 
-describe('a full disk', () => {
+describe('a log on a full disk', () => {
   it('sets outOfSpace while accepted entries still fit, and clears it when space is free again', () => {
     const disk = newDisk();
     const log = new LogUnderTest(disk.files, '/log');
@@ -77,7 +77,7 @@ describe('a full disk', () => {
     expect(again.loaded.entries.slice(0, log.done.length)).toEqual(entries(1, log.done.length, 1, 100));
   });
 
-  it('fails the creation of a log, and leaves no files', () => {
+  it('cannot be created: it throws ERR_STORAGE and leaves no files', () => {
     const disk = newDisk();
     disk.capacityBytes = 1000;
     expect(() => new LogUnderTest(disk.files, '/log')).toThrow(expect.objectContaining({ code: 'ERR_STORAGE' }));
@@ -85,7 +85,7 @@ describe('a full disk', () => {
   });
 });
 
-describe('a process that may open no more files', () => {
+describe('a process that is out of file descriptors', () => {
   it('keeps appending to the current segment, and starts a new one once it can open files', () => {
     const disk = newDisk();
     const log = new LogUnderTest(disk.files, '/log');
@@ -147,7 +147,7 @@ describe('segment preallocation', () => {
     expect(index).toBeGreaterThan(60);
   });
 
-  it('keeps pace with a log that never idles', () => {
+  it('has prepared over 90 percent of the next segment when it is needed, even under continuous appends', () => {
     const disk = newDisk();
     const log = new LogUnderTest(disk.files, '/log', { segmentBytes: 1 << 22 });
     let index = 0;

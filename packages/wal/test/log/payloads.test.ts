@@ -58,7 +58,7 @@ const batch: fc.Arbitrary<AppendBatch> = fc.record(
   { requiredKeys: ['seq', 'mustSync', 'entries'] },
 );
 
-describe('a batch as records', () => {
+describe('a batch that is encoded as log records', () => {
   it('round-trips in a buffer of batchBytes, whatever the buffer held before', () => {
     fc.assert(
       fc.property(batch, fc.nat({ max: 2 ** 32 - 1 }), (given, group) => {
@@ -89,7 +89,7 @@ describe('a batch as records', () => {
   });
 });
 
-describe('the layout', () => {
+describe('the on-disk format of the log', () => {
   it('aligns every record to 8 bytes and ends it in a byte that is not zero', () => {
     for (let payload = 0; payload < 100; payload++) {
       const length = recordBytes(payload);

@@ -78,7 +78,7 @@ describe('the ring buffer', () => {
     for (const count of Object.values(counters)) expect(count).toBeGreaterThan(50);
   });
 
-  it('frees a batch’s space when it is written, not when it is taken', () => {
+  it('frees a batch’s space when the consumer has written it to disk, not when the consumer takes it', () => {
     const { consumer, put } = newRing(1024);
     let count = 0;
     while (put(batchOf(++count, 40)));
@@ -131,7 +131,7 @@ describe('the ring buffer', () => {
   });
 });
 
-describe('a ring that has been in use for months', () => {
+describe('a ring buffer whose counters pass the 32-bit limits', () => {
   it.each([2 ** 31, 2 ** 32])('reports the exact sync count as it passes %d', (edge) => {
     const { producer, consumer, put } = newRing(1024);
     for (let syncs = edge - 2; syncs <= edge + 2; syncs++) {
@@ -143,7 +143,7 @@ describe('a ring that has been in use for months', () => {
     }
   });
 
-  it('hands over every batch while its positions pass 2^31 and 2^32', () => {
+  it('delivers every batch while its positions pass 2^31 and 2^32', () => {
     const ringBytes = 16 << 20;
     const { producer, consumer } = newRing(ringBytes);
     const batch = encoded(batchOf(1, ringBytes / 8));

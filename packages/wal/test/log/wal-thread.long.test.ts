@@ -39,8 +39,8 @@ async function until(what: () => boolean): Promise<void> {
   expect(what()).toBe(true);
 }
 
-describe('the thread of the log', () => {
-  it('writes a lone commit index with the next batch, or after a timer if none follows', async () => {
+describe('the log’s worker thread', () => {
+  it('writes a commit-index-only update with the next batch, or after a timer if none follows', async () => {
     const wal = open();
     wal.load();
     const commit = { hardState: hardState(1, 1, 0), mustSync: false };
@@ -76,7 +76,7 @@ describe('the thread of the log', () => {
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(32 * mebibyte);
   });
 
-  it('makes ten thousand appends durable in order, many to a sync', async () => {
+  it('makes 10,000 appends durable in order, with fewer than 2,000 syncs', async () => {
     const wal = open();
     wal.load();
     const order: number[] = [];
@@ -132,7 +132,7 @@ describe('the thread of the log', () => {
     expect(open().load().start).toEqual({ index: 100, term: 1 });
   });
 
-  it('turns an I/O error into ERR_STORAGE for everything pending and later', async () => {
+  it('fails pending and new appends with ERR_STORAGE after an I/O error', async () => {
     const wal = open({ segmentBytes: 4096 });
     wal.load();
     await append(wal, { entries: [entry(1)] });
@@ -172,7 +172,7 @@ describe('the thread of the log', () => {
     expect(found.length).toBeGreaterThanOrEqual(10 + (acknowledged === -1 ? 200 : acknowledged));
   });
 
-  it('when it dies fails the reads that are pending, and later ones', async () => {
+  it('fails pending and new reads with ERR_STORAGE when it dies', async () => {
     let thread: Worker | undefined;
     process.once('worker', (worker) => (thread = worker));
     const wal = open();

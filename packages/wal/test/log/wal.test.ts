@@ -22,7 +22,7 @@ async function reopen(log: LogUnderTest, options?: LogOptions): Promise<LogUnder
 }
 
 describe('a log', () => {
-  it('can be opened with another segment size', async () => {
+  it('keeps its entries and accepts appends when it is reopened with another segment size', async () => {
     let log = open({ segmentBytes: 1 << 16 });
     for (let i = 1; i <= 200; i++) log.write({ entries: [entry(i, 1, 700)] });
     log = await reopen(log, { segmentBytes: 4096 });
@@ -32,7 +32,7 @@ describe('a log', () => {
 });
 
 describe('group commit', () => {
-  it('syncs once for everything that gathered while the last sync ran', () => {
+  it('uses one sync for all appends that arrived during the previous sync', () => {
     const log = open();
     log.append({ entries: entries(1, 1) });
     log.time.step(); // the first is being written
@@ -108,7 +108,7 @@ describe('release', () => {
     expect(log.loaded.entries).toEqual(entries(31, 30, 3, 300));
   });
 
-  it('keeps a segment that holds one entry that is needed', async () => {
+  it('keeps a segment that still holds unreleased entries', async () => {
     const log = open();
     for (let i = 1; i <= 30; i++) log.write({ entries: [entry(i, 1, 300)] });
     const before = segments();
