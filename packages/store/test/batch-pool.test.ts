@@ -17,7 +17,7 @@ async function open() {
   return store;
 }
 
-test('the native memory of a long write does not grow with its batches', async () => {
+test('a write of many batches reuses one native LevelDB batch, so its native memory does not grow', async () => {
   const write = vi.spyOn(binding, 'batch_write');
   onTestFinished(() => write.mockRestore());
   const batches = new SyncedBatches(await open(), 1);
@@ -26,7 +26,7 @@ test('the native memory of a long write does not grow with its batches', async (
   expect(new Set(write.mock.calls.map(([native]) => native)).size).toBe(1);
 });
 
-test('a write that is retried keeps its changes while other batches begin', async () => {
+test('a batch that is retried after an I/O error keeps its changes if another batch begins meanwhile', async () => {
   const store = await open();
   const write = vi.spyOn(binding, 'batch_write').mockRejectedValueOnce(new Error('IO error: Too many open files'));
   onTestFinished(() => write.mockRestore());

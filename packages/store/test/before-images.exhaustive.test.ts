@@ -157,7 +157,7 @@ test("an old view fails if the disk has space for a checkpoint but not for the v
   expect(await scene.scan(now.view)).toEqual(now.contents);
 });
 
-test('a damaged before-image is reported, not returned', async () => {
+test("a view's scan fails with ERR_CORRUPT if an overwritten value that was saved for it is damaged", async () => {
   const scene = await Scene.open(1);
   const { view } = scene.pin();
   await scene.overwrite(keys);
@@ -166,7 +166,7 @@ test('a damaged before-image is reported, not returned', async () => {
   await expect(scene.scan(view)).rejects.toMatchObject({ code: 'ERR_CORRUPT' });
 });
 
-test('a start removes the spill that a crash has left', async () => {
+test('opening a store deletes the before-images that a crash has left on disk', async () => {
   const scene = await Scene.open(1);
   scene.pin();
   await scene.overwrite(keys);
@@ -176,7 +176,7 @@ test('a start removes the spill that a crash has left', async () => {
   expect(scene.spilled).toBe(0);
 });
 
-test('an export that begins at any step of a checkpoint holds a whole checkpoint', async () => {
+test('a snapshot export that begins during a checkpoint contains all of that checkpoint or none of it', async () => {
   const scene = await Scene.open(1);
   const { store } = scene.writer;
   const exported = new Set<string>();

@@ -32,7 +32,7 @@ test('a compacted history file that is busy and cannot be deleted is deleted at 
   expect(historyFiles(member)).not.toContain(oldest);
 });
 
-test('busy leftovers of a crash do not prevent a start, and their names are not reused', async () => {
+test('undeletable files left by a crash do not prevent a start, and their names are not reused', async () => {
   const member = await new Member(2).start();
   await member.live(30);
   await member.run(member.store.close());

@@ -28,7 +28,7 @@ async function checkpoint(world: World, writer: Writer): Promise<void> {
   await world.schedule.until(writer.store.checkpointNow());
 }
 
-test('a repeated scan reads the disk only until its records are cached, unless it must verify the disk', async () => {
+test('a repeated scan stops reading the disk once its records are cached, unless cached is false', async () => {
   const world = new World(1);
   const first = new Writer(await world.open(roomy));
   for (let at = 10; at < 40; at++) first.apply([[`k${at}`, bytes(`${at}`)]]);
@@ -71,7 +71,7 @@ test('a repeated scan that exceeds the cache does not evict the keys that are in
   vi.restoreAllMocks();
 });
 
-test('scans of a store that exceeds the cache stop remembering keys once their records do not fit', async () => {
+test('once scanned records overflow the record cache, only empty ranges enter the range cache', async () => {
   const world = new World(1);
   const store = await coldStore(world, 200_000);
   const scan = (range: KeyRange): Promise<string[]> =>
@@ -93,35 +93,38 @@ test('a scan opens one disk cursor for all of its pages', async () => {
   iterate.mockRestore();
 });
 
-test.each([1, 2, 3, 4, 5, 6])('cached scans of old and new views are exact under writes, seed %i', async (seed) => {
-  const world = new World(seed);
-  const writer = new Writer(await world.open(seed % 2 === 0 ? roomy : { ...roomy, cacheBytes: 8_000 }));
-  const n = (bound: number): number => world.random.nextInt(bound);
-  const model = new Map<string, string>();
-  const views: { view: StoreView; state: [string, string][] }[] = [];
-  for (let step = 0; step < 400; step++) {
-    const [key, value] = [`k${10 + n(40)}`, n(3) === 0 ? undefined : `${step}`];
-    if (value === undefined) model.delete(key);
-    else model.set(key, value);
-    writer.apply([[key, value === undefined ? undefined : bytes(value)]]);
-    writer.store.logDurable(writer.index);
-    if (n(40) === 0) writer.store.checkpointSoon();
-    views.push({ view: writer.store.view(), state: [...model].sort() });
-    if (views.length > 5) await views.splice(n(5), 1)[0]!.view.close();
-    const { view, state } = views[n(views.length)]!;
-    const [range, reverse] = [[{ start: '' }, { start: 'k2', end: 'k3' }, { start: 'k2' }][n(3)]!, n(2) === 0];
-    const within = state
-      .filter(([key]) => key >= range.start && key < (range.end ?? 'z'))
-      .map((pair) => pair.join('='));
-    const options = { range, reverse, pageRecords: [1, 4, undefined][n(3)] };
-    expect(await world.schedule.until(read(view, options))).toEqual(reverse ? within.reverse() : within);
-    // A view from the history leaves out the cached values that are too new for it.
-    const past = await world.schedule.until(writer.store.viewAt(view.revision));
-    expect(await world.schedule.until(read(past, options))).toEqual(within);
-    await world.schedule.until(past.close());
-  }
-  expect(writer.checkpoints.length).toBeGreaterThan(3);
-});
+test.each([1, 2, 3, 4, 5, 6])(
+  'cached scans of old and new views match a model under random writes, seed %i',
+  async (seed) => {
+    const world = new World(seed);
+    const writer = new Writer(await world.open(seed % 2 === 0 ? roomy : { ...roomy, cacheBytes: 8_000 }));
+    const n = (bound: number): number => world.random.nextInt(bound);
+    const model = new Map<string, string>();
+    const views: { view: StoreView; state: [string, string][] }[] = [];
+    for (let step = 0; step < 400; step++) {
+      const [key, value] = [`k${10 + n(40)}`, n(3) === 0 ? undefined : `${step}`];
+      if (value === undefined) model.delete(key);
+      else model.set(key, value);
+      writer.apply([[key, value === undefined ? undefined : bytes(value)]]);
+      writer.store.logDurable(writer.index);
+      if (n(40) === 0) writer.store.checkpointSoon();
+      views.push({ view: writer.store.view(), state: [...model].sort() });
+      if (views.length > 5) await views.splice(n(5), 1)[0]!.view.close();
+      const { view, state } = views[n(views.length)]!;
+      const [range, reverse] = [[{ start: '' }, { start: 'k2', end: 'k3' }, { start: 'k2' }][n(3)]!, n(2) === 0];
+      const within = state
+        .filter(([key]) => key >= range.start && key < (range.end ?? 'z'))
+        .map((pair) => pair.join('='));
+      const options = { range, reverse, pageRecords: [1, 4, undefined][n(3)] };
+      expect(await world.schedule.until(read(view, options))).toEqual(reverse ? within.reverse() : within);
+      // A view from the history leaves out the cached values that are too new for it.
+      const past = await world.schedule.until(writer.store.viewAt(view.revision));
+      expect(await world.schedule.until(read(past, options))).toEqual(within);
+      await world.schedule.until(past.close());
+    }
+    expect(writer.checkpoints.length).toBeGreaterThan(3);
+  },
+);
 
 /** Every key of up to three of these characters, so that bounds often touch. */
 const characters = ['', '\0', 'a', 'b', '\xff'];
@@ -194,7 +197,7 @@ test.each([1, 2, 3, 4, 5, 6])(
   },
 );
 
-test('apply reads the disk once for all empty prefixes between two keys', async () => {
+test('after one empty prefix is prefetched, another between the same two keys needs no disk read', async () => {
   const world = new World(1);
   const store = await coldStore(world, 200_000);
   const wanted = (prefix: string) => ({ keys: [], ranges: [{ range: prefixRange(prefix), limit: 1 }] });
@@ -231,9 +234,9 @@ test('scans from memory yield to the event loop, and start in call order', async
 });
 
 test.each([
-  ['created in memory', { count: 3, deleted: false }],
-  ['deleted since', { count: 3, deleted: true }],
-])('a loop of scans yields to the event loop after each: keys %s', async (_, { count, deleted }) => {
+  ['that exist only in memory', { count: 3, deleted: false }],
+  ['that were deleted after the revision of the view', { count: 3, deleted: true }],
+])('a loop yields to the event loop after each scan of keys %s', async (_, { count, deleted }) => {
   const world = new World(1);
   const large = { cacheBytes: 1 << 24, undoBytes: 1 << 24, checkpointBytes: 1 << 30, checkpointOperations: 1e6 };
   const writer = new Writer(await world.open({ ...roomy, ...large }));
@@ -254,7 +257,7 @@ test.each([
   }
 });
 
-test('a scan from memory copies only the values that its reader needs', async () => {
+test('a scan from memory omits the values that are newer than its valuesThrough revision', async () => {
   const world = new World(1);
   const writer = new Writer(await world.open(roomy));
   writer.apply([['a', bytes('old')]]);
@@ -265,26 +268,29 @@ test('a scan from memory copies only the values that its reader needs', async ()
   expect(await world.schedule.until(read(writer.store.view(), { valuesThrough }))).toEqual(['a=old', 'b=']);
 });
 
-test.each([1, 2, 5, 10])('a prefetch stops scanning if a checkpoint starts during its disk read %i', async (reads) => {
-  const world = new World(reads);
-  const writer = new Writer(await world.open(roomy));
-  for (let at = 0; at < 10; at++) writer.apply([[`z${at}`, bytes('new')]]);
-  writer.store.logDurable(writer.index);
-  // Descending, so that no range lies in the span of an earlier one.
-  const ranges = Array.from({ length: 15 }, (_, at) => ({ range: prefixRange(`a${99 - at}/`), limit: 1 }));
-  const loaded = new Promise<void>((ready) => writer.store.prefetch({ keys: [], ranges }, ready));
-  using iterate = vi.spyOn(DiskImage.prototype, 'iterate');
-  while (iterate.mock.calls.length < reads) {
-    world.schedule.step();
-    await settled();
-  }
-  writer.store.checkpointSoon();
-  await world.schedule.until(loaded);
-  // Only the range under way is finished.
-  expect(iterate.mock.calls.length).toBeLessThanOrEqual(reads + 1);
-});
+test.each([1, 2, 5, 10])(
+  'a prefetch reads at most one more range if a checkpoint starts during its disk read number %i',
+  async (reads) => {
+    const world = new World(reads);
+    const writer = new Writer(await world.open(roomy));
+    for (let at = 0; at < 10; at++) writer.apply([[`z${at}`, bytes('new')]]);
+    writer.store.logDurable(writer.index);
+    // Descending, so that no range lies in the span of an earlier one.
+    const ranges = Array.from({ length: 15 }, (_, at) => ({ range: prefixRange(`a${99 - at}/`), limit: 1 }));
+    const loaded = new Promise<void>((ready) => writer.store.prefetch({ keys: [], ranges }, ready));
+    using iterate = vi.spyOn(DiskImage.prototype, 'iterate');
+    while (iterate.mock.calls.length < reads) {
+      world.schedule.step();
+      await settled();
+    }
+    writer.store.checkpointSoon();
+    await world.schedule.until(loaded);
+    // Only the range under way is finished.
+    expect(iterate.mock.calls.length).toBeLessThanOrEqual(reads + 1);
+  },
+);
 
-test('a scan that has ended does not delay the others', async () => {
+test('after earlier scans have ended, a cached scan returns its first page without yielding', async () => {
   const world = new World(1);
   const writer = new Writer(await world.open(roomy));
   writer.apply([['a', bytes('v')]]);

@@ -13,8 +13,8 @@ test.each<[string, number, (at: number) => ChangePlace]>([
   ['small changes', 1_000, (at) => ({ revision: 2 ** 40 + at, position: 100 * at, bytes: 100 })],
   ['more than 65,535 changes', 70_000, (at) => ({ revision: 5 + at, position: 100 * at, bytes: 100 })],
   ['large changes', 10, (at) => ({ revision: 5 + at, position: 65_536 * at, bytes: 65_536 })],
-  ['a jump of the revision', 10, (at) => ({ revision: 5 + 2 ** 33 * at, position: 100 * at, bytes: 100 })],
-])('a sealed index finds every change: %s', (_, count, placeOf) => {
+  ['large gaps between revisions', 10, (at) => ({ revision: 5 + 2 ** 33 * at, position: 100 * at, bytes: 100 })],
+])('a sealed index of a history file finds changes by key and revision, with %s', (_, count, placeOf) => {
   const index = sealed(count, placeOf);
   for (let at = 0; at < count; at += Math.ceil(count / 100)) {
     const [hash, place] = [hashOf(`k${count - 1 - at}`), placeOf(count - 1 - at)];

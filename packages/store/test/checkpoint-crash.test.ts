@@ -57,7 +57,7 @@ async function reopen({ world, writer, model }: Prepared): Promise<number> {
   return state.appliedIndex;
 }
 
-test('a crash at any step of a checkpoint leaves the old or the new one, and replay restores the rest', async () => {
+test('a crash at any step leaves the old or the new checkpoint, and log replay restores the rest', async () => {
   const outcomes = new Map<number, number>();
   let steps = 0;
   for (let more = true; more; steps++) {
@@ -96,7 +96,7 @@ test('a checkpoint waits until the local log is durable up to its index', async 
   expect(writer.checkpoints.length).toBe(1);
 });
 
-test('the store is overloaded while a checkpoint is stuck and memory is full, and no longer when it is done', async () => {
+test('a store whose memory fills up during a stalled checkpoint is overloaded until that completes', async () => {
   const world = new World(4);
   const writer = new Writer(await world.open());
   let at = 0;
@@ -121,7 +121,7 @@ test('entries that change no key still trigger a checkpoint, so that the log can
   expect(writer.checkpoints.map(({ appliedIndex }) => appliedIndex)).toEqual([50]);
 });
 
-test('the bytes of entries without changes trigger a checkpoint, and overload the store if it stalls', async () => {
+test('large entries that change no key trigger a checkpoint, and overload the store if it stalls', async () => {
   const world = new World(6);
   const writer = new Writer(await world.open({ checkpointBytes: 8_192 }));
   for (let at = 0; at < 9; at++) writer.entryApplied(1_000);
@@ -136,7 +136,7 @@ test('the bytes of entries without changes trigger a checkpoint, and overload th
 });
 
 test.each(['write', 'datasync', 'open', 'syncDirectory'] as const)(
-  'a disk fault in %s is reported once, and the last checkpoint stays valid',
+  'EIO from %s during a checkpoint fails the store once, and the previous checkpoint stays valid',
   async (operation) => {
     const { world, writer, model } = await prepare(6);
     const [last] = writer.checkpoints;

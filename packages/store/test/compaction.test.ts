@@ -70,7 +70,7 @@ class Compacted {
   }
 }
 
-describe('physical deletion', () => {
+describe('deleting compacted history files', () => {
   test('writes a checkpoint, and keeps the history files that have uncompacted revisions', async () => {
     const prepared = await Compacted.prepare(1);
     const { world, writer } = prepared;
@@ -164,7 +164,7 @@ describe('physical deletion', () => {
     );
   });
 
-  test('of a revision that is compacted during a checkpoint uses the next checkpoint', async () => {
+  test('uses the next checkpoint if the revision is compacted while a checkpoint is running', async () => {
     const prepared = await Compacted.prepare(5);
     const { world, writer } = prepared;
     prepared.compact(10);
@@ -235,7 +235,7 @@ test('a checkpoint starts by itself once enough history is compacted, even witho
   expect(writer.checkpoints.slice(checkpoints)).toMatchObject([{ compactRevision: writer.revision }]);
 });
 
-test('keeps the compact revision readable, including its delete event', async () => {
+test('after deleteCompacted and a restart, the compact revision and its delete event are readable', async () => {
   const world = new World(9);
   const writer = new Writer(await world.open({ ...tinyLimits, checkpointBytes: 300, segmentBytes: 1 }));
   writer.apply([['a', bytes('1')]]);

@@ -17,7 +17,7 @@ async function prepare(): Promise<{ readonly world: World; readonly writer: Writ
 
 const corrupt = { code: 'ERR_CORRUPT' };
 
-test('a damaged bit anywhere in a stored record is found by every way of reading it', async () => {
+test('a flipped bit in a record fails lookup, get, prefetch, hashing and export with ERR_CORRUPT', async () => {
   const { world, writer } = await prepare();
   for (let bit = 0; bit < 8 * 60; bit += 7) {
     world.ordered.flipBit('/data/store-1/kv', 'kkey-3', bit);

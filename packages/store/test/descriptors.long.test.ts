@@ -42,57 +42,66 @@ async function checkpoint(member: Member): Promise<void> {
   } while (member.store.noSpace !== undefined);
 }
 
-test.each([1, 7])('a store goes on and loses nothing if %i opens fail, from any disk call on', async (length) => {
-  for (let first = 0, count = 1; first < count; first++) {
-    const { member, calls } = await short(first, length);
-    await checkpoint(member);
-    expect(await member.run(allChanges(member.store, 2, member.writer.revision))).toHaveLength(12);
-    await member.run((await repeated(() => open(member))).source.close());
-    await repeated(() => receive(member, opened, content));
-    member.store.installSnapshot(opened.meta);
-    member.writer.adopt(member.store);
-    await checkpoint(member);
-    const hash = await member.run(member.store.contentHash());
-    expect(member.writer.failures, `call ${first}`).toEqual([]);
-    expect(member.world.disk.paths.filter((path) => /store-1\/|export/.test(path))).toEqual([]);
-    count = calls.count;
-    member.world.disk.saboteur = undefined;
-    await member.world.crash();
-    await member.start();
-    expect(await member.run(member.store.contentHash())).toEqual(hash);
-  }
-});
+test.each([1, 7])(
+  'a store loses nothing if %i disk call(s) in a row, starting anywhere, lack a file descriptor',
+  async (length) => {
+    for (let first = 0, count = 1; first < count; first++) {
+      const { member, calls } = await short(first, length);
+      await checkpoint(member);
+      expect(await member.run(allChanges(member.store, 2, member.writer.revision))).toHaveLength(12);
+      await member.run((await repeated(() => open(member))).source.close());
+      await repeated(() => receive(member, opened, content));
+      member.store.installSnapshot(opened.meta);
+      member.writer.adopt(member.store);
+      await checkpoint(member);
+      const hash = await member.run(member.store.contentHash());
+      expect(member.writer.failures, `call ${first}`).toEqual([]);
+      expect(member.world.disk.paths.filter((path) => /store-1\/|export/.test(path))).toEqual([]);
+      count = calls.count;
+      member.world.disk.saboteur = undefined;
+      await member.world.crash();
+      await member.start();
+      expect(await member.run(member.store.contentHash())).toEqual(hash);
+    }
+  },
+);
 
-test.each(['crash', 'close'])('an installed snapshot survives a %s while EMFILE blocks CURRENT', async (end) => {
-  const { member } = await short(0, 0);
-  const { world, store } = member;
-  await receive(member, opened, content);
-  const waiting: (() => void)[] = [];
-  timers.add = (fire) => void waiting.push(fire);
-  world.disk.saboteur = (_, path) => (path.endsWith('CURRENT.tmp') ? { kind: 'error', code: 'EMFILE' } : undefined);
-  store.installSnapshot(opened.meta);
-  // The next start would prefer this one, although the log has no mark of it.
-  await expect(receive(member, later, laterContent)).rejects.toThrow('pending');
-  expect(store.noSpace?.message).toContain('file descriptor');
-  for (const fire of waiting) world.schedule.add(fire);
-  await (end === 'crash' ? world.crash() : member.run(store.close()));
-  world.disk.saboteur = undefined;
-  await member.start(undefined, opened.meta.index);
-  expect(member.store.recovered().appliedIndex).toBe(opened.meta.index);
-});
+test.each(['crash', 'close'])(
+  'an installed snapshot survives a %s while EMFILE prevents writing the CURRENT file',
+  async (end) => {
+    const { member } = await short(0, 0);
+    const { world, store } = member;
+    await receive(member, opened, content);
+    const waiting: (() => void)[] = [];
+    timers.add = (fire) => void waiting.push(fire);
+    world.disk.saboteur = (_, path) => (path.endsWith('CURRENT.tmp') ? { kind: 'error', code: 'EMFILE' } : undefined);
+    store.installSnapshot(opened.meta);
+    // The next start would prefer this one, although the log has no mark of it.
+    await expect(receive(member, later, laterContent)).rejects.toThrow('pending');
+    expect(store.noSpace?.message).toContain('file descriptor');
+    for (const fire of waiting) world.schedule.add(fire);
+    await (end === 'crash' ? world.crash() : member.run(store.close()));
+    world.disk.saboteur = undefined;
+    await member.start(undefined, opened.meta.index);
+    expect(member.store.recovered().appliedIndex).toBe(opened.meta.index);
+  },
+);
 
-test.each([true, false])('a read survives 1,000 EMFILE errors only if the store is serving: %s', async (serves) => {
-  const { member } = await short(0, 0);
-  await checkpoint(member);
-  let failures = 1_000;
-  member.world.disk.saboteur = (operation) =>
-    operation === 'open' && failures-- > 0 ? { kind: 'error', code: 'EMFILE' } : undefined;
-  if (serves)
-    timers.add = (fire) =>
-      member.world.schedule.add(() => {
-        member.store.look!();
-        fire();
-      });
-  const [read] = await member.run(Promise.allSettled([allChanges(member.store, 2, 3)]));
-  expect(read.status).toBe(serves ? 'fulfilled' : 'rejected');
-});
+test.each([true, false])(
+  'a read outlasts 1,000 EMFILE errors only if the store gets maintenance ticks (ticks: %s)',
+  async (serves) => {
+    const { member } = await short(0, 0);
+    await checkpoint(member);
+    let failures = 1_000;
+    member.world.disk.saboteur = (operation) =>
+      operation === 'open' && failures-- > 0 ? { kind: 'error', code: 'EMFILE' } : undefined;
+    if (serves)
+      timers.add = (fire) =>
+        member.world.schedule.add(() => {
+          member.store.look!();
+          fire();
+        });
+    const [read] = await member.run(Promise.allSettled([allChanges(member.store, 2, 3)]));
+    expect(read.status).toBe(serves ? 'fulfilled' : 'rejected');
+  },
+);

@@ -105,7 +105,7 @@ test('under light load, a store checkpoints early only if its changes outnumber 
   expect(await slowly(20)).toBe(2);
 });
 
-test('a burst is checkpointed even if a trickle of entries keeps the store from becoming idle', async () => {
+test('a burst of writes is checkpointed even if a trickle of entries keeps the store from idling', async () => {
   const { writer, look } = await begin(6);
   for (let at = 0; at < 600; at++) writer.apply([[`key-${at}`, bytes('value')]]);
   const seen: number[] = [];

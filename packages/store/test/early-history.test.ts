@@ -37,7 +37,7 @@ async function begin(seed = 1) {
 const plain = (changes: readonly RevisionEvents[]) =>
   changes.map(({ revision, events }) => [revision, events.map((e) => [e.key, e.after?.crc32c, e.before?.crc32c])]);
 
-test('history leaves memory before a checkpoint is due, and stays readable', async () => {
+test('history moves from memory to files before a checkpoint is due, and stays readable', async () => {
   const { writer, changes, write, read } = await begin();
   await write(150);
   expect(writer.checkpoints).toEqual([]);
@@ -64,7 +64,7 @@ test('a crash discards history that no checkpoint references, and keeps the rest
   expect(plain(await read())).toEqual(plain(changes));
 });
 
-test('a snapshot has the history of its checkpoint only', async () => {
+test('a snapshot does not include history that was written after its checkpoint', async () => {
   const { world, writer, write } = await begin();
   await write(33);
   await world.schedule.until(writer.store.checkpointNow());
@@ -78,7 +78,7 @@ test('a snapshot has the history of its checkpoint only', async () => {
   expect(await size()).toBe(before);
 });
 
-test('compaction counts and deletes files that were written early', async () => {
+test('compaction counts and deletes history files that were written ahead of a checkpoint', async () => {
   const { world, writer, write, files } = await begin();
   await write(100);
   expect(writer.store.historyFrom(10_000)).toBeGreaterThan(60);
@@ -88,7 +88,7 @@ test('compaction counts and deletes files that were written early', async () => 
   expect(files().length).toBe(1);
 });
 
-test('history waits in memory while disk space is short, and is written early again after a checkpoint', async () => {
+test('history stays in memory on a nearly full disk, and moves to files again after a checkpoint', async () => {
   const { world, writer, changes, write, read, files } = await begin();
   const background: { freeBytes?: unknown } = world.disk.background;
   background.freeBytes = (_path: string, done: (error: undefined, bytes: number) => void) => done(undefined, 100_000);
@@ -117,7 +117,7 @@ test('a history write that fails on a full disk loses neither its own changes no
   expect(plain(await read())).toEqual(plain(changes));
 });
 
-test('a file that a jump of the revision has compacted is not appended to after its deletion', async () => {
+test('a change after a revision jump survives a restart, although the last history file was deleted', async () => {
   const { world, writer, changes, write, read } = await begin();
   const checkpoint = () => world.schedule.until(writer.store.checkpointNow());
   await write(1);
@@ -167,7 +167,7 @@ test('history that was written to disk early still counts toward triggering a ch
   expect(writer.checkpoints.length).toBe(1);
 });
 
-test('an idle store checkpoints the deletion of large values', async () => {
+test('deleting one large value makes enough history for an idle store to write a checkpoint', async () => {
   const { world, writer, remove } = await withLargeValues(2);
   await remove(0);
   for (let tick = 0; tick < 4; tick++) writer.store.look?.();

@@ -48,7 +48,7 @@ function steppedExports(): { readonly files: BackgroundFiles; step(): void; resu
   return { files, step, resume };
 }
 
-test('a snapshot transfer survives 500 MB of overwrites and a compaction', { timeout: 900_000 }, async () => {
+test('a snapshot stays intact through 500 MB of overwrites and compactions', { timeout: 900_000 }, async () => {
   const exports = steppedExports();
   const writer = new Writer(await open('sender', exports.files));
   const { store } = writer;

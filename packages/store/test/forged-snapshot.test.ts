@@ -42,19 +42,19 @@ function frames(block: Uint8Array): Uint8Array[] {
 }
 
 test.each([
-  { what: 'a record twice, another not at all', forge: withKeys((items) => [items[0]!, items[0]!, ...items.slice(2)]) },
+  { what: 'one record twice and one missing', forge: withKeys((items) => [items[0]!, items[0]!, ...items.slice(2)]) },
   {
-    what: 'a record of another revision',
+    what: 'a record with a wrong revision',
     forge: withKeys(([first, ...others]) => [
       { key: first!.key, record: makeRecord(first!.key, first!.record.value, 3, undefined) },
       ...others,
     ]),
   },
   {
-    what: 'a key that there is not, in the place of another',
+    what: 'one key replaced by an unknown key',
     forge: withKeys(([, ...others]) => [{ key: '!', record: makeRecord('!', bytes('x'), 3, undefined) }, ...others]),
   },
-  { what: 'keys out of their order', forge: withKeys((items) => items.toReversed()) },
+  { what: 'keys in reverse order', forge: withKeys((items) => items.toReversed()) },
 ])('a snapshot with $what is refused although every checksum and count in it is right', async ({ forge }) => {
   const from = await sender();
   const opened = await open(from);
@@ -67,29 +67,32 @@ test.each([
   expect(() => to.store.installSnapshot(meta)).toThrow('committed');
 });
 
-test.each(['second', 'middle', 'last'])('a snapshot that lacks a revision (the %s) is refused', async (which) => {
-  const from = await sender();
-  const opened = await open(from);
-  const whole = await readAll(from, opened);
-  let missing = 0;
-  const short = forged(whole, blockKinds.events, (block) => {
-    const events = frames(block);
-    const revisions = [...new Set(events.map(revisionOf))];
-    const gone = revisions.at({ second: 1, middle: revisions.length >> 1, last: -1 }[which]!);
-    const kept = events.filter((event) => revisionOf(event) !== gone);
-    missing = events.length - kept.length;
-    return Buffer.concat(kept);
-  });
-  expect(missing).toBeGreaterThan(0);
-  const content = forged(short, blockKinds.end, (block) => {
-    const { keys, events } = decodeTotals(block);
-    return encodeTotals({ keys, events: events - missing });
-  });
-  const to = await new Member(2).start();
-  const sink = await to.run(to.store.receiveSnapshot({ ...opened.meta, size: content.length }));
-  const received = send(to, sink, content).then(() => to.run(sink.commit()));
-  await expect(received).rejects.toMatchObject({ code: 'ERR_CORRUPT' });
-});
+test.each(['second', 'middle', 'last'])(
+  'a snapshot whose history lacks its %s revision is refused with ERR_CORRUPT',
+  async (which) => {
+    const from = await sender();
+    const opened = await open(from);
+    const whole = await readAll(from, opened);
+    let missing = 0;
+    const short = forged(whole, blockKinds.events, (block) => {
+      const events = frames(block);
+      const revisions = [...new Set(events.map(revisionOf))];
+      const gone = revisions.at({ second: 1, middle: revisions.length >> 1, last: -1 }[which]!);
+      const kept = events.filter((event) => revisionOf(event) !== gone);
+      missing = events.length - kept.length;
+      return Buffer.concat(kept);
+    });
+    expect(missing).toBeGreaterThan(0);
+    const content = forged(short, blockKinds.end, (block) => {
+      const { keys, events } = decodeTotals(block);
+      return encodeTotals({ keys, events: events - missing });
+    });
+    const to = await new Member(2).start();
+    const sink = await to.run(to.store.receiveSnapshot({ ...opened.meta, size: content.length }));
+    const received = send(to, sink, content).then(() => to.run(sink.commit()));
+    await expect(received).rejects.toMatchObject({ code: 'ERR_CORRUPT' });
+  },
+);
 
 function revisionOf(event: Uint8Array): number {
   const frame = peekFrame(event, 0);

@@ -118,7 +118,7 @@ test('a checkpoint invalidates a prefetched range', async () => {
   expect(scan(6)).toEqual(['b', 'c', 'd', 'e', 'f']);
 });
 
-test('a range that is loaded while a checkpoint completes is not kept', async () => {
+test('a prefetched range is discarded if a checkpoint completes during its disk read', async () => {
   let ready = false;
   expect(
     writer.store.prefetch({ keys: ['a'], ranges: [{ range, limit: 6 }] }, () => {
@@ -158,7 +158,7 @@ const rangeReaders: Record<string, (range: KeyRange) => Promise<string[]>> = {
 };
 
 test.each(Object.entries(rangeReaders))(
-  'a scan for %s that overlaps a checkpoint does not hide a new key from later scans',
+  'a scan by %s that overlaps a checkpoint does not hide a new key from later scans',
   async (_, read) => {
     for (const [end, others] of [
       ['b', []],

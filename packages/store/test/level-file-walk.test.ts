@@ -45,7 +45,7 @@ test('the file walk reads every LevelDB table once, while the store is open', as
   expect(bytes).toBeGreaterThan(1_400_000);
 });
 
-test('detects a table that was damaged after opening, and skips deleted tables', async () => {
+test('the file walk detects a table that was damaged after opening, and skips deleted tables', async () => {
   for (let at = 0; at < 2; at++) await addTable(at);
   const walk = store.files!();
   await walk.next();

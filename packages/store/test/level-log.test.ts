@@ -28,7 +28,7 @@ function read(content: Uint8Array, pieceBytes: number): LevelLog {
   return reader.finish();
 }
 
-describe('a log of LevelDB', () => {
+describe('a LevelDB log file', () => {
   it('gives the same result when read in pieces or at once, whether intact or damaged', () => {
     expect(read(bytes, levelPieceBytes)).toEqual({ count: 3, defectAt: undefined, validAfterDefect: false });
     const inLast = levelPieceBytes * 2;

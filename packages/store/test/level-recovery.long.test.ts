@@ -58,10 +58,10 @@ const { _open: open } = native;
 /** Opens the store with a fault. A failure leaves the same files as a kill at that point. */
 async function openWith(directory: string, fault: string): Promise<void> {
   vi.spyOn(native, '_open').mockImplementationOnce(async function (this: ClassicLevel, options) {
-    if (fault === 'dies early') throw new Error('injected');
+    if (fault === 'crashes at its start') throw new Error('injected');
     const logs = readdirSync(directory).filter((name) => name.endsWith('.log'));
     if (fault.startsWith('skips')) for (const name of logs) rmSync(join(directory, name));
-    if (!fault.endsWith('dies')) return open.call(this, options);
+    if (!fault.endsWith('crashes at its end')) return open.call(this, options);
     const other = new ClassicLevel(directory);
     await other.open();
     await other.close();
@@ -74,9 +74,15 @@ async function openWith(directory: string, fault: string): Promise<void> {
   vi.restoreAllMocks();
 }
 
-const faults = ['dies early', 'dies', 'skips the log', 'skips the log and dies', 'skips the log and cannot write'];
+const faults = [
+  'crashes at its start',
+  'crashes at its end',
+  'skips the log',
+  'skips the log and crashes at its end',
+  'skips the log and cannot write',
+];
 
-describe.skipIf(process.platform === 'win32').each(faults)('LevelDB recovery after an open that %s', (first) => {
+describe.skipIf(process.platform === 'win32').each(faults)('LevelDB recovery after a faulty open that %s', (first) => {
   test.each(faults)('loses no data after a second faulty open that %s', async (second) => {
     const { directory } = await written();
     for (const fault of [first, second]) await openWith(directory, fault);
@@ -98,32 +104,38 @@ describe.skipIf(process.platform === 'win32').each(faults)('LevelDB recovery aft
     await expectWhole(directory);
   });
 
-  test.each(['log', 'table', 'next MANIFEST'])("keeps an older release's later writes in the %s", async (place) => {
-    const { directory } = await written();
-    await openWith(directory, first);
-    const level = new ClassicLevel(directory);
-    await level.open();
-    await level.batch().del('a').put('b', 'newer').write();
-    if (place === 'table') await level.compactRange('\0', '\0');
-    if (place === 'next MANIFEST') await level.close().then(() => level.open());
-    await level.close();
-    await expectWhole(directory, 'newer');
-  });
+  test.each(['log', 'table', 'next MANIFEST'])(
+    "keeps what an older release wrote after that open, with the writes stored in LevelDB's %s",
+    async (place) => {
+      const { directory } = await written();
+      await openWith(directory, first);
+      const level = new ClassicLevel(directory);
+      await level.open();
+      await level.batch().del('a').put('b', 'newer').write();
+      if (place === 'table') await level.compactRange('\0', '\0');
+      if (place === 'next MANIFEST') await level.close().then(() => level.open());
+      await level.close();
+      await expectWhole(directory, 'newer');
+    },
+  );
 });
 
-test.skipIf(process.platform === 'win32')('a log is synced before a hard link preserves it', async () => {
-  const { directory, file } = await written();
-  const log = await openFile(file(/\.log$/));
-  const [{ ino }, synced] = [await log.stat(), [] as object[]];
-  await log.close();
-  vi.spyOn(Object.getPrototypeOf(log) as FileHandle, 'sync').mockImplementation(async function (this: FileHandle) {
-    synced.push(await this.stat());
-  });
-  await expectWhole(directory);
-  expect(synced[0]).toMatchObject({ ino, nlink: 1 });
-});
+test.skipIf(process.platform === 'win32')(
+  "opening syncs LevelDB's log file before it makes a hard link to preserve it",
+  async () => {
+    const { directory, file } = await written();
+    const log = await openFile(file(/\.log$/));
+    const [{ ino }, synced] = [await log.stat(), [] as object[]];
+    await log.close();
+    vi.spyOn(Object.getPrototypeOf(log) as FileHandle, 'sync').mockImplementation(async function (this: FileHandle) {
+      synced.push(await this.stat());
+    });
+    await expectWhole(directory);
+    expect(synced[0]).toMatchObject({ ino, nlink: 1 });
+  },
+);
 
-test('a MANIFEST with the same flush twice does not abort the process', async () => {
+test('a store whose MANIFEST records the same flush twice opens with all its data', async () => {
   const { directory, file } = await written();
   let edit = Buffer.of();
   new LevelLogReader((record) => (edit = Buffer.from(record))).read(readFileSync(file(/^MANIFEST/)));
@@ -133,6 +145,6 @@ test('a MANIFEST with the same flush twice does not abort the process', async ()
   edit[edit.indexOf(Buffer.of(9, 0, 3)) + 3] = 100;
   copyFileSync(file(/5\.ldb$/), join(directory, '000099.ldb'));
   appendEdit(file(/^MANIFEST/), edit);
-  if (process.platform !== 'win32') await openWith(directory, 'skips the log and dies');
+  if (process.platform !== 'win32') await openWith(directory, 'skips the log and crashes at its end');
   await expectWhole(directory);
 });

@@ -59,7 +59,7 @@ test('a lookup of a missing key needs no disk read only while all keys are cache
   expect(writer.store.lookup('key-0')).toBeDefined();
 });
 
-test('a prefetch of keys stops within prefetchBytes', async () => {
+test('a prefetch of many keys loads only as many as fit in prefetchBytes', async () => {
   const world = new World(12);
   const writer = new Writer(await world.open({ checkpointBytes: 1 << 24 }));
   const keys = Array.from({ length: 128 }, (_, at) => `key-${at}`);
@@ -73,7 +73,7 @@ test('a prefetch of keys stops within prefetchBytes', async () => {
   expect(store.lookup('key-127')?.value).toHaveLength(100);
 });
 
-test('a prefetch keeps no values beyond the wanted bytes, and reads them on access', async () => {
+test('a range prefetch keeps values only up to its byte limit, and the rest are read on access', async () => {
   const world = new World(1);
   const writer = new Writer(await world.open({ checkpointBytes: 1 << 24, prefetchBytes: 1 }));
   const keys = Array.from({ length: 20 }, (_, at) => `k${at + 10}`);

@@ -23,7 +23,7 @@ async function withMergesLeft(directory: string): Promise<void> {
   await level.close();
 }
 
-test('a store is not opened where the merges that LevelDB has left would fill the disk', async () => {
+test("opening fails with ERR_NO_SPACE if LevelDB's pending compactions would fill the disk", async () => {
   const directory = fresh();
   await withMergesLeft(directory);
   const before = readdirSync(directory);

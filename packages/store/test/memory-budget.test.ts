@@ -23,15 +23,18 @@ test('a budget of 512 MiB gives the cache and buffer sizes of release 0.5.0', ()
   });
 });
 
-test.each([64, 100, 511, 512, 1_200, 4_096])('caches and buffers nearly fill, but fit, a %i MiB budget', (budget) => {
-  const limits = resolveStoreLimits({ memoryBytes: budget * MiB });
-  const caches = 1.25 * limits.cacheBytes + limits.scannedBytes + limits.undoBytes + limits.prefetchBytes;
-  const used = (caches + 3 * limits.checkpointBytes + 3 * limits.writeBufferBytes) / MiB;
-  expect(used).toBeLessThanOrEqual(budget);
-  expect(used).toBeGreaterThan(0.8 * budget);
-  // What refuses a call, and the threshold for reopening LevelDB.
-  expect(limits).toMatchObject({ viewBytes: 256 * MiB, pendingReads: 100_000, checkpointBytesMax: 64 * MiB });
-});
+test.each([64, 100, 511, 512, 1_200, 4_096])(
+  'caches and buffers take 80 to 100 percent of a %i MiB budget',
+  (budget) => {
+    const limits = resolveStoreLimits({ memoryBytes: budget * MiB });
+    const caches = 1.25 * limits.cacheBytes + limits.scannedBytes + limits.undoBytes + limits.prefetchBytes;
+    const used = (caches + 3 * limits.checkpointBytes + 3 * limits.writeBufferBytes) / MiB;
+    expect(used).toBeLessThanOrEqual(budget);
+    expect(used).toBeGreaterThan(0.8 * budget);
+    // What refuses a call, and the threshold for reopening LevelDB.
+    expect(limits).toMatchObject({ viewBytes: 256 * MiB, pendingReads: 100_000, checkpointBytesMax: 64 * MiB });
+  },
+);
 
 test('an explicit checkpoint threshold overrides the one from the budget', () => {
   const limits = resolveStoreLimits({ memoryBytes: 64 * MiB, checkpointBytes: MiB });
@@ -44,32 +47,35 @@ test.each([
   { featureLevel: 8, leaseBytes: 29_900, entries: 30 },
   { featureLevel: 8, leaseBytes: 100_000, entries: 64 },
   { featureLevel: 9, leaseBytes: 100_000, entries: 8 },
-])('with $leaseBytes bytes of leases at level $featureLevel, $entries KB of log make a checkpoint', async (given) => {
-  class LeaseWriter extends Writer {
-    override state() {
-      return { ...super.state(), featureLevel: given.featureLevel, leases: new Uint8Array(given.leaseBytes) };
+])(
+  'with $leaseBytes bytes of leases at feature level $featureLevel, a checkpoint is due every $entries KB',
+  async (given) => {
+    class LeaseWriter extends Writer {
+      override state() {
+        return { ...super.state(), featureLevel: given.featureLevel, leases: new Uint8Array(given.leaseBytes) };
+      }
     }
-  }
-  const world = new World(1);
-  const open = () => world.open({ checkpointBytes: 8_000, checkpointBytesMax: 64_000 });
-  const writer = new LeaseWriter(await open());
-  const untilCheckpoint = async () => {
-    const [from, count] = [writer.index, writer.checkpoints.length];
-    while (writer.checkpoints.length === count) {
-      writer.entryApplied(1_000);
-      expect(writer.store.overloaded).toBe(false);
-      writer.store.logDurable(writer.index);
-      await world.schedule.drain();
-    }
-    return writer.index - from;
-  };
-  expect([await untilCheckpoint(), await untilCheckpoint()]).toEqual([8, given.entries]);
-  await world.crash();
-  writer.adopt(await open());
-  expect(await untilCheckpoint()).toBe(given.entries);
-});
+    const world = new World(1);
+    const open = () => world.open({ checkpointBytes: 8_000, checkpointBytesMax: 64_000 });
+    const writer = new LeaseWriter(await open());
+    const untilCheckpoint = async () => {
+      const [from, count] = [writer.index, writer.checkpoints.length];
+      while (writer.checkpoints.length === count) {
+        writer.entryApplied(1_000);
+        expect(writer.store.overloaded).toBe(false);
+        writer.store.logDurable(writer.index);
+        await world.schedule.drain();
+      }
+      return writer.index - from;
+    };
+    expect([await untilCheckpoint(), await untilCheckpoint()]).toEqual([8, given.entries]);
+    await world.crash();
+    writer.adopt(await open());
+    expect(await untilCheckpoint()).toBe(given.entries);
+  },
+);
 
-test("LevelDB's write buffer follows the budget, also in the store that a snapshot fills", async () => {
+test("LevelDB's write buffer is sized from the memory budget, also when receiving a snapshot", async () => {
   const member = new Member(1);
   const open = vi.spyOn(member.world.ordered, 'open');
   await member.start({ memoryBytes: 64 * MiB });

@@ -56,7 +56,7 @@ function trackIterators() {
 }
 
 test.each([10, 400, 3_000])(
-  'after a scan of %i-byte values, an iterator retains at most 4 KiB, and has sought only its last key',
+  'after a scan of %i-byte values, a native iterator retains at most 4 KiB, and seeks only to its last key',
   async (size) => {
     const random = new SeededRandom(size);
     const store = await open(600, size);
@@ -107,19 +107,22 @@ test('a finished iterator is cleared by an aborted read, and closing the store w
   expect(read.mock.settledResults).toMatchObject([{ type: 'fulfilled' }, { value: { code: 'LEVEL_ABORTED' } }]);
 });
 
-test.each([1, 2, 3, 4])('an error in read %i of a page is reported, and no seek follows', async (failing) => {
-  const store = await open(300, 300);
-  const seek = vi.spyOn(binding, 'iterator_seek');
-  const damage = Object.assign(new Error('Corruption: bad block'), { code: 'LEVEL_CORRUPTION' });
-  let reads = 0;
-  vi.spyOn(binding, 'iterator_nextv').mockImplementation((iterator, size) =>
-    ++reads === failing ? Promise.reject(damage) : nativeRead(iterator, size),
-  );
-  await expect(pagesOf(store)).rejects.toMatchObject({ code: 'ERR_CORRUPT' });
-  expect(seek).not.toHaveBeenCalled();
-});
+test.each([1, 2, 3, 4])(
+  'damage in native read number %i of a page gives ERR_CORRUPT, and no seek follows',
+  async (failing) => {
+    const store = await open(300, 300);
+    const seek = vi.spyOn(binding, 'iterator_seek');
+    const damage = Object.assign(new Error('Corruption: bad block'), { code: 'LEVEL_CORRUPTION' });
+    let reads = 0;
+    vi.spyOn(binding, 'iterator_nextv').mockImplementation((iterator, size) =>
+      ++reads === failing ? Promise.reject(damage) : nativeRead(iterator, size),
+    );
+    await expect(pagesOf(store)).rejects.toMatchObject({ code: 'ERR_CORRUPT' });
+    expect(seek).not.toHaveBeenCalled();
+  },
+);
 
-test('a key that is not UTF-8 is never the target of a seek', async () => {
+test('a scan that ends at a key that is not valid UTF-8 skips the seek that frees native memory', async () => {
   const directory = fresh();
   const level = new ClassicLevel<Buffer>(directory, { keyEncoding: 'buffer' });
   await level.put(Buffer.of(0x80), 'x'.repeat(5_000));

@@ -15,7 +15,7 @@ import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 const fresh = temporaryPaths();
 const implementations: readonly (readonly [string, () => OrderedStores])[] = [
   ['LevelDB', () => classicOrderedStores],
-  ['model', () => new ModelOrderedStores((fn) => setImmediate(fn))],
+  ['in-memory model', () => new ModelOrderedStores((fn) => setImmediate(fn))],
 ];
 
 describe.each(implementations)('an ordered store: %s', (_, make) => {
@@ -30,7 +30,7 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
   });
   afterEach(() => closed(store));
 
-  test('holds what a batch wrote, and nothing of a batch that was discarded', async () => {
+  test('stores the changes of a written batch, and none of a discarded batch', async () => {
     await put(store, { a: '1', b: '2' });
     const discarded = store.batch();
     discarded.put('a', bytes('x'));
@@ -44,7 +44,7 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
     expect(store.getSync('a', undefined)).toBeUndefined();
   });
 
-  test('the last change of a key in a batch counts', async () => {
+  test('if a batch changes a key several times, the last change wins', async () => {
     const batch = store.batch();
     batch.put('a', bytes('1'));
     batch.delete('a');
@@ -64,7 +64,7 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
     expect((await all(store.iterate({ start: 'k', end: 'l', reverse: false, pageBytes: 100 }))).length).toBe(50);
   });
 
-  test('keys keep the order of their bytes, each byte one character', async () => {
+  test('scans return keys in byte order, for all 256 byte values', async () => {
     const keys = Array.from({ length: 256 }, (_unused, code) => `x${String.fromCharCode(code)}`);
     await put(store, Object.fromEntries(keys.map((key) => [key, key])));
     const found = await all(store.iterate({ start: 'x', end: 'y', reverse: false, pageBytes: 64 }));
@@ -157,7 +157,7 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
     expect([...first, ...rest].map(([key]) => key)).toEqual(['a', 'b', 'c', 'd']);
   });
 
-  test('batches that were given before close are written', async () => {
+  test('batch writes that are pending at close are completed', async () => {
     const writes = ['a', 'b', 'c'].map((key) => put(store, { [key]: '1' }, false));
     await Promise.all([...writes, closed(store)]);
     store = await stores.open(directory);

@@ -7,23 +7,26 @@ describe('PageQueue', () => {
     [0, 16],
     [60, 4],
     [10_000, 3],
-  ])('after a page with %i reads, runs %i pages at once, in order, also if they fail', async (reads, most) => {
-    const queue = new PageQueue();
-    queue.lastReads = reads;
-    const started: number[] = [];
-    let [running, peak] = [0, 0];
-    const pages = Array.from({ length: 40 }, (_, at) =>
-      queue.run(async () => {
-        started.push(at);
-        peak = Math.max(peak, ++running);
-        await turn();
-        running--;
-        if (at % 2 === 0) throw new Error('unreadable');
-      }),
-    );
-    const outcomes = await Promise.allSettled(pages);
-    expect(outcomes.filter(({ status }) => status === 'rejected')).toHaveLength(20);
-    expect(started).toEqual(pages.map((_, at) => at));
-    expect(peak).toBe(most);
-  });
+  ])(
+    'if the last page took %i reads, runs at most %i pages at once, in order, even if some fail',
+    async (reads, most) => {
+      const queue = new PageQueue();
+      queue.lastReads = reads;
+      const started: number[] = [];
+      let [running, peak] = [0, 0];
+      const pages = Array.from({ length: 40 }, (_, at) =>
+        queue.run(async () => {
+          started.push(at);
+          peak = Math.max(peak, ++running);
+          await turn();
+          running--;
+          if (at % 2 === 0) throw new Error('unreadable');
+        }),
+      );
+      const outcomes = await Promise.allSettled(pages);
+      expect(outcomes.filter(({ status }) => status === 'rejected')).toHaveLength(20);
+      expect(started).toEqual(pages.map((_, at) => at));
+      expect(peak).toBe(most);
+    },
+  );
 });

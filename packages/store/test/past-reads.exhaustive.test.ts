@@ -30,7 +30,7 @@ async function open(limits: Partial<StoreLimits> = {}) {
   return { world, writer, store: writer.store, model, write, churn, scan, files, until };
 }
 
-test('every revision is readable, even if no index fits in memory', async () => {
+test('scans at old revisions match a model, even if no history index fits in memory', async () => {
   const { store, model, write, scan, until } = await open({ undoBytes: 1 });
   for (let at = 0; at < 40; at++) await write([`k${at % 7}`, `${at} `.repeat(40)], [`k${(at + 3) % 7}`, undefined]);
   for (let revision = 1; revision <= model.revision; revision += 3) {
@@ -40,7 +40,7 @@ test('every revision is readable, even if no index fits in memory', async () => 
   }
 });
 
-test('keys with the same hash keep their own versions', async () => {
+test('reads at an old revision do not confuse two keys with the same hash', async () => {
   const seen = new Map<number, string>();
   let key: string;
   for (let at = 0; !seen.has(hashOf((key = (at * 2654435761).toString(36)))); at++) seen.set(hashOf(key), key);
@@ -80,7 +80,7 @@ test('a scan at an old revision returns, in order, thousands of keys that were d
   }
 });
 
-test('a key that has not changed is read without the history', async () => {
+test('reading an unchanged key at an old revision needs no history file', async () => {
   const { world, store, write, churn, files, until } = await open();
   const revision = await write(['quiet', 'v']);
   await churn(60);
@@ -88,7 +88,7 @@ test('a key that has not changed is read without the history', async () => {
   expect(text((await until((await store.viewAt(revision)).get('quiet')))?.value)).toBe('v');
 });
 
-test('a view outlives a compaction, and the reuse of the memory that held its changes', async () => {
+test('a view stays readable after its revision is compacted and its memory buffers are reused', async () => {
   const { writer, store, model, write, churn, scan, files, until } = await open();
   await churn(9);
   const revision = await write(['a', 'old'], ['b', 'old']);
@@ -104,7 +104,7 @@ test('a view outlives a compaction, and the reuse of the memory that held its ch
   expect(writer.failures).toEqual([]);
 });
 
-test('an abandoned view does not keep more compacted files than the limit', async () => {
+test('a view that retains more than viewBytes of compacted files fails, and the files are deleted', async () => {
   const { writer, store, churn, files, until } = await open({ viewBytes: 10_000 });
   await churn(80);
   const [view, [oldest]] = [await store.viewAt(2), files()];
@@ -136,7 +136,7 @@ test("a key's history reads only the files that can have its changes", async () 
   expect(await revisions('new', 1)).toEqual({ revisions: [second], next: second - 1 });
 });
 
-test('deleted keys that exceed the memory limit do not make other reads scan their files', async () => {
+test('if deleted keys overflow the memory limit, old reads of other keys need no history file', async () => {
   const { world, store, model, write, churn, scan, files, until } = await open({
     undoBytes: 160_000,
     sliceBytes: 1 << 20,
@@ -158,7 +158,7 @@ test('deleted keys that exceed the memory limit do not make other reads scan the
   expect(await until(view.get('absent'))).toBeUndefined();
 });
 
-test('deleted keys slightly above the memory limit make a read scan only some files again', async () => {
+test('if deleted keys slightly overflow the memory limit, an old read rescans only some files', async () => {
   const { world, store, write, churn, files, until } = await open({ undoBytes: 275_000, sliceBytes: 1 << 20 });
   const batches = Array.from({ length: 6 }, (_, first) =>
     Array.from({ length: 400 }, (_, at) => `k/${6 * at + first}`.padEnd(60, '.')),
@@ -174,7 +174,7 @@ test('deleted keys slightly above the memory limit make a read scan only some fi
   for (let again = 0; again < 2; again++) expect(await until(view.count!({ start: 'k', end: 'l' }))).toBe(2400);
 });
 
-test('a hot key is found at every revision, beside keys that change rarely', async () => {
+test('a frequently written key has the right value at every revision, among rarely written keys', async () => {
   const limits = { checkpointBytes: 1 << 24, checkpointOperations: 1e6, sliceBytes: 1 << 19, recentBytes: 1 << 21 };
   const { store, write, until } = await open(limits);
   const versions = new Map<number, string>();
@@ -187,7 +187,7 @@ test('a hot key is found at every revision, beside keys that change rarely', asy
     expect(text((await until((await store.viewAt(revision)).get('hot')))?.value)).toBe(value);
 });
 
-test('a physical compaction does not wait for a view that a later compaction has passed', async () => {
+test('a physical compaction does not wait for a view whose revision a later compaction removed', async () => {
   const { writer, store, churn, until } = await open();
   await churn(40);
   const { revision } = writer;
@@ -199,7 +199,7 @@ test('a physical compaction does not wait for a view that a later compaction has
   await expect(until(view.get('other/0'))).rejects.toMatchObject({ code: 'ERR_COMPACTED' });
 });
 
-test('old reads keep their files open until the next tick or their deletion', async () => {
+test('history files stay open after a read until the next maintenance tick or their deletion', async () => {
   const { world, writer, store, write, churn, until } = await open();
   const revision = await write(['a', 'old'], ['b', 'old']);
   await write(['a', 'new'], ['b', 'new']);
@@ -223,7 +223,7 @@ test('old reads keep their files open until the next tick or their deletion', as
   expect(world.disk.openFiles).toBeLessThan(withKept);
 });
 
-test('concurrent old reads of large changes read only a few at a time', async () => {
+test('concurrent reads at an old revision load at most three large changes at a time', async () => {
   const { world, store, write, churn, until } = await open({ undoBytes: 80_000, sliceBytes: 1 << 20 });
   const keys = Array.from({ length: 12 }, (_, at) => `k${at}`);
   const revision = await write(...keys.map((key): [string, string] => [key, 'old']));

@@ -60,7 +60,7 @@ function written(recent: RecentChanges, after: number, through: number, maxBytes
   return assembler.changes;
 }
 
-test('between and take return the same changes as a plain list', () => {
+test('between() and take() return the same changes as a plain list', () => {
   const { recent, all } = filled();
   const random = new SeededRandom(1);
   for (let round = 0; round < 40; round++) {
@@ -76,7 +76,7 @@ test('between and take return the same changes as a plain list', () => {
   expect(recent.take(first + many, 1)).toEqual([]);
 });
 
-test('frames stops once it reaches the byte limit, and returns at least one change', () => {
+test('frames() stops once it reaches the byte limit, and returns at least one change', () => {
   const { recent } = filled();
   for (const { run, from, to } of recent.between(0, first + many)) {
     const { length } = run.frames({ at: from, sub: 0 }, to, 1).bytes;
@@ -85,7 +85,7 @@ test('frames stops once it reaches the byte limit, and returns at least one chan
   }
 });
 
-test('trim drops the oldest changes, but keeps the given bytes and all after the given revision', () => {
+test('trim() drops the oldest changes, but keeps a minimum of bytes and all after a given revision', () => {
   const random = new SeededRandom(2);
   for (let round = 0; round < 4; round++) {
     const { recent, all } = filled();

@@ -85,8 +85,8 @@ test.each([
   ['tiny values, among much live data', 'jobs/', 20_000, 0, 40],
   ['binary keys', "j\xff\n' .. '\\x41\0", 20_000, 300, 8],
   ['few large values', 'jobs/', 12, 500_000, 40],
-  ['more than one step', 'jobs/', 5_000, 16_000, 40],
-])('deleted keys leave the files without a further write: %s', async (_, prefix, count, bytes, liveMiB) => {
+  ['80 MB, which takes several steps', 'jobs/', 5_000, 16_000, 40],
+])('the disk space of deleted keys is freed without a further write: %s', async (_, prefix, count, bytes, liveMiB) => {
   const member = await new Member().open();
   await member.write([...keys('a', liveMiB * 8), ...keys('z', liveMiB * 8)], MiB / 16);
   await member.write(keys(prefix, count), bytes);
@@ -97,7 +97,7 @@ test.each([
   expect(everSplit(member.level).keys).toEqual([]);
 });
 
-test('values that shrink free their space', async () => {
+test('overwriting large values with small ones frees their disk space', async () => {
   const member = await new Member().open();
   await member.write(keys('a', 1_500), MiB / 16);
   await member.write(keys('a', 1_500), 1);
@@ -138,24 +138,27 @@ test('closing a store that is reclaiming space waits only for the current range 
   expect(compactions.mock.calls.filter(([start]) => start !== '\0')).toHaveLength(1);
 });
 
-test.each(['an older release', 'a process that had no time for them'])('tombstones of %s are removed', async (from) => {
-  const member = await new Member().open();
-  await member.write(keys('a', 128), MiB / 16);
-  await member.write(keys('jobs/', 5_000), 0);
-  const failing = vi.spyOn(ClassicLevel.prototype, 'compactRange').mockRejectedValue(new Error('not now'));
-  await member.write(keys('jobs/', 5_000));
-  await member.store.close();
-  failing.mockRestore();
-  if (from === 'an older release') rmSync(join(member.level, 'RECLAIM'), { force: true });
-  (await member.open()).store.look!();
-  await expect.poll(() => member.bytes(), { timeout: 20_000 }).toBeLessThan(8 * MiB * 1.004 + 20_000);
-  await member.store.close();
+test.each(['an older release', 'a process that failed to compact them'])(
+  'tombstones left by %s are removed after a restart',
+  async (from) => {
+    const member = await new Member().open();
+    await member.write(keys('a', 128), MiB / 16);
+    await member.write(keys('jobs/', 5_000), 0);
+    const failing = vi.spyOn(ClassicLevel.prototype, 'compactRange').mockRejectedValue(new Error('not now'));
+    await member.write(keys('jobs/', 5_000));
+    await member.store.close();
+    failing.mockRestore();
+    if (from === 'an older release') rmSync(join(member.level, 'RECLAIM'), { force: true });
+    (await member.open()).store.look!();
+    await expect.poll(() => member.bytes(), { timeout: 20_000 }).toBeLessThan(8 * MiB * 1.004 + 20_000);
+    await member.store.close();
 
-  const compactions = vi.spyOn(ClassicLevel.prototype, 'compactRange');
-  (await member.open()).store.look!();
-  await member.store.close();
-  expect(compactions, 'the next start has nothing to do').not.toHaveBeenCalled();
-});
+    const compactions = vi.spyOn(ClassicLevel.prototype, 'compactRange');
+    (await member.open()).store.look!();
+    await member.store.close();
+    expect(compactions, 'the next start has nothing to do').not.toHaveBeenCalled();
+  },
+);
 
 /** Its next checkpoint reopens LevelDB. */
 async function dueToReopen(): Promise<Member> {
@@ -200,7 +203,7 @@ test.each<[string, (member: Member) => void]>([
   expect(member.bytes(/\.ldb$/)).toBeGreaterThan(2.5 * MiB);
 });
 
-test('a reopening that hangs counts as waiting for the disk', async () => {
+test('while reopening LevelDB hangs, apply pauses and the store reports diskWait', async () => {
   const member = await dueToReopen();
   let fail: ((error: Error) => void) | undefined;
   const open = vi.spyOn(ClassicLevel.prototype, 'open').mockReturnValue(new Promise((_, reject) => (fail = reject)));
@@ -214,7 +217,7 @@ test('a reopening that hangs counts as waiting for the disk', async () => {
 
 // In a busy process, each call takes an event-loop iteration.
 test.each([1, 40])(
-  'a reopening with %i tables pauses apply for a few disk calls, and shows progress',
+  'reopening LevelDB with %i table(s) pauses apply for under 25 disk calls, and reports progress in diskWait',
   async (tables) => {
     const member = await new Member().open(MiB / 2);
     await member.store.close();
@@ -235,7 +238,7 @@ test.each([1, 40])(
   },
 );
 
-test('MANIFEST and LOG stay bounded, and no read notices the reopenings or the compactions', async () => {
+test("LevelDB's MANIFEST and LOG stay under 1 MiB, and reads stay correct while it is reopened", async () => {
   const [member, random] = [await new Member().open(MiB / 2), new SeededRandom(1)];
   // Long keys make both files grow quickly.
   const [all, stable] = [keys('k'.repeat(2_000), 400), keys('stable', 50)];

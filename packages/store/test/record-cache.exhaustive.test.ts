@@ -38,7 +38,7 @@ test('distinguishes an absent key from an unknown one, and from an empty value',
   expect([cache.get('empty'), cache.get('absent')]).toEqual([undefined, record(2, new Uint8Array(0))]);
 });
 
-test('records that grow count with their new size', () => {
+test('records that are replaced by larger ones count toward the cache limit with their new size', () => {
   const cache = new RecordCache(30_000);
   for (const at of upTo(50)) cache.put(`key-${at}`, record(at));
   for (const at of upTo(50)) cache.put(`key-${at}`, record(at, new Uint8Array(4_000)));
@@ -56,7 +56,7 @@ test('one large record evicts as many small ones as it needs', () => {
   expect(cache.bytes).toBeLessThan(limit + entryBytes);
 });
 
-test.each([10, 3_000])('a value of %i bytes does not retain the frame that it came in', (length) => {
+test.each([10, 3_000])('a cached value of %i bytes does not retain the larger buffer that it is part of', (length) => {
   const cache = new RecordCache(30_000);
   const frame = new Uint8Array(100_000);
   cache.put('key', record(0, frame.subarray(0, length)));
@@ -123,16 +123,19 @@ test('under random writes, the cache returns no stale record, counts its live ke
   expect([cache.live, [...newest.keys()].some((key) => cache.has(key))]).toEqual([0, false]);
 });
 
-test.each(['resized', 'deleted'])('records that stay do not retain the memory of neighbors that are %s', (how) => {
-  const cache = new RecordCache(64 << 20);
-  const busy = [record(0, new Uint8Array(1_000)), how === 'deleted' ? undefined : record(0, new Uint8Array(900))];
-  for (const at of upTo(2_000)) {
-    cache.put(`key-${at}`, record(at));
-    for (const n of upTo(16)) cache.put('busy', busy[n % 2]);
-  }
-  expect(upTo(2_000).map((at) => cache.get(`key-${at}`))).toEqual(upTo(2_000).map((at) => record(at)));
-  expect(cache.bytes).toBeLessThan(1 << 20);
-});
+test.each(['resized', 'deleted'])(
+  'unchanged records do not retain the memory of neighbors that are repeatedly %s',
+  (how) => {
+    const cache = new RecordCache(64 << 20);
+    const busy = [record(0, new Uint8Array(1_000)), how === 'deleted' ? undefined : record(0, new Uint8Array(900))];
+    for (const at of upTo(2_000)) {
+      cache.put(`key-${at}`, record(at));
+      for (const n of upTo(16)) cache.put('busy', busy[n % 2]);
+    }
+    expect(upTo(2_000).map((at) => cache.get(`key-${at}`))).toEqual(upTo(2_000).map((at) => record(at)));
+    expect(cache.bytes).toBeLessThan(1 << 20);
+  },
+);
 
 test('short-lived keys neither fill the cache nor evict long-lived ones', () => {
   const cache = new RecordCache(64 << 20);
@@ -146,7 +149,7 @@ test('short-lived keys neither fill the cache nor evict long-lived ones', () => 
   expect(cache.live).toBe(500);
 });
 
-test('ticks reclaim the memory that the last writes have wasted', () => {
+test('maintenance ticks free the memory of deleted records, without a further write', () => {
   const cache = new RecordCache(64 << 20);
   for (const at of upTo(20_000)) cache.put(`key-${at}`, record(at));
   for (const at of upTo(20_000).reverse()) cache.put(`key-${at}`, undefined);

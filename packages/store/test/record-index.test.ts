@@ -15,7 +15,7 @@ const ordinary = ['', 'a', '\u00ff', '\0', 'x'.repeat(4_096), ...Array.from({ le
 test.each([
   ['ordinary keys', ordinary],
   ['colliding keys', [...colliding(150), ...ordinary.slice(0, 40)]],
-])('behaves like a Map with %s', (_, keys) => {
+])('the record index behaves like a Map under random sets and deletes of %s', (_, keys) => {
   const random = new SeededRandom(1);
   const log = new RecordLog();
   const index = new RecordIndex(log);
@@ -36,7 +36,7 @@ test.each([
   expect(keys.map((key) => index.get(key))).toEqual(keys.map((key) => plain.get(key) ?? none));
 });
 
-test('keys with the same hash stay apart', () => {
+test('two keys with the same hash are stored and deleted independently', () => {
   const seen = new Map<number, string>();
   let second: string;
   for (let n = 0; !seen.has(hashOf((second = `${n * 7_919}/${n}`))); n++) seen.set(hashOf(second), second);

@@ -41,37 +41,40 @@ async function expectFreed(references: readonly WeakRef<object>[]): Promise<void
 }
 
 const cases = [0, 1].flatMap((age) =>
-  ['before', 'during'].flatMap((opened) => [1, 3].map((checkpoints) => ({ age, opened, checkpoints }))),
+  ['before', 'during'].flatMap((opened) => [1, 3].map((checkpoints) => [opened, checkpoints, age] as const)),
 );
 
-test.each(cases)('closed views retain no memtable of an idle store: %o', async ({ age, opened, checkpoints }) => {
-  const frozen = trackFrozen();
-  const world = new World(1);
-  const writer = new Writer(await world.open());
-  const { store } = writer;
-  async function readAcrossCheckpoints(): Promise<void> {
-    const views: Promise<StoreView>[] = [];
-    for (let at = 0; at < checkpoints; at++) {
-      for (const key of ['a', 'b']) writer.apply([[key, bytes(`value ${at}`)]]);
-      store.logDurable(writer.index);
-      if (opened === 'before') views.push(store.viewAt(writer.revision - age));
-      const checkpoint = store.checkpointNow();
-      if (opened === 'during') views.push(store.viewAt(writer.revision - age));
-      await checkpoint;
+test.each(cases)(
+  'closed views retain no memtable of an idle store (opened %s each of %i checkpoint(s), %i revision(s) back)',
+  async (opened, checkpoints, age) => {
+    const frozen = trackFrozen();
+    const world = new World(1);
+    const writer = new Writer(await world.open());
+    const { store } = writer;
+    async function readAcrossCheckpoints(): Promise<void> {
+      const views: Promise<StoreView>[] = [];
+      for (let at = 0; at < checkpoints; at++) {
+        for (const key of ['a', 'b']) writer.apply([[key, bytes(`value ${at}`)]]);
+        store.logDurable(writer.index);
+        if (opened === 'before') views.push(store.viewAt(writer.revision - age));
+        const checkpoint = store.checkpointNow();
+        if (opened === 'during') views.push(store.viewAt(writer.revision - age));
+        await checkpoint;
+      }
+      for (const view of await Promise.all(views)) {
+        expect(await view.get('a')).toBeDefined();
+        await view.close();
+      }
     }
-    for (const view of await Promise.all(views)) {
-      expect(await view.get('a')).toBeDefined();
-      await view.close();
-    }
-  }
-  await world.schedule.until(readAcrossCheckpoints());
-  await world.schedule.drain();
-  expect(frozen).toHaveLength(checkpoints);
-  await expectFreed(frozen);
-  await world.schedule.until(store.close());
-});
+    await world.schedule.until(readAcrossCheckpoints());
+    await world.schedule.drain();
+    expect(frozen).toHaveLength(checkpoints);
+    await expectFreed(frozen);
+    await world.schedule.until(store.close());
+  },
+);
 
-test('the indexes of compacted history files are freed', async () => {
+test('the indexes of compacted history files are garbage collected', async () => {
   const sealed: WeakRef<object>[] = [];
   const seal = Reflect.get(ChangeIndex.prototype, 'seal');
   ChangeIndex.prototype.seal = function () {
@@ -102,7 +105,7 @@ test('the indexes of compacted history files are freed', async () => {
   await world.schedule.until(store.close());
 });
 
-test('the import of an installed snapshot is freed', async () => {
+test('the sink that received a snapshot is garbage collected after the installation', async () => {
   const from = await sender();
   const opened = await open(from);
   const content = await readAll(from, opened);
@@ -120,7 +123,7 @@ test('the import of an installed snapshot is freed', async () => {
   await to.run(to.store.close());
 });
 
-test('the last written batch of an idle store is freed', async () => {
+test('the last written batch of an idle store is garbage collected', async () => {
   const level: Level = new ClassicLevel(fresh());
   await level.open();
   onTestFinished(() => level.close());

@@ -38,7 +38,7 @@ test('an installed snapshot provides state and history, accepts later entries an
 });
 
 test.each([300_000, 4 * 2 ** 20])(
-  'a history of many blocks survives a power loss after its installation, in files of %i bytes',
+  'a snapshot with many blocks of history survives a power loss after its installation (%i-byte files)',
   async (segmentBytes) => {
     const limits = { segmentBytes, sliceBytes: 2 ** 19 };
     const from = await new Member(1).start({ sliceBytes: 2 ** 16 });
@@ -141,17 +141,17 @@ test('a damaged or truncated snapshot is refused, and the current store is uncha
 });
 
 test.each([
-  { end: 'crash', committed: true, mark: true, kept: 'snapshot' },
-  { end: 'close', committed: true, mark: true, kept: 'snapshot' },
-  { end: 'another', committed: true, mark: true, kept: 'snapshot' },
-  { end: 'crash', committed: true, mark: false, kept: 'old' },
-  { end: 'close', committed: true, mark: false, kept: 'old' },
-  { end: 'crash', committed: false, mark: false, kept: 'old' },
-  { end: 'close', committed: false, mark: false, kept: 'old' },
-  { end: 'crash', committed: false, mark: true, kept: 'none' },
-  { end: 'close', committed: false, mark: true, kept: 'none' },
+  { end: 'crash', committed: true, mark: true, kept: 'the snapshot' },
+  { end: 'close', committed: true, mark: true, kept: 'the snapshot' },
+  { end: 'new transfer, then crash', committed: true, mark: true, kept: 'the snapshot' },
+  { end: 'crash', committed: true, mark: false, kept: 'the old state' },
+  { end: 'close', committed: true, mark: false, kept: 'the old state' },
+  { end: 'crash', committed: false, mark: false, kept: 'the old state' },
+  { end: 'close', committed: false, mark: false, kept: 'the old state' },
+  { end: 'crash', committed: false, mark: true, kept: 'ERR_CORRUPT' },
+  { end: 'close', committed: false, mark: true, kept: 'ERR_CORRUPT' },
 ])(
-  'after $end interrupts an installation (durable: $committed, marked in the log: $mark), a restart finds: $kept',
+  'a restart gives $kept after $end during an installation (durable: $committed, marked in the log: $mark)',
   async ({ end, committed, mark, kept }) => {
     const { from, opened, content, to } = await transfer();
     await to.live(25);
@@ -160,21 +160,22 @@ test.each([
     const sink = await to.run(to.store.receiveSnapshot(opened.meta));
     await send(to, sink, content);
     if (committed) await to.run(sink.commit());
-    if (end === 'another') await to.run(to.store.receiveSnapshot({ ...opened.meta, index: opened.meta.index + 5 }));
+    if (end === 'new transfer, then crash')
+      await to.run(to.store.receiveSnapshot({ ...opened.meta, index: opened.meta.index + 5 }));
     if (end === 'close') await to.run(to.store.close());
     else await to.world.crash();
     const opening = to.start(tinyLimits, mark ? opened.meta.index : 0);
-    if (kept === 'none') {
+    if (kept === 'ERR_CORRUPT') {
       await expect(opening).rejects.toMatchObject({ code: 'ERR_CORRUPT' });
       return;
     }
     await opening;
-    if (kept === 'snapshot') await expectSame(to, from, opened.state);
+    if (kept === 'the snapshot') await expectSame(to, from, opened.state);
     else expect(to.store.recovered()).toEqual(old);
     // The surviving state outlasts another crash, and the directory of the other one can be reused.
     await to.world.crash();
     await to.start(tinyLimits, mark ? opened.meta.index : 0);
-    expect(to.store.recovered()).toEqual(kept === 'snapshot' ? opened.state : old);
+    expect(to.store.recovered()).toEqual(kept === 'the snapshot' ? opened.state : old);
     await receive(to, opened, content);
     to.store.installSnapshot(opened.meta);
     await expectSame(to, from, opened.state);
@@ -208,7 +209,7 @@ test('installing a snapshot keeps open views readable, and cancels a running che
   await to.run(to.store.close());
 });
 
-test('a view that is closed in the middle of a scan does not keep a replaced store from closing', async () => {
+test('a view that is closed mid-scan after a snapshot installation does not block closing the store', async () => {
   const { opened, content, to } = await transfer();
   await to.live(25);
   await receive(to, opened, content);
@@ -239,7 +240,7 @@ test('readers share one export file, which checkpoints do not change and the las
   expect(exports()).toEqual([]);
 });
 
-test('once a transfer has ended, new ones get a fresh export instead of a possibly damaged one', async () => {
+test('after a transfer ends, the next gets a new export file, in case the old one is damaged', async () => {
   const from = await sender();
   const [refused, reading] = [await open(from), await open(from)];
   const whole = Buffer.from(await readAll(from, reading));
@@ -280,7 +281,7 @@ test('an export stays complete despite concurrent compaction and checkpoints', a
 });
 
 test.each(['mkdir', 'close'] as const)(
-  'a fault of the disk in %s while a snapshot is received is ERR_STORAGE',
+  'EIO from %s while receiving a snapshot gives ERR_STORAGE, and a second attempt succeeds',
   async (operation) => {
     const { from, opened, content, to } = await transfer();
     to.world.disk.failNext(operation, 'EIO');

@@ -48,30 +48,33 @@ const parted = async (directory: string): Promise<readonly string[]> =>
   splitKeys((await levelVersion(directory))!).map(({ key }) => key);
 const closed = (store: OrderedStore): Promise<unknown> => completion<undefined>((done) => store.close(done));
 
-test.each(['get', 'page'])('a %s that stalls in LevelDB delays the second batch after it', async (kind) => {
-  const store = await classicOrderedStores.open(fresh());
-  let resume = (): void => undefined;
-  const stalled = new Promise<never[]>((resolve) => (resume = () => resolve([])));
-  vi.spyOn(ClassicLevel.prototype, 'getMany').mockReturnValue(stalled);
-  vi.spyOn(ClassicPage.prototype, 'read').mockReturnValue(stalled);
-  if (kind === 'get') store.getMany([], undefined, () => undefined);
-  else store.iterate({ start: 'a', end: 'z', reverse: false, pageBytes: 1 }).next(() => undefined);
-  const write = (value: number): Promise<unknown> => {
-    const batch = store.batch();
-    batch.put('key', Uint8Array.of(value));
-    return completion<undefined>((done) => batch.write({ sync: false }, done));
-  };
-  await write(1);
-  const second = write(2);
-  await setTimeout(100);
-  expect(store.getSync('key', undefined)?.[0]).toBe(1);
-  resume();
-  await second;
-  expect(store.getSync('key', undefined)?.[0]).toBe(2);
-  await closed(store);
-});
+test.each(['get', 'page'])(
+  'a %s read that stalls in LevelDB lets one batch be written, and blocks the next',
+  async (kind) => {
+    const store = await classicOrderedStores.open(fresh());
+    let resume = (): void => undefined;
+    const stalled = new Promise<never[]>((resolve) => (resume = () => resolve([])));
+    vi.spyOn(ClassicLevel.prototype, 'getMany').mockReturnValue(stalled);
+    vi.spyOn(ClassicPage.prototype, 'read').mockReturnValue(stalled);
+    if (kind === 'get') store.getMany([], undefined, () => undefined);
+    else store.iterate({ start: 'a', end: 'z', reverse: false, pageBytes: 1 }).next(() => undefined);
+    const write = (value: number): Promise<unknown> => {
+      const batch = store.batch();
+      batch.put('key', Uint8Array.of(value));
+      return completion<undefined>((done) => batch.write({ sync: false }, done));
+    };
+    await write(1);
+    const second = write(2);
+    await setTimeout(100);
+    expect(store.getSync('key', undefined)?.[0]).toBe(1);
+    resume();
+    await second;
+    expect(store.getSync('key', undefined)?.[0]).toBe(2);
+    await closed(store);
+  },
+);
 
-test('a directory with the large tables of 0.2.0 is read whole, and its tables are split', async () => {
+test('the large tables of release 0.2.0 are read correctly, before and after a compaction splits them', async () => {
   const directory = fresh();
   const newest = await withSnapshots(directory, 4, { maxFileSize: 600_000_000 });
   const largest = async (): Promise<number> =>
@@ -144,7 +147,7 @@ function levels(...sizes: number[]): LevelVersion {
   return { logNumber: 0, tables: new Map(tables) };
 }
 
-test('a compaction needs bounded free space, unless a table is oversized', () => {
+test('the free space estimate for a LevelDB compaction is capped, unless a table is oversized', () => {
   expect(compactionSpaceOf(levels(1 * MB, 2 * MB))).toBe(3 * MB);
   expect(compactionSpaceOf(levels(...Array.from({ length: 7 }, () => 30 * MB)))).toBe(compactionBytes);
   expect(compactionSpaceOf(levels(1 * MB, 2 * MB, 600 * MB))).toBe(603 * MB);

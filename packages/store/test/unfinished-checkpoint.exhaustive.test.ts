@@ -104,7 +104,7 @@ async function eachPart(seed: number, visit: (life: Life, step: number) => Promi
 }
 
 describe('a checkpoint of several batches', () => {
-  test.each([1, 3, 1_000])('writes each key once and in key order, in slices of %i', async (sliceRecords) => {
+  test.each([1, 3, 1_000])('writes each key once and in key order, in slices of %i record(s)', async (sliceRecords) => {
     const world = new World(sliceRecords);
     const open = vi.spyOn(world.ordered, 'open');
     const writer = new Writer(await world.open({ ...inSteps, checkpointBytes: 1_000_000, sliceRecords }));
@@ -125,7 +125,7 @@ describe('a checkpoint of several batches', () => {
     expect(written).toEqual([...new Set(keys)].sort().map(storedKey));
   });
 
-  test('that a power loss interrupts is completed at the next start', async () => {
+  test('is completed at the next start if a power loss interrupts it', async () => {
     const parts = await eachPart(1, async (life) => {
       const [last] = life.writer.checkpoints.slice(-1);
       expect(await life.check()).toBeGreaterThan(last!.appliedIndex);
@@ -142,7 +142,7 @@ describe('a checkpoint of several batches', () => {
   });
 
   // A forced recovery of release 0.4.0 or older wrote such checkpoints.
-  test('that ends with a revision jump is completed after a crash', async () => {
+  test('is completed after a crash if it ends with a revision jump', async () => {
     let parts = 0;
     for (let steps = 1; steps < 60; steps++) {
       const life = await Life.begin(1, { ...inSteps, checkpointBytes: 1_000_000 });
@@ -209,7 +209,7 @@ describe('a checkpoint of several batches', () => {
     expect(refused).toBeGreaterThan(0);
   });
 
-  test('leaves as few files as a checkpoint of one batch', async () => {
+  test('leaves the same number of history files as a checkpoint of one batch', async () => {
     const files: string[][] = [];
     for (const limits of [inSteps, atOnce]) {
       const life = await Life.begin(5, limits);

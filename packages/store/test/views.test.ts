@@ -47,7 +47,7 @@ test('a scan that is abandoned early does not keep the store from closing', asyn
   await world.schedule.until(writer.store.close());
 });
 
-test('views are bounded in number', async () => {
+test('opening a view beyond the limit on views throws ERR_OVERLOADED until one is closed', async () => {
   const world = new World(3);
   const writer = new Writer(await world.open({ ...tinyLimits, views: 3 }));
   const views = [writer.store.view(), writer.store.view(), writer.store.view()];
@@ -102,7 +102,7 @@ test('viewAt rejects future and compacted revisions, but accepts the compact rev
   expect((await world.schedule.until(keysOf(oldest))).length).toBe(27);
 });
 
-test('limits are positive integers', () => {
+test('resolveStoreLimits refuses a limit of 0, and accepts a positive integer', () => {
   expect(() => resolveStoreLimits({ cacheBytes: 0 })).toThrow(
     expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT', argument: 'store.limits.cacheBytes' }),
   );
@@ -110,38 +110,41 @@ test('limits are positive integers', () => {
 });
 
 test.each([
-  { reverse: false, stuck: 0 },
-  { reverse: true, stuck: 0 },
-  { reverse: false, stuck: 1 },
-  { reverse: true, stuck: 1 },
-])('repeated reads of the head of a queue do not get slower after many pops (%o)', async ({ reverse, stuck }) => {
-  const world = new World(6);
-  const writer = new Writer(await world.open({ checkpointBytes: 1 << 24 }));
-  const keys = Array.from({ length: 3000 }, (_, at) => `q${String(reverse ? 3000 - at : at).padStart(4, '0')}`);
-  writer.apply(keys.map((key) => [key, bytes('v')]));
-  writer.store.logDurable(writer.index);
-  await world.schedule.until(writer.store.checkpointNow());
-  let reads = 0;
-  const head = async (view = writer.store.view()): Promise<[string | undefined, number]> => {
-    // The far bound moves with each read.
-    const range = reverse ? { start: `p${reads++}`, end: 'r' } : { start: 'q', end: `r${reads++}` };
-    const [found, steps] = await withSteps(world, firstKeys(view, { range, reverse }, stuck + 1));
-    await view.close();
-    return [found[stuck], steps];
-  };
-  const [, atFirst] = await head();
-  const before = writer.store.view();
-  writer.apply(keys.slice(stuck, 2000).map((key) => [key, undefined]));
-  const [key, passing] = await head();
-  expect(key).toBe(keys[2000]);
-  expect(passing).toBeLessThan(20 * atFirst);
-  const [again, steps] = await head();
-  expect(again).toBe(keys[2000]);
-  expect(steps).toBeLessThanOrEqual(atFirst + 2 * stuck);
-  expect((await head(before))[0]).toBe(keys[stuck]);
-  writer.apply([[keys[5]!, bytes('again')]]);
-  expect((await head())[0]).toBe(keys[5]);
-});
+  [false, 0],
+  [true, 0],
+  [false, 1],
+  [true, 1],
+])(
+  "repeated reads of a queue's head do not slow down after many pops (reverse: %s, keys stuck at the head: %i)",
+  async (reverse, stuck) => {
+    const world = new World(6);
+    const writer = new Writer(await world.open({ checkpointBytes: 1 << 24 }));
+    const keys = Array.from({ length: 3000 }, (_, at) => `q${String(reverse ? 3000 - at : at).padStart(4, '0')}`);
+    writer.apply(keys.map((key) => [key, bytes('v')]));
+    writer.store.logDurable(writer.index);
+    await world.schedule.until(writer.store.checkpointNow());
+    let reads = 0;
+    const head = async (view = writer.store.view()): Promise<[string | undefined, number]> => {
+      // The far bound moves with each read.
+      const range = reverse ? { start: `p${reads++}`, end: 'r' } : { start: 'q', end: `r${reads++}` };
+      const [found, steps] = await withSteps(world, firstKeys(view, { range, reverse }, stuck + 1));
+      await view.close();
+      return [found[stuck], steps];
+    };
+    const [, atFirst] = await head();
+    const before = writer.store.view();
+    writer.apply(keys.slice(stuck, 2000).map((key) => [key, undefined]));
+    const [key, passing] = await head();
+    expect(key).toBe(keys[2000]);
+    expect(passing).toBeLessThan(20 * atFirst);
+    const [again, steps] = await head();
+    expect(again).toBe(keys[2000]);
+    expect(steps).toBeLessThanOrEqual(atFirst + 2 * stuck);
+    expect((await head(before))[0]).toBe(keys[stuck]);
+    writer.apply([[keys[5]!, bytes('again')]]);
+    expect((await head())[0]).toBe(keys[5]);
+  },
+);
 
 test.each([false, true])("an old revision's scan skips newer keys in few steps (on disk: %s)", async (onDisk) => {
   const world = new World(7);

@@ -109,7 +109,7 @@ describe('update', () => {
     expect(sleeps).toEqual([1, 2, 4, 8, 16, 32, 64, 100, 100, 100]);
   });
 
-  it('gives all its attempts one time limit', async () => {
+  it('applies timeoutMs to all its attempts together', async () => {
     const { advance, clock } = virtualTime();
     const limits: (number | undefined)[] = [];
     class Engine extends ModelEngine {
@@ -155,7 +155,7 @@ describe('update', () => {
   });
 });
 
-describe('a watch over an engine that fails', () => {
+describe('a watch', () => {
   class Broken extends ModelEngine {
     constructor(readonly stream: () => EngineStream<RawBatch>) {
       super();
@@ -201,7 +201,7 @@ describe('a watch over an engine that fails', () => {
     expect(closed).toBe(1);
   });
 
-  it('ends normally when the stream does', async () => {
+  it("ends normally when the engine's stream ends", async () => {
     const pages: (readonly RawBatch[] | undefined)[] = [[opened], undefined];
     const watch = createKv(new Broken(() => ({ next: async () => pages.shift(), close: () => undefined }))).watch('a');
     expect((await watch.next()).done).toBe(true);
@@ -270,7 +270,7 @@ describe('the close lifecycle of a store', () => {
     expect(errors).toEqual([new Error('oldest')]);
   });
 
-  it('reports the errors of onClose handlers to the owner', async () => {
+  it('passes the errors of onClose handlers to the error callback of runHandlers', async () => {
     const lifecycle = new KvLifecycle();
     const kv = createKv(new ModelEngine(), { lifecycle });
     const errors: unknown[] = [];
@@ -295,7 +295,7 @@ describe('the close lifecycle of a store', () => {
     expect(ran).toEqual([2, 3, 1]);
   });
 
-  it('can be controlled by a subclass of KvRoot', async () => {
+  it('can be closed by a subclass of KvRoot, whose calls then fail with ERR_CLOSED', async () => {
     class Peer extends KvRoot {
       readonly name = 'a';
       readonly #lifecycle: KvLifecycle;
@@ -316,7 +316,7 @@ describe('the close lifecycle of a store', () => {
 });
 
 describe('limits', () => {
-  it('are checked when a Kv is made', () => {
+  it('that are zero, fractional or too high make createKv throw', () => {
     const engine = new ModelEngine();
     for (const limits of [{ keyBytes: 0 }, { updateAttempts: 1.5 }, { keyBytes: 1 << 30 }]) {
       expect(() => createKv(engine, { limits })).toThrow(CoterieError);

@@ -125,7 +125,7 @@ test('due renewals are batched: at most one command per 100 ms, each within rene
   }
 });
 
-test('a lease that is gone in the store is lost at the next renewal', async () => {
+test('a lease that was revoked through another handle is reported as lost at its next renewal', async () => {
   const { kv, pass } = setUp();
   const lease = await kv.lease({ ttlMs: 3_000 });
   await (await kv.attachLease(lease.id)).revoke();
@@ -163,7 +163,7 @@ test('a later write does not overtake a renewal that is waiting to be batched', 
   expect(write.mock.calls.map(([{ kind }]) => kind)).toEqual(['renewLeases', 'put', 'renewLeases', 'attachLease']);
 });
 
-test('a handle that is not kept alive needs no timer until its signal is read', async () => {
+test('a lease handle that is not kept alive needs no timer until its signal is read', async () => {
   const { clock, kv, lifecycle, pass } = setUp();
   const [short, long] = await Promise.all([1_000, 60_000].map((ttlMs) => kv.lease({ ttlMs, keepAlive: false })));
   const timers = vi.spyOn(clock, 'setInterval');

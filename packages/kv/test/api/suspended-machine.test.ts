@@ -28,7 +28,7 @@ function setUp() {
 }
 
 describe('a lease on a suspended machine', () => {
-  test('is not held immediately after a suspension as long as its TTL', async () => {
+  test('is reported as lost as soon as the machine resumes from a suspension as long as its TTL', async () => {
     const { kv, sleep } = setUp();
     const lease = await kv.lease({ ttlMs: 10_000 });
     sleep(8_000);
@@ -38,7 +38,7 @@ describe('a lease on a suspended machine', () => {
     expect([lease.held, lease.signal.aborted, lease.remainingMs()]).toEqual([false, true, 0]);
   });
 
-  test('aborts its signal at the next timer tick, even if held is never read', async () => {
+  test('aborts its signal at the first timer tick after a long suspension, even if held is never read', async () => {
     const { kv, sleep, tick } = setUp();
     const lease = await kv.lease({ ttlMs: 10_000 });
     sleep(10_000);

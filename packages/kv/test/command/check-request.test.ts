@@ -45,30 +45,32 @@ function nested(depth: number): TxnOperation {
 describe('the duplicate-key rule', () => {
   test.each<[string, TxnOperation, string]>([
     ['two puts of a key', txn([put('a'), put('a')]), 'ERR_DUPLICATE_KEY'],
-    ['two puts of two keys', txn([put('a'), put('b')]), 'ok'],
-    ['a put in each branch', txn([put('a')], [put('a')]), 'ok'],
-    ['a put and an addition', txn([put('a'), add('a')]), 'ERR_DUPLICATE_KEY'],
-    ['a put, then a delete of it', txn([put('a'), del('a')]), 'ERR_DUPLICATE_KEY'],
-    ['a delete, then a put into its range', txn([del('a', 'c'), put('b')]), 'ERR_DUPLICATE_KEY'],
-    ['a delete beside a put', txn([del('a', 'b'), put('b')]), 'ok'],
+    ['puts of two different keys', txn([put('a'), put('b')]), 'ok'],
+    ['a put of the same key in each branch', txn([put('a')], [put('a')]), 'ok'],
+    ['a put and an add of the same key', txn([put('a'), add('a')]), 'ERR_DUPLICATE_KEY'],
+    ['a put, then a delete of the same key', txn([put('a'), del('a')]), 'ERR_DUPLICATE_KEY'],
+    ['a range delete, then a put in that range', txn([del('a', 'c'), put('b')]), 'ERR_DUPLICATE_KEY'],
+    ['a range delete and a put outside that range', txn([del('a', 'b'), put('b')]), 'ok'],
     ['overlapping deletes', txn([del('a', 'c'), del('b', 'd')]), 'ok'],
-    ['a put and reads of it', txn([put('a'), get('a'), get('a')]), 'ok'],
-    ['a put and one inside', txn([put('a'), txn([put('a')])]), 'ERR_DUPLICATE_KEY'],
-    ['a put inside, then one', txn([txn([put('a')]), put('a')]), 'ERR_DUPLICATE_KEY'],
-    ['a put in both branches inside', txn([txn([put('a')], [put('a')])]), 'ok'],
-    ['puts in two transactions inside', txn([txn([put('a')]), txn([], [put('a')])]), 'ERR_DUPLICATE_KEY'],
-    ['a put inside, a delete in the next one', txn([txn([put('a')]), txn([del('a', 'b')])]), 'ERR_DUPLICATE_KEY'],
-    ['a fault in the failure branch', txn([], [put('a'), put('a')]), 'ERR_DUPLICATE_KEY'],
-  ])('refuses a transaction only if it can put a key and also put or delete it: %s', (_, request, expected) =>
-    expect(codeOf(request)).toBe(expected),
-  );
+    ['a put and gets of the same key', txn([put('a'), get('a'), get('a')]), 'ok'],
+    ['a put, then a nested put of the same key', txn([put('a'), txn([put('a')])]), 'ERR_DUPLICATE_KEY'],
+    ['a nested put, then a put of the same key', txn([txn([put('a')]), put('a')]), 'ERR_DUPLICATE_KEY'],
+    ['a put of the same key in each nested branch', txn([txn([put('a')], [put('a')])]), 'ok'],
+    ['puts of a key in two nested txns', txn([txn([put('a')]), txn([], [put('a')])]), 'ERR_DUPLICATE_KEY'],
+    [
+      'a put and a delete of a key in two nested txns',
+      txn([txn([put('a')]), txn([del('a', 'b')])]),
+      'ERR_DUPLICATE_KEY',
+    ],
+    ['two puts of a key in the failure branch', txn([], [put('a'), put('a')]), 'ERR_DUPLICATE_KEY'],
+  ])('checking a transaction with %s gives $2', (_, request, expected) => expect(codeOf(request)).toBe(expected));
 });
 
 describe('operations are counted as etcd does', () => {
   test.each<[string, TxnOperation, string]>([
     ['128 operations', txn(many(128)), 'ok'],
     ['129 operations', txn(many(129)), 'ERR_TOO_MANY_OPS'],
-    ['129 in the failure branch', txn([], many(129)), 'ERR_TOO_MANY_OPS'],
+    ['129 operations in the failure branch', txn([], many(129)), 'ERR_TOO_MANY_OPS'],
     [
       '129 compares',
       txn(
@@ -78,17 +80,19 @@ describe('operations are counted as etcd does', () => {
       ),
       'ERR_TOO_MANY_OPS',
     ],
-    ['a nested one has what is left', txn([get('x'), get('y'), txn(many(125))]), 'ok'],
-    ['and no more', txn([get('x'), get('y'), txn(many(126))]), 'ERR_TOO_MANY_OPS'],
-    ['siblings do not share it', txn([get('x'), txn(many(126)), txn([get('z')])]), 'ERR_TOO_MANY_OPS'],
-    ['a fence around 128 is not charged', txn([txn(many(128))], [], [absent('fence')]), 'ok'],
-    ['nor a second fence', txn([txn([txn(many(128))], [], [absent('f')])], [], [absent('g')]), 'ok'],
-    ['nesting to the limit', nested(replicatedLimits.txnDepth), 'ok'],
-    ['nesting beyond it', nested(replicatedLimits.txnDepth + 1), 'ERR_TOO_MANY_OPS'],
-    ['a fence around the deepest', txn([nested(replicatedLimits.txnDepth)], [], [absent('f')]), 'ok'],
-  ])('a transaction is refused only above the limit on operations or nesting: %s', (_, request, expected) =>
-    expect(codeOf(request)).toBe(expected),
-  );
+    ['3 operations and 125 nested ones', txn([get('x'), get('y'), txn(many(125))]), 'ok'],
+    ['3 operations and 126 nested ones', txn([get('x'), get('y'), txn(many(126))]), 'ERR_TOO_MANY_OPS'],
+    ['3 operations and nested txns of 126 and 1', txn([get('x'), txn(many(126)), txn([get('z')])]), 'ERR_TOO_MANY_OPS'],
+    [
+      '128 operations inside a fence (a wrapper txn with a compare)',
+      txn([txn(many(128))], [], [absent('fence')]),
+      'ok',
+    ],
+    ['128 operations inside two fences', txn([txn([txn(many(128))], [], [absent('f')])], [], [absent('g')]), 'ok'],
+    ['nesting at the depth limit', nested(replicatedLimits.txnDepth), 'ok'],
+    ['nesting beyond the depth limit', nested(replicatedLimits.txnDepth + 1), 'ERR_TOO_MANY_OPS'],
+    ['a fence around nesting at the depth limit', txn([nested(replicatedLimits.txnDepth)], [], [absent('f')]), 'ok'],
+  ])('checking a transaction with %s gives $2', (_, request, expected) => expect(codeOf(request)).toBe(expected));
 
   test('a transaction wrapped in 40 nested fences is refused with ERR_TOO_MANY_OPS', () => {
     let request = txn([put('a')]);
@@ -102,30 +106,28 @@ describe('sizes and arguments', () => {
   test.each<[string, WriteRequest, string]>([
     ['an empty key', { kind: 'put', key: '', value, prev: false }, 'ERR_INVALID_ARGUMENT'],
     ['an empty value', large(0), 'ok'],
-    ['the longest key', { kind: 'put', key: 'k'.repeat(4096), value, prev: false }, 'ok'],
-    ['a longer one', { kind: 'put', key: 'k'.repeat(4097), value, prev: false }, 'ERR_TOO_LARGE'],
-    ['the longest key deleted', { kind: 'delete', range: keyAlone('k'.repeat(4096)), prev: false }, 'ok'],
-    ['the largest value', large(replicatedLimits.valueBytes), 'ok'],
-    ['a larger one', large(replicatedLimits.valueBytes + 1), 'ERR_TOO_LARGE'],
+    ['a key of 4,096 bytes', { kind: 'put', key: 'k'.repeat(4096), value, prev: false }, 'ok'],
+    ['a key of 4,097 bytes', { kind: 'put', key: 'k'.repeat(4097), value, prev: false }, 'ERR_TOO_LARGE'],
+    ['a delete of a 4,096-byte key', { kind: 'delete', range: keyAlone('k'.repeat(4096)), prev: false }, 'ok'],
+    ['a value at the size limit', large(replicatedLimits.valueBytes), 'ok'],
+    ['a value above the size limit', large(replicatedLimits.valueBytes + 1), 'ERR_TOO_LARGE'],
     [
-      'values that are too much together',
+      'values that together exceed the command size limit',
       txn([put('a'), large(900_000) as Operation, { ...(large(200_000) as PutOperation), key: 'l' }]),
       'ERR_TOO_LARGE',
     ],
     [
-      'a condition on a range',
+      'ifRevision on a range delete',
       { kind: 'delete', range: { start: 'a' }, prev: false, ifRevision: 0 },
       'ERR_INVALID_ARGUMENT',
     ],
-    ['a revision below 0', { kind: 'put', key: 'k', value, prev: false, ifRevision: -1 }, 'ERR_INVALID_ARGUMENT'],
-    ['half an addition', { kind: 'add', key: 'k', delta: 0.5 }, 'ERR_INVALID_ARGUMENT'],
-    ['a bound that is none', { kind: 'add', key: 'k', delta: 1, max: Infinity }, 'ERR_INVALID_ARGUMENT'],
-    ['compaction to nowhere', { kind: 'compact', revision: NaN }, 'ERR_INVALID_ARGUMENT'],
+    ['a negative ifRevision', { kind: 'put', key: 'k', value, prev: false, ifRevision: -1 }, 'ERR_INVALID_ARGUMENT'],
+    ['an add of 0.5', { kind: 'add', key: 'k', delta: 0.5 }, 'ERR_INVALID_ARGUMENT'],
+    ['an add whose max is Infinity', { kind: 'add', key: 'k', delta: 1, max: Infinity }, 'ERR_INVALID_ARGUMENT'],
+    ['a compaction to revision NaN', { kind: 'compact', revision: NaN }, 'ERR_INVALID_ARGUMENT'],
     ['an unknown kind', { kind: 'nonsense' } as unknown as WriteRequest, 'ERR_INVALID_ARGUMENT'],
     ['an unknown operation', txn([{ kind: 'nonsense' } as unknown as Operation]), 'ERR_INVALID_ARGUMENT'],
-  ])('a request is refused only if it is too large or has an invalid argument: %s', (_, request, expected) =>
-    expect(codeOf(request)).toBe(expected),
-  );
+  ])('checking a request with %s gives $2', (_, request, expected) => expect(codeOf(request)).toBe(expected));
 
   test('limits may be lowered, never raised above what apply allows', () => {
     expect(codeOf(large(10), resolveLimits({ valueBytes: 9 }))).toBe('ERR_TOO_LARGE');

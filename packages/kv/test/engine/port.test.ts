@@ -92,7 +92,7 @@ describe('calls through a port', () => {
     expect(await Promise.all(all)).toEqual(Array.from({ length: 100 }, () => done));
   });
 
-  it('carry their time limit', async () => {
+  it('pass their timeoutMs to the engine', async () => {
     const held = new HeldEngine();
     const { engine } = join(held);
     void engine.write(put('a'), { timeoutMs: 1_234 }).catch(() => undefined);
@@ -134,7 +134,7 @@ describe('calls through a port', () => {
     expect(listeners).toBe(0);
   });
 
-  it('are not sent with a signal that has fired', async () => {
+  it('are not sent if their signal is already aborted', async () => {
     const held = new HeldEngine();
     const { engine } = join(held);
     const error = await failure(engine.write(put('a'), { signal: AbortSignal.abort() }));
@@ -179,7 +179,7 @@ describe('calls through a port', () => {
     expect(await engine.write(put('a'), {})).toMatchObject({ ok: true });
   });
 
-  it('are refused with ERR_OVERLOADED beyond the limit of either side', async () => {
+  it('are refused with ERR_OVERLOADED beyond the limit on pending calls of either side', async () => {
     const held = new HeldEngine();
     const near = join(held, { limits: { portCalls: 2 } });
     void near.engine.write(put('a'), {}).catch(() => undefined);

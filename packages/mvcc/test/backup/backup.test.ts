@@ -69,7 +69,7 @@ it('a backup taken during writes contains the keys of exactly one revision', asy
   expect(await all(restored)).toEqual(expected);
 });
 
-it('a restored store continues above all old revisions, and reports those as compacted', async () => {
+it("a restored store's revisions start above the old ones, which it reports as compacted", async () => {
   await using store = await filled();
   const bytes = await backupOf(store);
   // A write to the old store that the backup does not contain.
@@ -252,7 +252,7 @@ it.each([
   ['bumpRevisions', { bumpRevisions: 2 ** 52 }],
   ['timeoutMs', { timeoutMs: -1 }],
   ['dir', { dir: '' }],
-])('a restore refuses an invalid %s', async (argument, options) => {
+])('a restore refuses an invalid %s: %j', async (argument, options) => {
   await using store = await openStore();
   const dir = fresh();
   const restoring = restoreStore(pieces(await backupOf(store)), { dir, ...options });

@@ -7,7 +7,7 @@ import { readAll, withSink } from '../../src/backup/byte-streams.js';
 setFlagsFromString('--expose-gc');
 const collectGarbage = runInNewContext('gc') as () => void;
 
-test('a chunk that was read is not retained', async () => {
+test('readAll does not retain the chunks that it has yielded', async () => {
   const chunks: WeakRef<Uint8Array>[] = [];
   async function* source(): AsyncGenerator<Uint8Array> {
     for (let i = 0; i < 100; i++) yield new Uint8Array(16);

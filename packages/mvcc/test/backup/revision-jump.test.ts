@@ -31,9 +31,14 @@ async function backup(): Promise<Readable> {
 
 it.each([
   ['grows with the age of the backup', 1234.5, undefined, 1_001_234_500],
-  ['is the minimum for a backup from the future', -5000, undefined, 1_000_000_000],
-  ['is exact if it is given', yearMs, 5, 5],
-  ['leaves a usable store after ten years', 10 * yearMs, undefined, 1_000_000_000 + 10_000 * yearMs],
+  ['is the minimum if the backup is dated in the future', -5000, undefined, 1_000_000_000],
+  ['equals bumpRevisions if that is given', yearMs, 5, 5],
+  [
+    'leaves the store usable even if the backup is ten years old',
+    10 * yearMs,
+    undefined,
+    1_000_000_000 + 10_000 * yearMs,
+  ],
 ])('a restore raises the revision by a jump that %s', async (_, ageMs, bumpRevisions, jump) => {
   const [from, dir] = [await backup(), fresh()];
   setClock(madeAtMs + ageMs);

@@ -12,7 +12,7 @@ it.each([
   ['EROFS', /^cannot use the data directory \/d: it is on a file system that is mounted read-only.*mount it writable/],
   ['ENOTDIR', /^cannot use the data directory \/d: it is a file/],
   ['EIO', /^cannot open the data directory \/d: EIO/],
-])('the system error %s is explained, even as a nested cause', (code, message) => {
+])('%s on the data directory becomes ERR_STORAGE with an explanation, even as a nested cause', (code, message) => {
   const cause = system(code);
   expect(directoryError('/d', cause)).toMatchObject({ code: 'ERR_STORAGE', cause });
   expect(directoryError('/d', cause).message).toMatch(message);

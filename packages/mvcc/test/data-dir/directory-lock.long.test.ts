@@ -88,9 +88,9 @@ it('the lock is free once its holder is killed', async () => {
 });
 
 it.each([
-  ['a process id that is somebody else’s now', { started: '1' }],
-  ['only a process id', { started: '' }],
-  ['only a process id, from an earlier build', { started: '', realm: undefined }],
+  ['a process id that another process has reused', { started: '1' }],
+  ['a process id without a start time', { started: '' }],
+  ['a process id in the format of an earlier build', { started: '', realm: undefined }],
   ['a process of another container', { realm: 'another' }],
 ])('a stale holder file that names %s does not prevent locking', async (_, change) => {
   const dir = fresh();
@@ -103,21 +103,24 @@ it.each([
   await takenAndReleased(dir);
 });
 
-it.skipIf(lacks(posixLocks))('a failed start releases its locks', async () => {
-  const dir = fresh();
-  // Cannot be written, as on a full disk.
-  fs.mkdirSync(path.join(dir, 'HOLDER'));
-  await expect(lockDataDir(dir)).rejects.toMatchObject({ code: 'EISDIR' });
-  fs.rmdirSync(path.join(dir, 'HOLDER'));
-  await takenAndReleased(dir);
-  fs.rmSync(path.join(dir, 'lock', 'HELD'));
-  fs.mkdirSync(path.join(dir, 'lock', 'HELD'));
-  await expect(lockDataDir(dir)).rejects.toMatchObject({ code: 'EISDIR' });
-  fs.rmdirSync(path.join(dir, 'lock', 'HELD'));
-  await takenAndReleased(dir);
-});
+it.skipIf(lacks(posixLocks))(
+  'an attempt to lock a directory that fails halfway releases the locks that it has acquired',
+  async () => {
+    const dir = fresh();
+    // Cannot be written, as on a full disk.
+    fs.mkdirSync(path.join(dir, 'HOLDER'));
+    await expect(lockDataDir(dir)).rejects.toMatchObject({ code: 'EISDIR' });
+    fs.rmdirSync(path.join(dir, 'HOLDER'));
+    await takenAndReleased(dir);
+    fs.rmSync(path.join(dir, 'lock', 'HELD'));
+    fs.mkdirSync(path.join(dir, 'lock', 'HELD'));
+    await expect(lockDataDir(dir)).rejects.toMatchObject({ code: 'EISDIR' });
+    fs.rmdirSync(path.join(dir, 'lock', 'HELD'));
+    await takenAndReleased(dir);
+  },
+);
 
-it('an open waits for a close in the same process, and reports a slow one as retryable', async () => {
+it('an open waits for a close in the same process, and fails as retryable if the close is slow', async () => {
   const dir = fresh();
   const lock = await lockDataDir(dir);
   await untilLeft(dir);

@@ -159,7 +159,7 @@ test('the recorded workload includes a lease migration in several batches, and s
 });
 
 test(
-  'no fault in the migration or the next checkpoint loses a lease or leaks a block',
+  'a crash or disk error during or just after the lease migration loses no lease and leaks no block',
   { timeout: hangMs },
   async () => {
     const migration = checkpoints.findIndex(({ blockBytes }) => blockBytes > 0);
@@ -212,7 +212,7 @@ test('a second crash during recovery loses no acknowledged entry', { timeout: ha
 });
 
 test(
-  'a member that a failed disk call stops reports a documented error, and loses nothing',
+  'after EIO or ENOSPC, a member continues or stops with a documented error, and loses no acknowledged entry',
   { timeout: hangMs },
   async () => {
     const outcomes = await each(calls, 100, (call) =>

@@ -154,22 +154,22 @@ test('an undamaged directory opens and returns correct data', async () => {
   expect(filesOf(homes.logs, /kv.\d+\.log$/).length).toBeGreaterThan(0);
 });
 
-describe('a flipped bit anywhere in', () => {
-  test('a table is refused before anything is read', { timeout: 600_000 }, async () => {
+describe('a flipped bit at a random position', () => {
+  test('in a LevelDB table is always detected as ERR_CORRUPT', { timeout: 600_000 }, async () => {
     expect(await everywhere(homes.tables, /\.ldb$/, somewhere)).toBe(rounds);
   });
 
   test.each([
-    ['a log of LevelDB', 'logs', /kv.\d+\.log$/],
+    ['a LevelDB log', 'logs', /kv.\d+\.log$/],
     ['a MANIFEST', 'logs', /MANIFEST-\d+$/],
     ['CURRENT', 'tables', /CURRENT$/],
-    ['a file of history', 'logs', /\.history$/],
-  ] as const)('%s is detected or changes no result', { timeout: 600_000 }, async (_, home, pattern) => {
+    ['a history file', 'logs', /\.history$/],
+  ] as const)('in %s is detected or changes no result', { timeout: 600_000 }, async (_, home, pattern) => {
     expect(await everywhere(homes[home], pattern, somewhere)).toBeGreaterThan(rounds / 4);
   });
 });
 
-describe('pages that a faulty disk has lost from', () => {
+describe('a zeroed page or a truncation', () => {
   const zeroed = (path: string, random: Random): void => {
     change(path, (content) => {
       const page = 4_096 * random.nextInt(Math.ceil(content.length / 4_096));
@@ -180,22 +180,18 @@ describe('pages that a faulty disk has lost from', () => {
     truncateSync(path, random.nextInt(readFileSync(path).length));
   };
   test.each([
-    ['a log of LevelDB', 'logs', /kv.\d+\.log$/],
+    ['a LevelDB log', 'logs', /kv.\d+\.log$/],
     ['a MANIFEST', 'logs', /MANIFEST-\d+$/],
     ['a table', 'logs', /\.ldb$/],
-    ['a file of history', 'logs', /\.history$/],
-  ] as const)(
-    '%s, in the middle or at the end, are detected or change no result',
-    { timeout: 600_000 },
-    async (_, home, pattern) => {
-      const zeros = await everywhere(homes[home], pattern, zeroed);
-      const cuts = await everywhere(homes[home], pattern, cut);
-      expect(zeros + cuts).toBeGreaterThan(rounds / 4);
-    },
-  );
+    ['a history file', 'logs', /\.history$/],
+  ] as const)('in %s is detected or changes no result', { timeout: 600_000 }, async (_, home, pattern) => {
+    const zeros = await everywhere(homes[home], pattern, zeroed);
+    const cuts = await everywhere(homes[home], pattern, cut);
+    expect(zeros + cuts).toBeGreaterThan(rounds / 4);
+  });
 });
 
-test('a missing file is detected, unless the write-ahead log still has its changes', async () => {
+test('a missing file is detected as ERR_CORRUPT or changes no result', async () => {
   for (const home of Object.values(homes)) {
     for (const file of filesOf(home, /(\.ldb|\.log|\.history|CURRENT|MANIFEST-\d+)$/))
       await noticed(home, (directory) => rmSync(join(directory, file)));

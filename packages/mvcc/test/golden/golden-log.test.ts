@@ -19,7 +19,7 @@ if (process.env['COTERIE_GOLDEN'] === 'new') {
   }
 }
 
-describe.each(levels)('level %i', (level) => {
+describe.each(levels)('feature level %i', (level) => {
   const golden = JSON.parse(readFileSync(pathOf(level), 'utf8')) as GoldenLog;
 
   test('replaying the golden log gives the recorded hash after every entry', () => {

@@ -268,28 +268,31 @@ const calls: Readonly<Record<string, readonly [(store: LocalStore) => Promise<un
 const works: Readonly<Record<string, readonly [(store: Store) => Promise<unknown>, readonly Place[]]>> = {
   'the export of a snapshot': [(store) => store.openSnapshot(), ['value', 'head', 'key', 'history']],
   scrub: [(store) => verifyStore(store), ['value', 'head', 'key', 'history']],
-  'the hash of the contents': [(store) => store.contentHash(), ['value', 'head', 'key']],
+  'computing the content hash': [(store) => store.contentHash(), ['value', 'head', 'key']],
 };
 
 describe.each([
-  ['the model', modelBed],
-  ['files of LevelDB', realBed],
+  ['with a model of LevelDB', modelBed],
+  ['with real LevelDB files', realBed],
 ] as const)('%s', (_where, makeBed) => {
-  test.each(Object.entries(calls))('%s fails with ERR_CORRUPT on damage', async (_name, [call, sound, places]) => {
-    const untouched = await open((await makeBed()).ports);
-    expect(await call(untouched)).toEqual(sound);
-    await untouched.close();
-    for (const place of places) {
-      const bed = await makeBed();
-      await bed.flip(place);
-      const store = await open(bed.ports);
-      await expect(call(store), place).rejects.toMatchObject({ code: 'ERR_CORRUPT' });
-      expect(await store.closed, place).toMatchObject({ reason: 'failed', error: { code: 'ERR_CORRUPT' } });
-      await store.close();
-    }
-  });
+  test.each(Object.entries(calls))(
+    '%s fails with ERR_CORRUPT on a flipped bit, and stops the store',
+    async (_name, [call, sound, places]) => {
+      const untouched = await open((await makeBed()).ports);
+      expect(await call(untouched)).toEqual(sound);
+      await untouched.close();
+      for (const place of places) {
+        const bed = await makeBed();
+        await bed.flip(place);
+        const store = await open(bed.ports);
+        await expect(call(store), place).rejects.toMatchObject({ code: 'ERR_CORRUPT' });
+        expect(await store.closed, place).toMatchObject({ reason: 'failed', error: { code: 'ERR_CORRUPT' } });
+        await store.close();
+      }
+    },
+  );
 
-  test('of keys that are read together only the damaged one fails', async () => {
+  test('if several keys are read at once and one is damaged, only its read fails', async () => {
     const bed = await makeBed();
     await bed.flip('value');
     const store = await new DataDir(bed.ports).openStore(0);
@@ -298,7 +301,7 @@ describe.each([
     await store.close();
   });
 
-  test.each(Object.entries(works))('%s fails on damaged data', async (_name, [work, places]) => {
+  test.each(Object.entries(works))('%s fails with ERR_CORRUPT on a flipped bit', async (_name, [work, places]) => {
     for (const place of ['nowhere', ...places] as const) {
       const bed = await makeBed();
       if (place !== 'nowhere') await bed.flip(place);

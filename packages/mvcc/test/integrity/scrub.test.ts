@@ -77,7 +77,7 @@ async function filled(): Promise<Scrubbed> {
   return scrubbed;
 }
 
-test('a round reads all keys and all history, in slices', async () => {
+test('a scrub round reads all keys and all history, in slices', async () => {
   const scrubbed = await filled();
   for (let round = 0; round < 2; round++) {
     const steps = await scrubbed.round();
@@ -103,7 +103,7 @@ test("a scrub reads the key store's files first, and counts them as half of its 
   expect(shares.at(-1)).toBe(1);
 });
 
-test('a file that cannot be read ends the round, unless its state was replaced meanwhile', async () => {
+test('an unreadable file fails a scrub step, unless the scrub was restarted during the read', async () => {
   const scrubbed = await filled();
   let fail!: (error: Error) => void;
   scrubbed.files = () => ({ next: () => new Promise<FileStep>((_, reject) => (fail = reject)) });
@@ -178,7 +178,7 @@ test('a record that was replaced by an older version is detected by the content 
   await expect(scrubbed.round()).rejects.toMatchObject(corrupt);
 });
 
-test('damage at rest in a record or in the history ends the round with an error', async () => {
+test('a flipped bit in a stored record or a history file fails the scrub round with ERR_CORRUPT', async () => {
   const scrubbed = await filled();
   const { world } = scrubbed;
   await scrubbed.restart();

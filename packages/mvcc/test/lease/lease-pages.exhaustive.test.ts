@@ -60,30 +60,33 @@ function checkLookups({ table, leases }: TableModel): void {
   }
 }
 
-test.each(Array.from({ length: seeds }, (_, at) => at + 1))('random lease changes match a model, seed %i', (seed) => {
-  Object.assign(pageLimits, smallPages(seed));
-  const [model, random] = [new TableModel(), new SeededRandom(seed)];
-  const frozen: { part: Uint8Array | FrozenPart; expected: Uint8Array }[] = [];
-  const freeze = () => frozen.push({ part: model.table.freeze(), expected: model.encode() });
-  for (let step = 0; step < steps; step++) {
-    if (step === steps / 2) {
-      freeze();
-      model.recordJobs(seed % 2 === 0);
-      checkLookups(model);
+test.each(Array.from({ length: seeds }, (_, at) => at + 1))(
+  'the lease table matches a model under random changes, freezes and reloads, seed %i',
+  (seed) => {
+    Object.assign(pageLimits, smallPages(seed));
+    const [model, random] = [new TableModel(), new SeededRandom(seed)];
+    const frozen: { part: Uint8Array | FrozenPart; expected: Uint8Array }[] = [];
+    const freeze = () => frozen.push({ part: model.table.freeze(), expected: model.encode() });
+    for (let step = 0; step < steps; step++) {
+      if (step === steps / 2) {
+        freeze();
+        model.recordJobs(seed % 2 === 0);
+        checkLookups(model);
+      }
+      const what = random.nextInt(200);
+      if (what < 8) freeze();
+      else if (what < 14) expire(model, random);
+      else if (what < 18) checkLookups(model);
+      else if (what < 20) model.table = LeaseTable.load(model.table.pages());
+      else if (what === 20) model.table = LeaseTable.load(cutAnywhere(model.table.encode(), random));
+      else if (what === 21) model.shift(random.pick([3, 2 ** 40]));
+      else change(model, random);
     }
-    const what = random.nextInt(200);
-    if (what < 8) freeze();
-    else if (what < 14) expire(model, random);
-    else if (what < 18) checkLookups(model);
-    else if (what < 20) model.table = LeaseTable.load(model.table.pages());
-    else if (what === 20) model.table = LeaseTable.load(cutAnywhere(model.table.encode(), random));
-    else if (what === 21) model.shift(random.pick([3, 2 ** 40]));
-    else change(model, random);
-  }
-  for (const { part, expected } of frozen.reverse())
-    checkSame(part instanceof Uint8Array ? part : part.finish(), expected, 'a frozen table does not change');
-  expect(Buffer.compare(model.table.encode(), model.encode())).toBe(0);
-});
+    for (const { part, expected } of frozen.reverse())
+      checkSame(part instanceof Uint8Array ? part : part.finish(), expected, 'a frozen table does not change');
+    expect(Buffer.compare(model.table.encode(), model.encode())).toBe(0);
+  },
+);
 
 const nameOf = (nth: number, length = 40): string => String(nth).padStart(length, 'k');
 
@@ -93,7 +96,7 @@ function filled(keys: number, nameLength?: number): TableModel {
   return model;
 }
 
-test('keys expire by deadline across pages, and then in the order of their writes', () => {
+test('keys on different lease pages expire in deadline order, and in write order for equal deadlines', () => {
   Object.assign(pageLimits, smallPages(4));
   const { table, leases } = filled(300);
   const expected = [...leases.values()].sort((a, b) => a.deadlineMs - b.deadlineMs);
@@ -102,26 +105,29 @@ test('keys expire by deadline across pages, and then in the order of their write
   expect(taken.map(({ id }) => id)).toEqual(expected.map(({ id }) => id));
 });
 
-test.each([8, 40, 300])('a leased key of %i bytes takes at most 100 more bytes, and sparse pages merge', (length) => {
-  pageLimits.bytes = 64 * (length + 28);
-  pageLimits.garbageBytes = usualPages.garbageBytes / 8;
-  const [keys, random] = [2_000, new SeededRandom(length)];
-  const model = filled(keys, length);
-  const { table } = model;
-  // The last page has spare capacity.
-  const perKey = (): number => (table.packedBytes - 3 * pageLimits.bytes) / table.count;
-  let most = perKey();
-  for (let step = 0; step < 2 * keys; step++) {
-    const key = nameOf(random.nextInt(keys), length);
-    model.put(key, step < keys ? model.owners.get(key) : model.grant(true, 1e6));
-    most = Math.max(most, perKey());
-  }
-  for (let nth = 0; nth < keys; nth++) if (nth % 20 > 0) model.put(nameOf(nth, length), undefined);
-  expect(Math.max(most, perKey())).toBeLessThanOrEqual(length + 100);
-  expect(table.pages().length).toBeLessThan(12);
-});
+test.each([8, 40, 300])(
+  'a leased key of %i bytes has at most 100 bytes of overhead, and sparse pages merge',
+  (length) => {
+    pageLimits.bytes = 64 * (length + 28);
+    pageLimits.garbageBytes = usualPages.garbageBytes / 8;
+    const [keys, random] = [2_000, new SeededRandom(length)];
+    const model = filled(keys, length);
+    const { table } = model;
+    // The last page has spare capacity.
+    const perKey = (): number => (table.packedBytes - 3 * pageLimits.bytes) / table.count;
+    let most = perKey();
+    for (let step = 0; step < 2 * keys; step++) {
+      const key = nameOf(random.nextInt(keys), length);
+      model.put(key, step < keys ? model.owners.get(key) : model.grant(true, 1e6));
+      most = Math.max(most, perKey());
+    }
+    for (let nth = 0; nth < keys; nth++) if (nth % 20 > 0) model.put(nameOf(nth, length), undefined);
+    expect(Math.max(most, perKey())).toBeLessThanOrEqual(length + 100);
+    expect(table.pages().length).toBeLessThan(12);
+  },
+);
 
-test('a checkpoint writes only what changed, also after a restart', async () => {
+test('a checkpoint writes only the changed parts of the lease table, also after a restart', async () => {
   const model = filled(3_000);
   let stored = new StoredPages();
   const checkpoint = async (): Promise<number[]> => {

@@ -102,7 +102,7 @@ test('the jobs of a claim whose result was not received are reconstructed from h
   expect(await replica.machine.recall(claim, keptForm(outcome) as WriteResult)).toEqual(outcome);
 });
 
-test('keys with one deadline expire in the order of their puts, so that delayed jobs keep theirs', () => {
+test('keys with the same deadline expire in put order, so that delayed jobs stay in order', () => {
   const writer = new LogWriter();
   const replica = new Replica().apply(...writer.log);
   const put = (n: number) =>
@@ -128,22 +128,25 @@ test('a job claim prefetches extra keys only for earlier deletes in its own queu
 test.each([
   [7, 1_008],
   [8, 8],
-])('at level %i, a claim of 8 jobs in an entry that revokes a lease prefetches up to %i keys', (level, limit) => {
-  const writer = new LogWriter();
-  writer.write({ kind: 'raiseLevel', level, members: [] }, { kind: 'grantLease', id: 1, ttlMs: 100 });
-  writer.write({ kind: 'put', key: 'lock', value: new Uint8Array(0), prev: false, lease: 1 });
-  const replica = new Replica().apply(...writer.log);
-  const prefetch = vi.spyOn(replica.store, 'prefetch');
-  const claim = {
-    kind: 'delete',
-    range: prefixRange('q/waiting/'),
-    prev: true,
-    claim: { limit: 8, lease: 2 },
-  } as const;
-  const end = { kind: 'revokeLease', id: 1, generation: 0 } as const;
-  replica.apply(writer.write(end, { kind: 'txn', compare: [], success: [claim], failure: [] }));
-  expect(prefetch.mock.lastCall![0].ranges).toMatchObject([{ limit }]);
-});
+])(
+  'at feature level %i, a claim of 8 jobs in an entry that revokes a lease prefetches up to %i keys',
+  (level, limit) => {
+    const writer = new LogWriter();
+    writer.write({ kind: 'raiseLevel', level, members: [] }, { kind: 'grantLease', id: 1, ttlMs: 100 });
+    writer.write({ kind: 'put', key: 'lock', value: new Uint8Array(0), prev: false, lease: 1 });
+    const replica = new Replica().apply(...writer.log);
+    const prefetch = vi.spyOn(replica.store, 'prefetch');
+    const claim = {
+      kind: 'delete',
+      range: prefixRange('q/waiting/'),
+      prev: true,
+      claim: { limit: 8, lease: 2 },
+    } as const;
+    const end = { kind: 'revokeLease', id: 1, generation: 0 } as const;
+    replica.apply(writer.write(end, { kind: 'txn', compare: [], success: [claim], failure: [] }));
+    expect(prefetch.mock.lastCall![0].ranges).toMatchObject([{ limit }]);
+  },
+);
 
 test('a replica restored from a checkpoint has the same leases, keys and hash as one that never stopped', async () => {
   await fc.assert(

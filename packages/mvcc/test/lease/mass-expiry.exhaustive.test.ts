@@ -19,12 +19,42 @@ const put = { kind: 'put', key: 'k', value: new Uint8Array(1), prev: false, ttlM
 const lease = { kind: 'grantLease', id: 0, ttlMs: 100 } as const;
 
 test.each([
-  [featureLevels.membership, { ownCount: replicatedLimits.leases }, 'refused', 'refused'],
-  [featureLevels.expiry, { ownCount: 1_000_000 }, 'put', 'grantLease'],
-  [featureLevels.expiry, { ownCount: replicatedLimits.ttlKeys }, 'refused', 'grantLease'],
-  [featureLevels.expiry, { ownCount: 500_000, keyBytes: replicatedLimits.ttlKeyBytes }, 'refused', 'grantLease'],
-  [featureLevels.expiry, { ownCount: 0, count: replicatedLimits.leases }, 'put', 'refused'],
-])('grants and TTL puts obey the lease limits of level %i, given %o', (featureLevel, counts, ofPut, ofGrant) => {
+  [
+    '100,000 TTL keys block TTL puts and grants',
+    featureLevels.membership,
+    { ownCount: replicatedLimits.leases },
+    'refused',
+    'refused',
+  ],
+  [
+    '1,000,000 TTL keys block neither TTL puts nor grants',
+    featureLevels.expiry,
+    { ownCount: 1_000_000 },
+    'put',
+    'grantLease',
+  ],
+  [
+    '1,500,000 TTL keys block TTL puts, but not grants',
+    featureLevels.expiry,
+    { ownCount: replicatedLimits.ttlKeys },
+    'refused',
+    'grantLease',
+  ],
+  [
+    '256 MiB of TTL keys block TTL puts, but not grants',
+    featureLevels.expiry,
+    { ownCount: 500_000, keyBytes: replicatedLimits.ttlKeyBytes },
+    'refused',
+    'grantLease',
+  ],
+  [
+    '100,000 granted leases block grants, but not TTL puts',
+    featureLevels.expiry,
+    { ownCount: 0, count: replicatedLimits.leases },
+    'put',
+    'refused',
+  ],
+])('%s, at feature level %i', (_, featureLevel, counts, ofPut, ofGrant) => {
   const state = Object.assign(new PlainState(), { featureLevel });
   for (const [name, value] of Object.entries({ count: counts.ownCount, ...counts })) {
     Object.defineProperty(state.leases, name, { value });
@@ -45,7 +75,7 @@ test('the expiry of a granted lease, or a retried expiry, does not wait for a ba
 
 const dir = temporaryDirectory();
 
-test('a backlog expires completely, and a backup taken during writes restores its own revision', async () => {
+test("2,500 TTL keys all expire, and a backup taken during a delete restores its revision's leases", async () => {
   await using store = await openStore({ dir: `${dir}/first` });
   // Long keys make the state larger than one piece of the backup.
   const keys = Array.from({ length: 2_500 }, (_, at) => `${at}`.padEnd(500, '.'));

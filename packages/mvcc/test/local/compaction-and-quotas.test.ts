@@ -62,7 +62,7 @@ async function heldDeletion(): Promise<{ open: OpenStoreEngine; store: LocalStor
   return { open, store, fail: (error) => fail(error) };
 }
 
-it('a physical compaction that times out or is aborted during deletion has the outcome applied', async () => {
+it("a physical compaction that times out or is aborted while deleting files has outcome 'applied'", async () => {
   const { open, store } = await heldDeletion();
   const { revision } = await store.put('a', '1');
   const late = store.compact(revision, { physical: true, timeoutMs: 300 });
@@ -79,21 +79,24 @@ it('a physical compaction that times out or is aborted during deletion has the o
   await store.close();
 });
 
-it.each(['ERR_STORAGE', 'ERR_CLOSED'] as const)('a compaction reports %s from deleting files', async (code) => {
-  const { open, store, fail } = await heldDeletion();
-  const { revision } = await store.put('a', '1');
-  const failing = store.compact(revision, { physical: true });
-  await vi.waitUntil(() => vi.mocked(open.engine.machine).deleteCompacted.mock.calls.length > 0, { timeout: 20_000 });
-  fail(new CoterieError(code, { message: 'it failed' }));
-  await expect(failing).rejects.toMatchObject({ code, outcome: 'applied' });
-  await store.close();
-});
+it.each(['ERR_STORAGE', 'ERR_CLOSED'] as const)(
+  "a physical compaction rejects with %s and outcome 'applied' if deleting files fails with that code",
+  async (code) => {
+    const { open, store, fail } = await heldDeletion();
+    const { revision } = await store.put('a', '1');
+    const failing = store.compact(revision, { physical: true });
+    await vi.waitUntil(() => vi.mocked(open.engine.machine).deleteCompacted.mock.calls.length > 0, { timeout: 20_000 });
+    fail(new CoterieError(code, { message: 'it failed' }));
+    await expect(failing).rejects.toMatchObject({ code, outcome: 'applied' });
+    await store.close();
+  },
+);
 
 async function setQuota({ engine }: OpenStoreEngine, prefix: string, bytes: number): Promise<void> {
   await engine.write({ kind: 'setQuota', prefix, bytes, range: prefixRange(prefix) }, {});
 }
 
-it('a prefix quota refuses puts early, accepts them again after deletes, and survives a restart', async () => {
+it('a prefix quota refuses puts above it, accepts them after deletes, and survives a restart', async () => {
   const dir = fresh();
   const first = await openStoreEngine({ dir });
   const store = new LocalStore({ ...first, closeTimeoutMs: 2000 });

@@ -22,7 +22,7 @@ async function opened(featureLevelMax: number | undefined, use: (open: OpenStore
   }
 }
 
-it('featureLevelMax refuses newer commands, but does not lower a level that was reached', async () => {
+it('featureLevelMax refuses commands of a higher level, but does not lower a level already reached', async () => {
   const refused = { code: 'ERR_FEATURE_LEVEL', level: 2, supported: 1, outcome: 'not-applied' };
   const held = await opened(firstFeatureLevel, async ({ engine }) => {
     await expect(engine.write(quota, {})).rejects.toMatchObject(refused);
@@ -36,7 +36,7 @@ it('featureLevelMax refuses newer commands, but does not lower a level that was 
   expect(await opened(firstFeatureLevel, set)).toBe(newestFeatureLevel);
 });
 
-it.each([0, 1.5, newestFeatureLevel + 1, '1', null])('featureLevelMax: %s is refused', async (value) => {
+it.each([0, 1.5, newestFeatureLevel + 1, '1', null])('openStore refuses featureLevelMax: %j', async (value) => {
   const other = fresh();
   const refused = { code: 'ERR_INVALID_ARGUMENT', argument: 'featureLevelMax' };
   await expect(openStore({ dir: other, featureLevelMax: value as number })).rejects.toMatchObject(refused);

@@ -44,7 +44,7 @@ it.each([
   ['fsync', 4096],
   ['os', 4096],
 ])(
-  'loses nothing acknowledged with %s and a checkpoint every %i bytes when it is killed',
+  'a killed process loses no acknowledged write, with durability %s and a checkpoint every %i bytes',
   async (durability, bytes) => {
     const dir = fresh();
     for (let round = 0; round < 2; round++) {

@@ -50,7 +50,7 @@ it('a watch from an old revision delivers the changes from before and after a re
   expect(seen).toEqual(['1', '2', '3']);
 });
 
-it('has nothing to replay after a clean close', async () => {
+it('a clean close writes a checkpoint, so that the next open has no log to replay', async () => {
   const dir = fresh();
   const store = await openStore({ dir });
   for (let i = 0; i < 50; i++) await store.put(`k${i}`, 'v');
@@ -127,7 +127,7 @@ it('opening fails if the identity file is missing or damaged, or the log is miss
   await expect(contents(dir)).resolves.toBeDefined();
 });
 
-it('refuses the log of another store', async () => {
+it('opening fails with ERR_DATA_DIR_MISMATCH if the log belongs to another store', async () => {
   const [one, other] = [fresh(), fresh()];
   for (const dir of [one, other]) await (await openStore({ dir })).close();
   fs.rmSync(path.join(one, 'wal'), { recursive: true });
@@ -145,39 +145,45 @@ it.each([
   ['limits.entryBytes', { limits: { entryBytes: 0 } }],
   ['clock.now', { clock: {} }],
   ['logger.debug', { logger: {} }],
-])('refuses an invalid %s before it creates the directory', async (argument, options) => {
-  const dir = fresh();
-  const given = { dir, ...options } as OpenStoreOptions;
-  await expect(openStore(given)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument });
-  expect(fs.existsSync(dir)).toBe(false);
-});
+])(
+  'openStore refuses the invalid or misspelled option %s before it creates the directory',
+  async (argument, options) => {
+    const dir = fresh();
+    const given = { dir, ...options } as OpenStoreOptions;
+    await expect(openStore(given)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument });
+    expect(fs.existsSync(dir)).toBe(false);
+  },
+);
 
-it.skipIf(lacks('openFileRemoval'))('a disk failure stops the store, but not the application', async () => {
-  const dir = fresh();
-  const logged: string[] = [];
-  const log = (obj: object): void => void logged.push((obj as { code: string }).code);
-  const quiet = (): void => undefined;
-  const store = await openStore({
-    dir,
-    limits: { checkpointBytes: 4096 },
-    logger: { debug: quiet, info: quiet, warn: quiet, error: log },
-  });
-  await store.put('a', '1');
-  // The next checkpoint cannot make its history file.
-  fs.rmSync(path.join(dir, 'store'), { recursive: true });
-  let error: unknown;
-  for (let i = 0; i < 1000 && error === undefined; i++) {
-    error = await store.put('a', String(i)).then(
-      () => undefined,
-      (caught: unknown) => ((caught as CoterieError).retryable ? undefined : caught),
-    );
-  }
-  expect(error).toMatchObject({ code: 'ERR_STORAGE' });
-  expect(await store.closed).toMatchObject({ reason: 'failed', error: { code: 'ERR_STORAGE' } });
-  await expect(store.get('a')).rejects.toMatchObject({ code: 'ERR_STORAGE' });
-  await store.close();
-  expect(logged).toContain('ERR_STORAGE');
-});
+it.skipIf(lacks('openFileRemoval'))(
+  'a disk failure closes the store with ERR_STORAGE, and does not crash the process',
+  async () => {
+    const dir = fresh();
+    const logged: string[] = [];
+    const log = (obj: object): void => void logged.push((obj as { code: string }).code);
+    const quiet = (): void => undefined;
+    const store = await openStore({
+      dir,
+      limits: { checkpointBytes: 4096 },
+      logger: { debug: quiet, info: quiet, warn: quiet, error: log },
+    });
+    await store.put('a', '1');
+    // The next checkpoint cannot make its history file.
+    fs.rmSync(path.join(dir, 'store'), { recursive: true });
+    let error: unknown;
+    for (let i = 0; i < 1000 && error === undefined; i++) {
+      error = await store.put('a', String(i)).then(
+        () => undefined,
+        (caught: unknown) => ((caught as CoterieError).retryable ? undefined : caught),
+      );
+    }
+    expect(error).toMatchObject({ code: 'ERR_STORAGE' });
+    expect(await store.closed).toMatchObject({ reason: 'failed', error: { code: 'ERR_STORAGE' } });
+    await expect(store.get('a')).rejects.toMatchObject({ code: 'ERR_STORAGE' });
+    await store.close();
+    expect(logged).toContain('ERR_STORAGE');
+  },
+);
 
 it('callers that retry ERR_OVERLOADED immediately do not block the event loop', async () => {
   await using store = await openStore({ dir: fresh(), limits: { openOperations: 4, waitingWrites: 2 } });

@@ -41,11 +41,13 @@ it.each([
 
 // A container's limit also counts the memtables and caches, which are outside the heap.
 it.each([
-  { valueBytes: 2_000, together: 20 },
-  { valueBytes: 10_000, together: 1 },
-  { valueBytes: 500_000, together: 4 },
-])('replaying 24 MB of log writes checkpoints and retains under 12 MB of buffers: %o', ({ valueBytes, together }) => {
-  const crashing = `
+  [2_000, 20],
+  [10_000, 1],
+  [500_000, 4],
+])(
+  'replaying 24 MB of log writes checkpoints and retains under 12 MB of buffers (%i-byte values, %i at once)',
+  (valueBytes, together) => {
+    const crashing = `
     import fs from 'node:fs';
     import { openStore } from ${built};
     const kv = await openStore({ dir: process.argv[1], memoryBytes: 512 << 20, durability: 'os' });
@@ -57,10 +59,11 @@ it.each([
       await Promise.all(Array.from({ length: ${together} }, () => kv.put('key' + at++, 'x'.repeat(${valueBytes}))));
     process.exit();
   `;
-  const args = ['--expose-gc', '--input-type=module', '-e', crashing, fresh()];
-  const start = () => JSON.parse(spawnSync(process.execPath, args, { encoding: 'utf8' }).stdout);
-  const empty = start();
-  const replayed = start();
-  expect(replayed.bufferBytes - empty.bufferBytes).toBeLessThan(12e6);
-  expect(replayed.checkpoints).toBeGreaterThanOrEqual(8);
-});
+    const args = ['--expose-gc', '--input-type=module', '-e', crashing, fresh()];
+    const start = () => JSON.parse(spawnSync(process.execPath, args, { encoding: 'utf8' }).stdout);
+    const empty = start();
+    const replayed = start();
+    expect(replayed.bufferBytes - empty.bufferBytes).toBeLessThan(12e6);
+    expect(replayed.checkpoints).toBeGreaterThanOrEqual(8);
+  },
+);

@@ -76,7 +76,7 @@ describe('determinism', () => {
     );
   });
 
-  test('putting a different value changes the hashes of later entries too', () => {
+  test('two logs that differ in one put value still have different state hashes after a later entry', () => {
     const one = new LogWriter();
     const other = new LogWriter();
     one.write(put('a', '1'));
@@ -88,7 +88,7 @@ describe('determinism', () => {
     expect(Number.isSafeInteger(hashes[0]?.chain)).toBe(true);
   });
 
-  test('deleting a different key changes the hash', () => {
+  test('two logs that delete different keys have different state hashes', () => {
     const chains = ['a', 'b'].map((key) => {
       const writer = new LogWriter();
       writer.write(put('a'), put('b'));

@@ -15,7 +15,7 @@ describe('reads', () => {
   }
   const all = { range: { start: '' }, limit: 0, reverse: false, keysOnly: false, countOnly: false };
 
-  test('of revisions that are compacted or not reached are refused; the compact revision itself is readable', async () => {
+  test('a compacted or future revision is refused, but the compact revision itself is readable', async () => {
     const writer = new LogWriter();
     for (let at = 0; at < 4; at++) writer.write(put('a', String(at)));
     writer.write({ kind: 'compact', revision: 3 });

@@ -5,7 +5,7 @@ import { LogWriter } from './log-writer.js';
 import { put, Replica } from './replica.js';
 
 describe('sessions', () => {
-  test('open one per entry, with its index as the id; a repeated nonce returns the same session', () => {
+  test('an entry opens at most one session, whose id is its index; a repeated nonce gets the same session', () => {
     const replica = new Replica();
     const writer = { index: 0 };
     const entry = (...commands: Uint8Array[]): CommittedEntry => ({

@@ -3,7 +3,7 @@ import { encodeWrite, keyAlone, type RawEntry, replicatedLimits } from '@coterie
 import { LogWriter } from './log-writer.js';
 import { cluster, deleteAll, put, Replica, value } from './replica.js';
 
-describe('entries', () => {
+describe('applying log entries', () => {
   test('unreadable commands are skipped, and an unreadable write uses up its sequence number', () => {
     const writer = new LogWriter();
     const unreadable = new Uint8Array(encodeWrite(1, 1, 1, put('a')));
@@ -59,7 +59,7 @@ describe('entries', () => {
     expect(keys).toEqual(['k20', 'k21', 'k22', 'k31', 'k32', 'k33']);
   });
 
-  test('once an entry exceeds its limit on deletes, commands from the next range on must be resent', () => {
+  test('after an entry reaches its limit on deletes, the next range delete and later commands must be resent', () => {
     const writer = new LogWriter();
     const count = replicatedLimits.changesPerRevision;
     for (let at = 0; at < count + 20; at += 100) {
@@ -99,7 +99,7 @@ describe('the cluster configuration', () => {
   });
 });
 
-describe('a snapshot', () => {
+describe('installing a snapshot', () => {
   test('replaces state and sessions, and open watches and waiting reads continue from it', async () => {
     const writer = new LogWriter();
     const behind = new Replica().apply(...writer.log);

@@ -17,8 +17,8 @@ function raisedLog(by: number, level: number = featureLevels.endings, writes = 4
   return { log: writer.log, at: index };
 }
 
-describe('revisions that are raised', () => {
-  test('continue after the gap, across crashes and checkpoints', async () => {
+describe('the revision jump of a raiseRevision command', () => {
+  test('compacts all earlier revisions, and survives crashes and checkpoints', async () => {
     const { log, at } = raisedLog(1000);
     for (const checkpointBytes of [200, 600, 1 << 20]) {
       let member = await new DiskMember(checkpointBytes, { ...tinyLimits, checkpointBytes }).open();
@@ -42,7 +42,7 @@ describe('revisions that are raised', () => {
     }
   });
 
-  test('are redone from history after a crash in a checkpoint that has changes on both sides of the gap', async () => {
+  test('is recovered after a crash in a checkpoint that has changes from before and after the jump', async () => {
     const { log } = raisedLog(1000, featureLevels.endings, 3);
     const limits = { checkpointBatchBytes: 16 };
     const member = await new DiskMember(1, limits).open();
@@ -60,7 +60,7 @@ describe('revisions that are raised', () => {
     expect([machine.revision, machine.compactRevision]).toEqual([1007, 1004]);
   });
 
-  test('fail a watch from before the gap with ERR_COMPACTED, but not one from its end', async () => {
+  test('fails a watch from an earlier revision with ERR_COMPACTED, but not one from the new revision', async () => {
     const { log, at } = raisedLog(1000);
     const { machine, world, ...member } = await new DiskMember(1, tinyLimits).open();
     const apply = async (entry: (typeof log)[number]) => {
@@ -85,8 +85,8 @@ describe('revisions that are raised', () => {
 
   test.each([
     ['below the required feature level', 5, featureLevels.endings - 1],
-    ['if the jump would exceed the highest revision', revisionMax, featureLevels.endings],
-  ])('are left unchanged by the raise command %s', async (_, by, level) => {
+    ['if it would exceed the highest possible revision', revisionMax, featureLevels.endings],
+  ])('is ignored %s', async (_, by, level) => {
     const { log } = raisedLog(by, level);
     const member = await new DiskMember(1, tinyLimits).open();
     for (const entry of log) await member.apply(entry);

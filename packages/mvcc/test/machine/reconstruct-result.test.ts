@@ -9,7 +9,7 @@ import { LogWriter } from './log-writer.js';
 import { MemoryStore } from './memory-store.js';
 import { ManualScheduler, VirtualClock } from './virtual-clock.js';
 
-test('a full result is reconstructed from history, or fails with ERR_RESULT_GONE after compaction', async () => {
+test("a write's result is reconstructed from history, or fails with ERR_RESULT_GONE once compacted", async () => {
   let recalled = 0;
   await fc.assert(
     fc.asyncProperty(

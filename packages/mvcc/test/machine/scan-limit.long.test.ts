@@ -119,7 +119,7 @@ test('a transaction without writes is refused once the values it looks up exceed
   expect(outcomes(filled(puts), comparing(34))).toEqual([{ ...tooLarge, limit: replicatedLimits.revisionBytes / 2 }]);
 });
 
-test('writes are resent once their entry has looked up resultBytes, but transactions delay no plain write', () => {
+test('after an entry has looked up resultBytes, later writes must be resent, but not a put after a txn', () => {
   const resent = (level: number, ...requests: KeyRequest[]): number =>
     outcomes(filled(largeValues, level), ...requests).indexOf('gap');
   const overwrites = times(20, (at) => put(`k${at}`));
@@ -146,7 +146,7 @@ test('a small lease still expires in a log entry whose lookups have reached the 
   expect(replica.machine.lease(7)).toBeUndefined();
 });
 
-test('a range is not refused for values that earlier writes of its session replace', () => {
+test('a range delete that is too large only before earlier puts in its entry is resent, not refused', () => {
   const writer = filled(times(68, (at) => put(`k${at}`, 'v'.repeat(1_000_000))));
   expect(outcomes(writer, put('k0'), put('k1'), deleteAll('a')).at(-1)).toBe('gap');
 });
@@ -235,18 +235,19 @@ test('the scan limits give the same state whether a member reads from disk or fr
   expect(member.machine.stateHash()).toEqual(replica.machine.stateHash());
 });
 
-test.each([{}, { countOnly: true }, { countOnly: true, revision: 20 }])(
-  'a scan stops when its caller has gone: %o',
-  async (options) => {
-    const member = await new DiskMember(1, {}).open();
-    for (const entry of filled(largeValues).log) await member.apply(entry);
-    let pages = 0;
-    const scan = member.machine.range({ ...whole, range: { start: 'a' }, ...options, abandoned: () => ++pages === 2 });
-    const ended = scan.catch((error: unknown) => error);
-    expect(await member.world.schedule.until(ended)).toMatchObject({ code: 'ERR_ABORTED' });
-    expect(pages).toBe(2);
-  },
-);
+test.each([
+  ['a range read', {}],
+  ['a count', { countOnly: true }],
+  ['a count at a given revision', { countOnly: true, revision: 20 }],
+])('%s stops scanning with ERR_ABORTED when its caller abandons it', async (_, options) => {
+  const member = await new DiskMember(1, {}).open();
+  for (const entry of filled(largeValues).log) await member.apply(entry);
+  let pages = 0;
+  const scan = member.machine.range({ ...whole, range: { start: 'a' }, ...options, abandoned: () => ++pages === 2 });
+  const ended = scan.catch((error: unknown) => error);
+  expect(await member.world.schedule.until(ended)).toMatchObject({ code: 'ERR_ABORTED' });
+  expect(pages).toBe(2);
+});
 
 test("reconstructing a transaction's result skips its unused branch, and fails if it must load too much", async () => {
   const { machine } = new Replica().apply(...filled(largeValues).log);

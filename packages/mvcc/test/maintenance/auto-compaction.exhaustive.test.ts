@@ -21,7 +21,7 @@ function live(seconds: number, limits: { readonly revisions: number; readonly ms
 }
 
 test.each([2_000, 60_000, 599_000, 601_000, 3_600_000, 86_400_000])(
-  'history older than %d ms is compacted, and newer history is kept',
+  'with a retention of %d ms, older history is compacted and newer history is kept',
   (ms) => {
     const kept = ms / 1_000;
     const seconds = 2 * kept + 100;

@@ -7,9 +7,13 @@ import { expect, test } from 'vitest';
 
 const fresh = temporaryPaths();
 
-test.skipIf(lacks('linux'))('a store on LevelDB outlasts shortages of descriptors', { timeout: 130_000 }, async () => {
-  const program = join(import.meta.dirname, 'descriptors-process.mjs');
-  const args = ['-c', 'ulimit -n 128 && exec "$0" "$@"', process.execPath, program, fresh()];
-  const { stdout } = await promisify(execFile)('sh', args, { timeout: 120_000 });
-  expect(stdout).toContain('101');
-});
+test.skipIf(lacks('linux'))(
+  'a store on LevelDB keeps working and loses no write after it repeatedly runs out of file descriptors',
+  { timeout: 130_000 },
+  async () => {
+    const program = join(import.meta.dirname, 'descriptors-process.mjs');
+    const args = ['-c', 'ulimit -n 128 && exec "$0" "$@"', process.execPath, program, fresh()];
+    const { stdout } = await promisify(execFile)('sh', args, { timeout: 120_000 });
+    expect(stdout).toContain('101');
+  },
+);

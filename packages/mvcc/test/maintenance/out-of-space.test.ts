@@ -83,11 +83,11 @@ class Member {
 }
 
 const full = [
-  { what: 'no room for the history', fill: (member: Member) => (member.world.disk.capacityBytes = 1) },
-  { what: 'too little room for the batch', fill: (member: Member) => (member.free = 16 * 1024 * 1024) },
-  { what: 'no descriptors for the batch', fill: (member: Member) => (member.files = 3) },
+  { what: 'no disk space for the history file', fill: (member: Member) => (member.world.disk.capacityBytes = 1) },
+  { what: 'no disk space for the LevelDB batch', fill: (member: Member) => (member.free = 16 * 1024 * 1024) },
+  { what: 'no file descriptors for LevelDB', fill: (member: Member) => (member.files = 3) },
   {
-    what: 'no descriptor for the history',
+    what: 'no file descriptor for history',
     fill: ({ world: { disk } }: Member) => {
       disk.saboteur = (operation, path) =>
         operation === 'open' && !disk.paths.includes(path) ? { kind: 'error', code: 'EMFILE' } : undefined;
@@ -96,7 +96,7 @@ const full = [
 ];
 
 test.each(full)(
-  '$what: the whole checkpoint is abandoned, and is written once the shortage ends',
+  'with $what, a checkpoint is abandoned, and a retry succeeds once the shortage ends',
   async ({ what, fill }) => {
     const member = await new Member().start();
     await member.write(20);
@@ -142,7 +142,7 @@ test.each(full)(
   },
 );
 
-test.each(full)('$what: a crash or close keeps the previous checkpoint', async ({ fill }) => {
+test.each(full)('with $what, a crash or close keeps the previous checkpoint', async ({ fill }) => {
   for (const end of ['crash', 'close'] as const) {
     const member = await new Member().start();
     await member.write(20);

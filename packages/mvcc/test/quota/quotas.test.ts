@@ -91,7 +91,7 @@ describe('live bytes', () => {
     );
   });
 
-  test('survive a checkpoint with the quotas and with a count that is half done', async () => {
+  test('are restored from a checkpoint, along with the quotas and an unfinished count of their usage', async () => {
     const writing = new Writing();
     for (let at = 0; at <= replicatedLimits.quotaCountEntries; at++)
       writing.write(put(`k${String(at).padStart(5, '0')}`));
@@ -133,7 +133,7 @@ describe('a quota', () => {
     expect(writing.machine.liveBytes).toBe(0);
   });
 
-  test('on many keys is counted in slices, tracks concurrent writes, and refuses nothing until done', async () => {
+  test('on many existing keys counts them in slices, tracks writes, and refuses nothing until done', async () => {
     const writing = new Writing();
     const slice = replicatedLimits.quotaCountEntries;
     for (let at = 0; at < 2 * slice + 10; at++) writing.write(put(`k${String(at).padStart(5, '0')}`));
@@ -181,7 +181,7 @@ describe('a quota', () => {
   });
 });
 
-describe('with a full quota, the check before a write enters the log', () => {
+describe('the quota check before a write enters the log, with a full quota', () => {
   const full = () => {
     const writing = new Writing();
     writing.write(put('a', '12345'));
@@ -195,8 +195,8 @@ describe('with a full quota, the check before a write enters the log', () => {
   test.each([
     ['a new key', put('b', ''), ''],
     ['a longer value', put('a', '123456'), ''],
-    ['a transaction that grows whatever its compares say', txn([put('b')], [put('c')]), ''],
-  ])('%s is refused', (_, request, prefix) => {
+    ['a transaction that adds data in both branches', txn([put('b')], [put('c')]), ''],
+  ])('refuses %s', (_, request, prefix) => {
     expect(full().machine.quotaRefusing(request)).toMatchObject({ prefix });
   });
 
@@ -204,20 +204,20 @@ describe('with a full quota, the check before a write enters the log', () => {
     ['a value of the same size', put('a', '54321')],
     ['a delete', { kind: 'delete', range: { start: '' }, prev: false }],
     ['a compaction', { kind: 'compact', revision: 2 }],
-    ['a setting', setQuota('', 5)],
-    ['a put under a condition', { ...put('b'), ifRevision: 5 } as WriteRequest],
-    ['a transaction one branch of which does not grow', txn([put('b')])],
+    ['a quota change', setQuota('', 5)],
+    ['a conditional put', { ...put('b'), ifRevision: 5 } as WriteRequest],
+    ['a transaction that adds data in only one branch', txn([put('b')])],
     ['a range delete in a txn', txn([put('b'), { kind: 'delete', range: { start: 'a' }, prev: false }], [put('c')])],
     ['a txn without net growth', txn([put('b', '12345'), { kind: 'delete', range: keyAlone('a'), prev: false }])],
-  ])('%s is let through', (_, request) => expect(full().machine.quotaRefusing(request)).toBeUndefined());
+  ])('accepts %s', (_, request) => expect(full().machine.quotaRefusing(request)).toBeUndefined());
 
-  test('a put of a key that is not in memory is let through, without a disk read', () => {
+  test('accepts a put of a key that is not in memory, without a disk read', () => {
     const quotas = Quotas.decode(full().replica.store.checkpoint().state.quotas);
     expect(refusingQuota(put('b', ''), quotas, { peek: () => undefined })).toMatchObject({ prefix: '' });
     expect(refusingQuota(put('b', ''), quotas, { peek: () => 'on-disk' })).toBeUndefined();
   });
 
-  test('no write is refused that apply would accept', () => {
+  test('never refuses a write that apply would accept', () => {
     fc.assert(
       fc.property(fc.array(aRequest, { maxLength: 15 }), fc.integer({ min: 0, max: 1_500 }), (requests, bytes) => {
         const writing = new Writing();
@@ -286,7 +286,7 @@ describe('feature levels', () => {
     expect(newer.replica.machine.quotas()).toHaveLength(1);
   });
 
-  test('a member that lacks a level fails at the rise to it, and cannot open its checkpoints', () => {
+  test('a member fails to apply a raise to a level that it lacks, or to open a checkpoint of that level', () => {
     const { replica, writer } = joined(1);
     const entry = writer.write(raise(all));
     expect(() => replica.apply(entry)).toThrow(expect.objectContaining({ code: 'ERR_FEATURE_LEVEL', level: 2 }));

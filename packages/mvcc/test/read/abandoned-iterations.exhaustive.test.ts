@@ -39,18 +39,21 @@ describe('abandoned iterations', () => {
     }
   });
 
-  it.each([false, true])('resume at their original revision, reverse: %s', async (reverse) => {
-    await fill('old');
-    const slow = store.iterate({ all: true }, { reverse });
-    const seen = [(await slow.next()).value];
-    await fill('new');
-    await store.delete('k8');
-    await store.put('k55', 'new');
-    for (let times = 0; times < 10; times++) await store.iterate({ all: true }).next();
-    for await (const entry of slow) seen.push(entry);
-    expect(seen.map((entry) => entry?.key)).toEqual(reverse ? [...keys].reverse() : keys);
-    expect(new Set(seen.map((entry) => entry?.value.slice(0, 3)))).toEqual(new Set(['old']));
-  });
+  it.each([false, true])(
+    'resume at their original revision after their view is evicted (reverse: %s)',
+    async (reverse) => {
+      await fill('old');
+      const slow = store.iterate({ all: true }, { reverse });
+      const seen = [(await slow.next()).value];
+      await fill('new');
+      await store.delete('k8');
+      await store.put('k55', 'new');
+      for (let times = 0; times < 10; times++) await store.iterate({ all: true }).next();
+      for await (const entry of slow) seen.push(entry);
+      expect(seen.map((entry) => entry?.key)).toEqual(reverse ? [...keys].reverse() : keys);
+      expect(new Set(seen.map((entry) => entry?.value.slice(0, 3)))).toEqual(new Set(['old']));
+    },
+  );
 
   it('fail after a compaction only if newer iterations have evicted their view', async () => {
     await fill('old');
@@ -89,7 +92,7 @@ describe('abandoned watches', () => {
     return (await next).value;
   };
 
-  it('end when they are garbage collected', async () => {
+  it('stop counting toward the limit on watches once they are garbage collected', async () => {
     await store.put('k', 'v');
     for (let times = 0; times < 12; times++) {
       expect(await first()).toMatchObject({ kind: 'initial' });

@@ -19,7 +19,7 @@ function readDuring(compactions: number[]): ReturnType<Reads['versions']> {
   return reads.versions({ key: 'k', consistency: 'serializable', revision: 100, limit: 10 });
 }
 
-test("a key's history read fails with ERR_COMPACTED only if a concurrent compaction passes its revision", async () => {
+test("a key's history read retries after a compaction, up to a limit, unless its revision is gone", async () => {
   expect((await readDuring([5, 6])).events).toEqual([{ type: 'delete', key: 'k', modRevision: 99, reason: 'expired' }]);
   await expect(readDuring([101])).rejects.toMatchObject({ code: 'ERR_COMPACTED' });
   await expect(readDuring([2, 3, 4, 5, 6, 7, 8, 9])).rejects.toMatchObject({ code: 'ERR_OVERLOADED' });

@@ -110,7 +110,7 @@ class Workload {
 }
 
 it(
-  'iterations and a backup match a model beside overwrites, deletes and compactions',
+  'open iterations and a backup keep their revision during overwrites, deletes and compactions',
   { timeout: 3_600_000 },
   async () => {
     const dir = fresh();

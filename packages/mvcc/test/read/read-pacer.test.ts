@@ -3,10 +3,10 @@ import { openStore } from '../../src/index.js';
 
 // Hits, misses and both from several loops at once: none of them needs the disk.
 test.each([
-  ['a key that is there', 'a', 1],
-  ['a key that is not there', 'b', 1],
-  ['a key that is there, from many loops', 'a', 64],
-  ['a key at a revision', 'a', 1, 2],
+  ['an existing key', 'a', 1],
+  ['a missing key', 'b', 1],
+  ['an existing key by 64 concurrent loops', 'a', 64],
+  ['a key at a given revision', 'a', 1, 2],
 ])('repeated reads of %s yield to the event loop', async (_what, key, loops, revision?: number) => {
   const store = await openStore();
   try {

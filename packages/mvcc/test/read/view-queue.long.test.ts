@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { openStore } from '../../src/local/open-store.js';
 import { ViewQueue } from '../../src/read/view-queue.js';
 
-test('30,000 ranges, and reads of an earlier revision, that are asked for at once are all answered', async () => {
+test('30,000 concurrent range reads all succeed, and so do 30,000 gets at an earlier revision', async () => {
   await using store = await openStore();
   const { revision } = await store.put('a', '1');
   await store.put('a', '2');

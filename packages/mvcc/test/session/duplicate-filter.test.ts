@@ -24,7 +24,7 @@ const takenOf = (taken: DuplicateFilter, sequences: readonly number[]) =>
   sequences.filter((sequence) => taken.take(put(sequence)));
 
 describe("a leader's duplicate filter", () => {
-  it('starts an entry with the command that was postponed most often, until it is applied', () => {
+  it('starts a new log entry for the command that apply postponed most often, until it is applied', () => {
     const filter = new DuplicateFilter();
     const starting = () => [7, 8].filter((of) => filter.startsEntry(put(5, of)));
     filter.gap(7, 5, 6);

@@ -78,7 +78,7 @@ describe('a session', () => {
     expect(replica.told.at(-1)?.[2]).toBe(undefined);
   });
 
-  test('is neither closed nor replaced below the feature level that supports this', () => {
+  test("is not ended by closeSession or by its process's restart below the required feature level", () => {
     const { append, sessions, replica } = logOf(endings - 1);
     const one = append(encodeOpenSession(nonce('a', 1)));
     const two = append(encodeOpenSession(nonce('a', 2)));

@@ -10,7 +10,7 @@ const txn = (revision: number): WriteResult => ({
   results: Array.from({ length: 100 }, () => ({ kind: 'put' })),
 });
 
-test('outcomes are indexed from the newest, however many older ones were trimmed', () => {
+test('at(n) returns the nth newest outcome, however many older ones were trimmed', () => {
   const kept = new OutcomeCache();
   for (let revision = 1; revision <= 100_000; revision++) {
     kept.push(put(revision));

@@ -58,7 +58,7 @@ async function setUp() {
 test.each([
   ['transactions', comparing],
   ['conditional puts', failingPut],
-])('a burst of %s that apply postpones costs log and time in proportion to its size', async (_, make) => {
+])('a burst of %s that apply postpones needs only a linear number of resends and round trips', async (_, make) => {
   const { until, burst, counts } = await setUp();
   await until(burst(2_000, make));
   expect(counts.commands).toBeLessThan(4 * 2_000);
@@ -68,7 +68,7 @@ test.each([
 test.each([
   ['transactions', comparing],
   ['conditional puts', failingPut],
-])('a renewal overtakes most of a burst of slow %s, even after a fast burst', async (_, make) => {
+])('a lease renewal overtakes most of a burst of slow %s, even after a fast burst', async (_, make) => {
   const { clock, queue, until, burst, counts } = await setUp();
   await until(burst(4_000, () => make('missing')));
   expect(counts.roundTrips, 'the window grows for fast writes').toBeLessThan(20);

@@ -51,7 +51,7 @@ async function opened(text = '0') {
 }
 
 describe('a proposer', () => {
-  test('opens its session with the first write and settles when its own replica has applied', async () => {
+  test('opens its session at the first write, and resolves a write once its own replica applies it', async () => {
     const { cluster, own, proposer } = setUp();
     const first = proposer.write(put('a', '1'));
     expect(await fate(first)).toBe('pending');
@@ -68,7 +68,7 @@ describe('a proposer', () => {
   });
 
   // etcd answers a txn without operations from local state, which may be stale.
-  test('a txn of compares alone, or of reads alone, is submitted like a write and takes no revision', async () => {
+  test('submits a txn with only compares or reads through the log, and creates no revision', async () => {
     const { cluster, own, proposer, deliver } = setUp();
     const first = proposer.write(put('a', '1'));
     deliver();
@@ -95,7 +95,7 @@ describe('a proposer', () => {
     expect((await own.machine.get('a')).entry?.value).toEqual(Uint8Array.of(1));
   });
 
-  test('a command that is lost with its leader is sent again, and the later ones wait for it', async () => {
+  test('resends a command that was lost with its leader, and later commands wait for it', async () => {
     const { cluster, own, proposer, deliver } = await opened();
     const lost = proposer.write(put('a', '1'));
     cluster.dropAll();
@@ -151,7 +151,7 @@ describe('a proposer', () => {
   });
 });
 
-test('sends a write that was refused without a leader as soon as there is one', async () => {
+test('a proposer resends a write that was refused for lack of a leader as soon as there is one', async () => {
   const { cluster, proposer, deliver } = await opened();
   cluster.faults = { ...cluster.faults, refusePercent: 100 };
   const waiting = proposer.write(put('a', '1'));
@@ -163,7 +163,7 @@ test('sends a write that was refused without a leader as soon as there is one', 
   expect(await fate(waiting)).toBe('revision 3');
 });
 
-test('retries a refused command to open its session without waiting for resendMs', async () => {
+test('a proposer retries a refused command to open its session without waiting for resendMs', async () => {
   const { cluster, proposer, deliver } = setUp({ resendMs: 10_000 });
   cluster.faults = { ...cluster.faults, refusePercent: 100 };
   const waiting = proposer.write(put('a', '1'));
@@ -189,7 +189,7 @@ describe('a write that times out or is aborted', () => {
     expect((await own.machine.get('a')).entry).toMatchObject({ version: 1 });
   });
 
-  test('with the patient option, progress restarts the default timeout but not an explicit one', async () => {
+  test('has its default timeout, but not an explicit one, restarted by progress if patient is set', async () => {
     const { cluster, own, proposer, deliver } = setUp({ patient: true, requestTimeoutMs: 100, resendMs: 1e6 });
     const first = proposer.write(put('a', '0'));
     deliver();
@@ -241,7 +241,7 @@ describe('a write that times out or is aborted', () => {
     expect((await own.machine.get('a')).entry).toMatchObject({ version, value: new TextEncoder().encode('2') });
   });
 
-  test('has an unknown outcome if it was sent, and a skip takes its sequence number', async () => {
+  test('has an unknown outcome if it was sent, and a no-op takes its sequence number', async () => {
     const { cluster, own, proposer, deliver } = await opened();
     const aborting = new AbortController();
     const first = proposer.write(put('a', '1'), { signal: aborting.signal });
@@ -274,7 +274,7 @@ describe('a write that times out or is aborted', () => {
 });
 
 describe('the limits of a proposer', () => {
-  test('4,096 operations may be open, the next is refused before anything is sent', async () => {
+  test('4,096 writes may be pending, and the next is refused with ERR_OVERLOADED', async () => {
     const { proposer, deliver } = setUp();
     const calls = Array.from({ length: replicatedLimits.openOperations }, (_, at) => proposer.write(put('k', `${at}`)));
     expect(await fate(proposer.write(put('k', 'x')))).toBe('ERR_OVERLOADED not-applied');
@@ -307,7 +307,7 @@ describe('a closing or idle proposer', () => {
     deliver();
   });
 
-  test('an idle session is kept alive, an idle proposer without one has no timer', async () => {
+  test('an idle proposer keeps its session alive beyond the session TTL, with a single timer', async () => {
     const { cluster, proposer, deliver } = setUp();
     const timersBefore = cluster.clock.timers;
     const written = proposer.write(put('a', '0'));
@@ -341,7 +341,7 @@ describe('a session that ended', () => {
     expect(own.machine.sessions.has(old)).toBe(false);
   });
 
-  test('within a snapshot fails sent writes with an unknown outcome, and retries unsent ones', async () => {
+  test('in entries that a snapshot skips fails sent writes as unknown, and retries unsent ones', async () => {
     const { cluster, own, proposer, deliver } = await opened();
     const sent = proposer.write(put('a', '1'), { timeoutMs: 0 });
     cluster.commit();
@@ -357,8 +357,8 @@ describe('a session that ended', () => {
   });
 });
 
-describe('after a snapshot', () => {
-  test('writes that it includes get their results from the session table and history', async () => {
+describe('after a member installs a snapshot', () => {
+  test('pending writes that the snapshot includes get their results from the session table and history', async () => {
     const { cluster, own, proposer, deliver } = await opened('old');
     const calls = [
       proposer.write(put('a', 'new', true)),
@@ -393,7 +393,7 @@ describe('after a snapshot', () => {
     expect(await fate(lost)).toBe('revision 7');
   });
 
-  test('a write whose history is compacted fails with ERR_RESULT_GONE and the outcome applied', async () => {
+  test("a pending write whose history is compacted fails with ERR_RESULT_GONE and outcome 'applied'", async () => {
     const { cluster, own, proposer } = await opened('old');
     const call = proposer.write(put('a', 'new', true));
     for (let at = 0; at < 3; at++) void proposer.write(put('b', `${at}`));

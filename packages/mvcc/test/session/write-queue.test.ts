@@ -52,27 +52,30 @@ function setUp(options: Partial<WriteQueueOptions> = {}) {
 }
 
 test.each([
-  [7, ['add'], []],
-  [6, [], ['add ERR_FEATURE_LEVEL not-applied']],
-])('a level 7 write is sent or refused only after the member catches up to level %i', async (reached, ...result) => {
-  let level = 1;
-  let caughtUp!: () => void;
-  const catchUp = () => new Promise<void>((resolve) => (caughtUp = resolve));
-  const { said, write, pass, names } = setUp({ featureLevel: () => level, catchUp });
-  write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000 });
-  await pass(5_000);
-  expect([names(), said]).toEqual([[], []]);
-  level = reached;
-  caughtUp();
-  await pass(0);
-  await pass(3_100);
-  expect([names(), said]).toEqual(result);
-});
+  [7, 'sent', ['add'], []],
+  [6, 'refused', [], ['add ERR_FEATURE_LEVEL not-applied']],
+])(
+  'a write that needs feature level 7 waits for the member to catch up, and at level %i is then %s',
+  async (reached, _, ...result) => {
+    let level = 1;
+    let caughtUp!: () => void;
+    const catchUp = () => new Promise<void>((resolve) => (caughtUp = resolve));
+    const { said, write, pass, names } = setUp({ featureLevel: () => level, catchUp });
+    write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000 });
+    await pass(5_000);
+    expect([names(), said]).toEqual([[], []]);
+    level = reached;
+    caughtUp();
+    await pass(0);
+    await pass(3_100);
+    expect([names(), said]).toEqual(result);
+  },
+);
 
 test.each([
-  [1, []],
-  [6, ['later']],
-])('a write awaiting level 7 blocks later ones for seconds only in a new cluster: level %i', async (level, taken) => {
+  ['for about 3 s in a new cluster', 1, []],
+  ['for at most 300 ms in an existing cluster', 6, ['later']],
+])('a write that waits for feature level 7 blocks later writes %s (at level %i)', async (_, level, taken) => {
   const { write, pass, names } = setUp({ featureLevel: () => level });
   write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000 });
   write(put('later'));
@@ -83,7 +86,7 @@ test.each([
   expect(names()).toEqual(['later']);
 });
 
-test('a write of level 7 waits for an upgraded cluster to raise its level', async () => {
+test('a write that needs feature level 7 is sent once an upgraded cluster raises its level', async () => {
   let level = 6;
   const { write, pass, names } = setUp({ featureLevel: () => level });
   write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000 });
@@ -121,7 +124,7 @@ describe('writes that wait for capacity', () => {
     expect(names()).toEqual(['a']);
   });
 
-  test('let renewals of leases go first', async () => {
+  test('are overtaken by lease renewals', async () => {
     const { taken, write, pass, names } = setUp();
     for (const key of ['a', 'b', 'c']) write(put(key));
     write(renewal);
@@ -138,7 +141,7 @@ describe('writes that wait for capacity', () => {
     renewal,
     { kind: 'attachLease', id: 1, renew: true },
     { kind: 'revokeLease', id: 1, generation: 0, urgent: true },
-  ])('let an urgent $kind go first, even when the queue is full', async (request) => {
+  ])('are overtaken by an urgent $kind, even when the queue is full', async (request) => {
     const { taken, said, write, pass, names } = setUp({ limits: { waitingWrites: 2 } });
     for (const key of ['a', 'b', 'c']) write(put(key));
     for (let at = 0; at < 3; at++) write(request);
@@ -201,7 +204,7 @@ describe('writes that wait for capacity', () => {
     expect(said.slice(3)).toEqual(['d ERR_OVERLOADED not-applied']);
   });
 
-  test('a default timeout does not restart when a write moves up without a leader', async () => {
+  test('do not restart a default timeout when the queue advances without a leader', async () => {
     const { taken, said, way, write, pass } = setUp({ requestTimeoutMs: 100, patient: true, leaderKnown: () => false });
     for (const key of ['a', 'b', 'c']) write(put(key));
     await pass(60);
@@ -212,7 +215,7 @@ describe('writes that wait for capacity', () => {
     expect(said).toEqual(['c ERR_NO_LEADER not-applied']);
   });
 
-  test('a default timeout does not restart for renewals that pass the write', async () => {
+  test('do not restart a default timeout when lease renewals overtake them', async () => {
     const full = new CoterieError('ERR_OVERLOADED', { message: 'full', outcome: 'not-applied' });
     const whyRefuse = (request: WriteRequest) => (request.kind === 'put' ? full : undefined);
     const { said, write, pass } = setUp({ requestTimeoutMs: 100, patient: true, whyRefuse });
@@ -251,7 +254,7 @@ describe('writes that wait for capacity', () => {
     expect(clock.timers).toBe(0);
   });
 
-  test('are bounded in number and in bytes', async () => {
+  test('are refused with ERR_OVERLOADED beyond waitingWrites or waitingBytes', async () => {
     const { said, way, write } = setUp({ limits: { waitingWrites: 3, waitingBytes: 1000 } });
     way.room = 0;
     for (const key of ['a', 'b', 'c', 'd']) write(put(key));

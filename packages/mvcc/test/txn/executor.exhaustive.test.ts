@@ -43,8 +43,8 @@ function apply(state: PlainState, request: KeyRequest): CommandOutcome {
   return outcome;
 }
 
-describe('against a naive model', () => {
-  test('any sequence of requests has the same outcomes, revisions, entries and events', () => {
+describe('the request executor', () => {
+  test('gives the same outcomes, revisions, entries and events as a naive model for random requests', () => {
     fc.assert(
       fc.property(fc.array(aRequest, { maxLength: 40, size: 'max' }), (requests) => {
         const state = new PlainState();

@@ -18,23 +18,26 @@ async function initialPages(keys: string[], value: string, ranges: KeyRange[]): 
     .map(({ events }) => events.map((event) => (event.type === 'put' ? event.entry.key : event.key)));
 }
 
-test.each([3, 4, 5])('the initial state of %i keys and ranges is complete, whichever are empty', async (count) => {
-  const names = ['a', 'b', 'c', 'd', 'e'].slice(0, count);
-  const ranges = names.map((name, at) => (at % 2 === 0 ? keyAlone(name) : { start: name, end: `${name}3` }));
-  for (let subset = 0; subset < 2 ** count; subset++) {
-    const present = names.filter((_, at) => (subset & (1 << at)) !== 0);
-    const keys = present.flatMap((name) => [name, `${name}1`, `${name}2`, `${name}3`]);
-    const pages = await initialPages(keys, '', ranges);
-    expect(pages.flat()).toEqual(keys.filter((key) => ranges.some((range) => inRange(key, range))));
-  }
-});
+test.each([3, 4, 5])(
+  'a watch of %i keys and ranges gets its whole initial state, whichever are empty',
+  async (count) => {
+    const names = ['a', 'b', 'c', 'd', 'e'].slice(0, count);
+    const ranges = names.map((name, at) => (at % 2 === 0 ? keyAlone(name) : { start: name, end: `${name}3` }));
+    for (let subset = 0; subset < 2 ** count; subset++) {
+      const present = names.filter((_, at) => (subset & (1 << at)) !== 0);
+      const keys = present.flatMap((name) => [name, `${name}1`, `${name}2`, `${name}3`]);
+      const pages = await initialPages(keys, '', ranges);
+      expect(pages.flat()).toEqual(keys.filter((key) => ranges.some((range) => inRange(key, range))));
+    }
+  },
+);
 
 test('each range has its own page, so a paused watch of many keys holds only one value', async () => {
   const keys = Array.from({ length: 8 }, (_, at) => `k${at}`);
   expect(await initialPages(keys, 'x', keys.map(keyAlone))).toEqual(keys.map((key) => [key]));
 });
 
-test('a closed initial state ends its scan, although other watches keep the view open', async () => {
+test('closing a watch ends the scan of its initial state, even if other watches share the view', async () => {
   const record = { value: new Uint8Array(1), createRevision: 1, modRevision: 1, version: 1, lease: 0, crc32c: 0 };
   let scans = 0;
   const view: StoreView = {

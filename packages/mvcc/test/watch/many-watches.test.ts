@@ -120,7 +120,7 @@ describe('many watches', () => {
     expect(revisions((await slow.drain()).changes)).toEqual(revisions(near.changes));
   });
 
-  test('that are behind by slightly different amounts share their reads, also newest first', async () => {
+  test('that are behind by slightly different amounts share history reads, even if opened newest first', async () => {
     const world = new WatchWorld();
     for (let at = 0; at < 500; at++) world.put(`k${at}`);
     world.publish();
@@ -155,7 +155,7 @@ describe('many watches', () => {
     expect(world.store.views).toBe(0);
   });
 
-  test('are closed in slices', async () => {
+  test('are closed over several event-loop iterations when their hub closes', async () => {
     const world = new WatchWorld({ watchSteps: 16 });
     await waiting(world, 100, {});
     let closed = false;

@@ -28,7 +28,7 @@ describe('a watch', () => {
     expect(revisions(later.changes)).toEqual([9, 10]);
   });
 
-  test('ends normally when it is closed, also while its consumer waits', async () => {
+  test('ends normally when its hub closes, also while its consumer waits', async () => {
     const world = new WatchWorld();
     const waiting = await world.watch({}).drain();
     const late = world.watch({});
@@ -151,7 +151,7 @@ describe('a watch with the initial state', () => {
   });
 });
 
-describe('progress', () => {
+describe('progress of a watch', () => {
   test('is reported after progressRevisions without an event, if the watch asked for it', async () => {
     const world = new WatchWorld({ progressRevisions: 10 });
     const consumer = await world.watch({ progress: true, ranges: [keyAlone('rare')] }).drain();
@@ -193,12 +193,12 @@ describe('progress', () => {
 
 describe('bad requests', () => {
   test.each([
-    [{ ranges: [] }, 'ERR_INVALID_ARGUMENT'],
-    [{ fromRevision: 0 }, 'ERR_INVALID_ARGUMENT'],
-    [{ fromRevision: 1.5 }, 'ERR_INVALID_ARGUMENT'],
-    [{ fromRevision: 1, initial: true }, 'ERR_INVALID_ARGUMENT'],
-    [{ ranges: Array.from({ length: 3 }, () => keyAlone('k')) }, 'ERR_TOO_MANY_OPS'],
-  ])('the watch request %j is refused', (request, code) => {
+    ['no ranges', { ranges: [] }, 'ERR_INVALID_ARGUMENT'],
+    ['fromRevision 0', { fromRevision: 0 }, 'ERR_INVALID_ARGUMENT'],
+    ['a fractional fromRevision', { fromRevision: 1.5 }, 'ERR_INVALID_ARGUMENT'],
+    ['both fromRevision and initial', { fromRevision: 1, initial: true }, 'ERR_INVALID_ARGUMENT'],
+    ['more ranges than watchRanges', { ranges: Array.from({ length: 3 }, () => keyAlone('k')) }, 'ERR_TOO_MANY_OPS'],
+  ])('a watch with %s is refused with $2', (_, request, code) => {
     const world = new WatchWorld({ watchRanges: 2 });
     expect(() => world.watch(request)).toThrow(expect.objectContaining({ code }));
   });
