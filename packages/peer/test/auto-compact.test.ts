@@ -5,13 +5,13 @@ import { keptHistory } from '../src/options/peer-limits.js';
 const solo = { name: 'a', cluster: { id: 'test', solo: true } } as const;
 
 describe('autoCompact', () => {
-  it('lifts every history limit when it is false', () => {
+  it('set to false lifts every history limit', () => {
     const limits = { revisions: 1, ms: 2, bytes: 3 };
     expect(keptHistory(solo, limits)).toEqual(limits);
     expect(Object.values(keptHistory({ ...solo, autoCompact: false }, limits))).toEqual([Infinity, Infinity, Infinity]);
   });
 
-  it('refuses a history limit that would be ignored, and a value that is not a boolean', async () => {
+  it('makes openPeer fail if it is false beside a history limit, or is not a boolean', async () => {
     const limited = openPeer({ ...solo, autoCompact: false, limits: { historyMs: 1 } });
     await expect(limited).rejects.toMatchObject({ argument: 'limits.historyMs' });
     await expect(openPeer({ ...solo, autoCompact: 'false' as never })).rejects.toMatchObject({

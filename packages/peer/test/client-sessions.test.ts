@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { ClientSessions } from '../src/replica/client-sessions.js';
 
-it('queues at most resultBytes of entries for a client that does not read', async () => {
+it('a member queues at most resultBytes of write results for a client that does not read them', async () => {
   const sessions = { has: () => true, find: () => 1, lastSequence: () => 0, outcome: () => 'gone' as const };
   const clients = new ClientSessions({ sessions, revision: 2 });
   const subscriber = clients.follow('nonce');
@@ -16,7 +16,7 @@ it('queues at most resultBytes of entries for a client that does not read', asyn
   expect((await subscriber.next())?.[0]?.kind).toBe('settled');
 });
 
-it('answers a waiting client with all outcomes of an entry at once', async () => {
+it('a waiting client receives the results of all its writes in one log entry as one batch', async () => {
   const sessions = { has: () => true, find: () => 1, lastSequence: () => 0, outcome: () => 'gone' as const };
   const clients = new ClientSessions({ sessions, revision: 2 });
   const subscriber = clients.follow('nonce');

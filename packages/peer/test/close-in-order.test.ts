@@ -50,7 +50,7 @@ async function scene(count: number, timeoutMs = 10_000, drainMs?: number) {
 }
 
 test.each(['sends a request', 'is silent'])(
-  'a plain server stops listening at once, if its client %s',
+  'at shutdown, a server that is listed directly stops listening at once, and drains a client that %s',
   async (client) => {
     const { server, request, headers } = await visit();
     const list = new CloseInOrder([server], loggerFor(false), 10_000);
@@ -64,19 +64,22 @@ test.each(['sends a request', 'is silent'])(
   },
 );
 
-test.each([1, 3])('%i servers answer the next request of a connection, and then close', async (count) => {
-  const { visits, listening, close } = await scene(count);
-  for (const each of visits) await each.request();
-  close();
-  await vi.advanceTimersByTimeAsync(100);
-  expect(listening()).toBe(count);
-  for (const each of [...visits].reverse()) {
-    await each.request();
-    expect(await each.headers).toEqual(['keep-alive', 'close']);
-  }
-  await vi.advanceTimersByTimeAsync(100);
-  expect(listening()).toBe(0);
-});
+test.each([1, 3])(
+  'at shutdown, each application server answers one more request with Connection: close, then closes (servers: %i)',
+  async (count) => {
+    const { visits, listening, close } = await scene(count);
+    for (const each of visits) await each.request();
+    close();
+    await vi.advanceTimersByTimeAsync(100);
+    expect(listening()).toBe(count);
+    for (const each of [...visits].reverse()) {
+      await each.request();
+      expect(await each.headers).toEqual(['keep-alive', 'close']);
+    }
+    await vi.advanceTimersByTimeAsync(100);
+    expect(listening()).toBe(0);
+  },
+);
 
 test.each([
   [10_000, undefined, 500],
@@ -86,7 +89,7 @@ test.each([
   [10_000, 2000, 2000],
   [10_000, Infinity, 2500],
 ])(
-  'with timeoutMs %d and drainMs %s, three servers wait %i ms in total for idle connections',
+  'at shutdown with timeoutMs %d and drainMs %s, three servers wait %i ms in total for idle connections',
   async (timeoutMs, drainMs, waitMs) => {
     const { visits, listening, close } = await scene(3, timeoutMs, drainMs);
     for (const each of visits) await each.request();
@@ -98,14 +101,17 @@ test.each([
   },
 );
 
-test.each(['sent nothing', 'paused', 'left'])('a server whose client has %s closes at once', async (client) => {
-  const { first, listening, close } = await scene(1);
-  if (client !== 'sent nothing') await first.request();
-  if (client === 'paused') vi.advanceTimersByTime(1001);
-  if (client === 'left') await first.leave();
-  close();
-  expect(listening()).toBe(0);
-});
+test.each(['sent nothing', 'been idle for over 1 s', 'disconnected'])(
+  'at shutdown, a server closes without a drain if its only client has %s',
+  async (client) => {
+    const { first, listening, close } = await scene(1);
+    if (client !== 'sent nothing') await first.request();
+    if (client === 'been idle for over 1 s') vi.advanceTimersByTime(1001);
+    if (client === 'disconnected') await first.leave();
+    close();
+    expect(listening()).toBe(0);
+  },
+);
 
 test('a closing server sends Connection: close only with the last pending response of a connection', async () => {
   const { first, listening, close } = await scene(1);
@@ -117,12 +123,15 @@ test('a closing server sends Connection: close only with the last pending respon
   expect(await first.headers).toEqual(['keep-alive', 'close']);
 });
 
-test.each(['before it', 'after it', 'in another list'])(
-  'a store %s stays open while a server drains',
+test.each(['before the server', 'after the server', 'in another shutdown list'])(
+  'at shutdown, a store stays open while a server drains, if it is listed %s',
   async (place) => {
     const { server, request, headers } = await visit();
     const store = { close: vi.fn() };
-    const orders = { 'before it': [[store, server]], 'after it': [[server, store]] }[place] ?? [[store], [server]];
+    const orders = { 'before the server': [[store, server]], 'after the server': [[server, store]] }[place] ?? [
+      [store],
+      [server],
+    ];
     const lists = orders.map((things) => new CloseInOrder(things, loggerFor(false), 10_000));
     await request();
     for (const list of lists) void list.run(CloseInOrder.barriers(lists), CloseInOrder.startDrains(lists));
@@ -135,7 +144,7 @@ test.each(['before it', 'after it', 'in another list'])(
   },
 );
 
-test('with drainMs 0, the first item closes at once, and a server uses keep-alive until its turn', async () => {
+test('with drainMs 0, shutdown closes the first item at once; a later server keeps using keep-alive', async () => {
   const { server, request, headers } = await visit();
   const first = { close: vi.fn(() => new Promise((resolve) => setTimeout(resolve, 100))) };
   const list = new CloseInOrder([first, server], loggerFor(false), 10_000, 0);
@@ -147,7 +156,7 @@ test('with drainMs 0, the first item closes at once, and a server uses keep-aliv
   expect(await headers).toEqual(['keep-alive', 'keep-alive']);
 });
 
-test("a list with drainMs 0 neither shortens another list's drain nor closes their shared store early", async () => {
+test("a shutdown list with drainMs 0 does not cut another list's drain, or close a shared store early", async () => {
   const [undrained, drained] = [await visit(), await visit()];
   const store = { close: vi.fn() };
   const lists = [
@@ -175,7 +184,7 @@ test('closing a server does not truncate a large response that has ended but is 
   expect(await first.headers).toEqual(['keep-alive', 'keep-alive']);
 });
 
-test('the lists of two copies of this package close side by side', async () => {
+test('shutdown lists from two copies of this package run together, and each closes its item', async () => {
   vi.resetModules();
   const copy = await import('../src/signals/close-in-order.js');
   const store = { close: vi.fn() };
@@ -185,13 +194,16 @@ test('the lists of two copies of this package close side by side', async () => {
 });
 
 test.each([
-  ['before it', true],
-  ['in another list', true],
-  ['after it', false],
-])("a worker closes during a server's drain unless it is listed after the server (%s: %s)", async (place, isEarly) => {
+  ['before the server', true],
+  ['in another shutdown list', true],
+  ['after the server', false],
+])('a queue worker listed %s closes while the server still drains: %s', async (place, isEarly) => {
   const { server, request } = await visit();
   const worker = { close: vi.fn(), [Symbol.for('coterie.worker')]: true };
-  const orders = { 'before it': [[worker, server]], 'after it': [[server, worker]] }[place] ?? [[worker], [server]];
+  const orders = { 'before the server': [[worker, server]], 'after the server': [[server, worker]] }[place] ?? [
+    [worker],
+    [server],
+  ];
   const lists = orders.map((things) => new CloseInOrder(things, loggerFor(false), 10_000));
   await request();
   for (const list of lists) void list.run(CloseInOrder.barriers(lists), CloseInOrder.startDrains(lists));

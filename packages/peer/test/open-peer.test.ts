@@ -55,7 +55,10 @@ describe('openPeer refuses a data directory with a clear message', () => {
   it.each<[string, Partial<PeerOptions>]>([
     ['another member', { name: 'b' }],
     ['another cluster', { cluster: { id: 'y', solo: true } }],
-    ['a cluster with others', { cluster: { id: 'x', peers: { a: 'ws://127.0.0.1:7001', b: 'ws://127.0.0.1:7002' } } }],
+    [
+      'a cluster with a different peer list',
+      { cluster: { id: 'x', peers: { a: 'ws://127.0.0.1:7001', b: 'ws://127.0.0.1:7002' } } },
+    ],
   ])('if it belongs to %s, and its owner can still open it', async (_what, other) => {
     const dataDir = inRoot('taken');
     const owner = await openPeer({ ...solo, dataDir });

@@ -7,7 +7,7 @@ import { openPeer } from '../src/index.js';
 const dataDir = path.join(temporaryDirectory(), 'short');
 const solo = { name: 'a', cluster: { id: 'x', solo: true } } as const;
 
-it('a peer keeps its log short over many short runs', async () => {
+it('a peer that is restarted after each burst of writes keeps its log below 70 MB', async () => {
   const value = 'x'.repeat(50_000);
   for (let life = 0; life < 7; life++) {
     await using peer = await openPeer({ ...solo, dataDir });

@@ -74,7 +74,7 @@ describe('a transport attached to the application’s server', () => {
     expect(await knock(port, '/three')).toBe('late');
   });
 
-  it('leaves requests that offer h2c to the application, also on an earlier connection', async () => {
+  it('leaves requests that offer h2c to the application, also on a connection opened before it attached', async () => {
     const server = createServer((incoming, response) => incoming.pipe(response));
     const [port, agent] = [await listen(server), new Agent({ keepAlive: true })];
     onTestFinished(() => agent.destroy());
@@ -93,18 +93,21 @@ describe('a transport attached to the application’s server', () => {
     expect(await post('/orders')).toBe('listener');
   });
 
-  it.runIf('shouldUpgradeCallback' in createServer())('is reachable despite a shouldUpgradeCallback', async () => {
-    const options: object = { shouldUpgradeCallback: ({ url }: IncomingMessage) => url === '/chat' };
-    const server = createServer(options, (_request, response) => response.end());
-    const port = await listen(server);
-    new WebSocketServer({ server }).on('connection', (ws) => ws.send('chat'));
-    const a = await open(1, { listen: { server, path: '/one' } });
-    const b = await open(2, { listen: { server, path: '/two' } });
-    await link(a, b);
-    expect([await knock(port, '/chat'), await knock(port, '/other')]).toEqual(['chat', '200']);
-    for (const { transport } of [b, a]) await transport.close();
-    expect(server).toMatchObject(options);
-  });
+  it.runIf('shouldUpgradeCallback' in createServer())(
+    "is reachable although the server's shouldUpgradeCallback rejects its path",
+    async () => {
+      const options: object = { shouldUpgradeCallback: ({ url }: IncomingMessage) => url === '/chat' };
+      const server = createServer(options, (_request, response) => response.end());
+      const port = await listen(server);
+      new WebSocketServer({ server }).on('connection', (ws) => ws.send('chat'));
+      const a = await open(1, { listen: { server, path: '/one' } });
+      const b = await open(2, { listen: { server, path: '/two' } });
+      await link(a, b);
+      expect([await knock(port, '/chat'), await knock(port, '/other')]).toEqual(['chat', '200']);
+      for (const { transport } of [b, a]) await transport.close();
+      expect(server).toMatchObject(options);
+    },
+  );
 
   it("restores the server's emit and listeners when it closes, and the server keeps working", async () => {
     const { server, port } = await application();
@@ -159,15 +162,18 @@ describe('a transport attached to the application’s server', () => {
     [undefined, {}, 'only loopback is served'],
     ['10.0.0.9', { insecure: true }, 'Sec-WebSocket-Key'],
     ['127.0.0.1', {}, 'Sec-WebSocket-Key'],
-  ])('answers an upgrade from %s, with the options %j, with the text: %s', async (remoteAddress, options, answer) => {
-    const { server } = await application();
-    await open(1, { listen: { server, path: '/coterie' }, ...options });
-    // Emits the upgrade as Node would, to simulate a caller on another machine.
-    const socket = Object.assign(new PassThrough(), { remoteAddress });
-    const headers = { upgrade: 'websocket' };
-    server.emit('upgrade', { method: 'GET', url: '/coterie', headers, socket }, socket, Buffer.alloc(0));
-    const written = socket.read() as Buffer;
-    expect(written.toString()).toContain(answer);
-    socket.destroy();
-  });
+  ])(
+    "without authentication, accepts only loopback callers unless insecure: caller %s, options %j, response '%s'",
+    async (remoteAddress, options, answer) => {
+      const { server } = await application();
+      await open(1, { listen: { server, path: '/coterie' }, ...options });
+      // Emits the upgrade as Node would, to simulate a caller on another machine.
+      const socket = Object.assign(new PassThrough(), { remoteAddress });
+      const headers = { upgrade: 'websocket' };
+      server.emit('upgrade', { method: 'GET', url: '/coterie', headers, socket }, socket, Buffer.alloc(0));
+      const written = socket.read() as Buffer;
+      expect(written.toString()).toContain(answer);
+      socket.destroy();
+    },
+  );
 });

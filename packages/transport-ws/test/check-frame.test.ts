@@ -5,7 +5,7 @@ import { checkFrame } from '../src/clients/check-frame.js';
 const packr = new Packr({ useRecords: false, moreTypes: false });
 const check = (value: unknown) => (): void => checkFrame(packr.pack(value));
 
-it('the frame check skips the payload of every MessagePack type', () => {
+it('the frame check refuses MessagePack extensions, but not payload bytes that look like one', () => {
   // 0xd4 would begin an extension if it were read as a token.
   const lengths = [0, 10, 100, 1_000, 100_000];
   const values = [
@@ -34,7 +34,7 @@ it('the frame check accepts 62,000 pull messages, the fullest frame that a real 
   expect(check(new Array(62_000).fill({ kind: 'pull', id: 1 }))).not.toThrow();
 });
 
-it('refuses a frame whose decoded size would be too large', () => {
+it('the frame check refuses a frame that would decode to too many values or fields', () => {
   expect(check(new Array(300_000).fill({}))).toThrow('limit frameValues');
   expect(check(Object.fromEntries(Array.from({ length: 257 }, (_, at) => [at, 0])))).toThrow('256 fields');
   expect(() => checkFrame(Buffer.from([0xdd, 1, 0, 0, 0]))).toThrow('limit frameValues');

@@ -34,13 +34,13 @@ async function connected(): Promise<{ port: ClientPort; member: ClientPort }> {
   return { port, member: members[0]! };
 }
 
-it('refuses a client beyond maxClients during the handshake, and names the limit', async () => {
+it('a listener refuses a client beyond maxClients during the handshake, and names the limit', async () => {
   const dial = dialFrom(await open(1, { clients, limits: { maxClients: 1 } }));
   await dial();
   await expect(dial()).rejects.toThrow('1 clients are connected here (limit maxClients)');
 });
 
-it('closes a connection of the account that has the most, to admit another account', async () => {
+it('at maxClients, a listener closes a connection of the account with the most, to admit another', async () => {
   const secret = 'a secret that is long enough for a client';
   const ports: ClientPort[] = [];
   const service = { proofOf: () => [secret], accept: (port: ClientPort) => void ports.push(port) };
@@ -56,7 +56,7 @@ it('closes a connection of the account that has the most, to admit another accou
   for (const dial of [one, two]) await expect(dial()).rejects.toThrow('limit maxClients');
 });
 
-it("accepts a peer's certificate from an unnamed client, and refuses a client without a certificate", async () => {
+it("a listener accepts an unnamed client with a peer's certificate, but not one without a certificate", async () => {
   const tls = { ...ofHost, caFile: file('ca.crt'), requestCert: true };
   const end = await open(1, { clients, listen: { port: 0, tls }, tls, checkNames: true });
   const trusted = { caFile: ofHost.certFile };
@@ -71,25 +71,28 @@ it("accepts a peer's certificate from an unnamed client, and refuses a client wi
 it.each([
   ['n2-expired', /rejects the certificate presented to it: it expired on \d{4}/],
   ['n2-foreign', /rejects the certificate presented to it: it was issued by "CN=other-ca"/],
-])('tells a client why its certificate %s is rejected', async (name, message) => {
-  const tls = { ...ofHost, caFile: file('ca.crt'), requestCert: true };
-  const end = await open(1, { clients, listen: { port: 0, tls }, tls, checkNames: true });
-  const own = { certFile: file(`${name}.crt`), keyFile: file(`${name}.key`), caFile: ofHost.certFile };
-  const error: unknown = await dialFrom(end, { tls: own })().catch((each: unknown) => each);
-  expect(lastingFault(error, 'URL', 'c')).toMatchObject({
-    code: 'ERR_UNAUTHENTICATED',
-    message: expect.stringMatching(message),
-  });
-});
+])(
+  'a client with the certificate %s gets ERR_UNAUTHENTICATED with the reason for its rejection',
+  async (name, message) => {
+    const tls = { ...ofHost, caFile: file('ca.crt'), requestCert: true };
+    const end = await open(1, { clients, listen: { port: 0, tls }, tls, checkNames: true });
+    const own = { certFile: file(`${name}.crt`), keyFile: file(`${name}.key`), caFile: ofHost.certFile };
+    const error: unknown = await dialFrom(end, { tls: own })().catch((each: unknown) => each);
+    expect(lastingFault(error, 'URL', 'c')).toMatchObject({
+      code: 'ERR_UNAUTHENTICATED',
+      message: expect.stringMatching(message),
+    });
+  },
+);
 
-it('names the hosts of a certificate that is not for the dialled address', async () => {
+it("a dial error names the hosts in the server's certificate if it is not for the dialed address", async () => {
   const end = await open(1, { clients, listen: { port: 0, tls: ofPeer } });
   await expect(dialFrom(end, { tls: { caFile: file('ca.crt') } })()).rejects.toThrow(
     'its certificate is for DNS:n1, not for 127.0.0.1',
   );
 });
 
-it('suggests wss: when a TLS port is dialled without TLS', async () => {
+it('a dial error suggests wss: when a TLS port is dialed without TLS', async () => {
   const end = await open(1, { clients, listen: { port: 0, tls: ofHost } });
   const peer = { ...end.peer, address: end.peer.address.replace('wss:', 'ws:') };
   await expect(dialFrom({ peer })()).rejects.toThrow('if it uses TLS, write wss: in its address');
@@ -114,7 +117,7 @@ it.skipIf(lacks('loopbackAddresses'))(
   },
 );
 
-it('delivers all answers in order before it reports the close that follows them', async () => {
+it('a client delivers all answers in order before it reports the close that follows them', async () => {
   const { port, member } = await connected();
   const answers = Array.from({ length: 20_000 }, (_, n) => n);
   const seen: unknown[] = [];

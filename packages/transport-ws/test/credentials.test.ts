@@ -91,7 +91,7 @@ it('a PFX archive counts as a certificate, and its expiry is reported', () => {
   expect(new Credentials(tls, 'tls', new Journal()).whyRenew(Date.now())).toContain('its certificate has expired on');
 });
 
-it('refuses a key of another type than the certificate, at the start and as a renewal', () => {
+it('a key of another type than the certificate is refused, at startup and at a renewal', () => {
   const { tls } = files('n2');
   const credentials = new Credentials(tls, 'tls', new Journal());
   const { privateKey } = generateKeyPairSync('ed25519');
@@ -106,7 +106,7 @@ it.each<[string, (text: string) => Buffer]>([
   ['a BOM and CRLF', (text) => Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`)],
   ['UTF-16LE', (text) => Buffer.from(`\ufeff${text}`, 'utf16le')],
   ['UTF-16BE', (text) => Buffer.from(`\ufeff${text}`, 'utf16le').swap16()],
-])('reads PEM files saved with %s', (_, save) => {
+])('certificates are read from PEM files saved with %s', (_, save) => {
   const { tls } = files('n2-expired');
   for (const name of Object.values(tls)) writeFileSync(name, save(readFileSync(name, 'utf8')));
   expect(new Credentials(tls, 'tls', new Journal()).whyRejected(Date.now())).toContain('it expired on');

@@ -12,7 +12,7 @@ function certified(name: string, lenient: boolean): Partial<WsTransportOptions> 
 
 const warnings = (end: End): string[] => end.journal.lines.filter((line) => line.startsWith('warn'));
 
-it('an untrusted certificate causes a warning if the connection can fall back to plaintext', async () => {
+it('in lenient mode, an untrusted certificate causes a warning and a fallback to plaintext', async () => {
   const [a, b] = [await open(1, certified('n1', true)), await open(2, certified('n2-foreign', true))];
   a.transport.setPeers([b.peer]);
   b.transport.setPeers([a.peer]);
@@ -20,7 +20,7 @@ it('an untrusted certificate causes a warning if the connection can fall back to
   expect(warnings(a).join('\n')).toMatch(/without TLS.*"peer":"n2".*UNABLE_TO_VERIFY_LEAF_SIGNATURE/);
 });
 
-it("an untrusted certificate is reported as the link's fault if its peer requires TLS", async () => {
+it("in lenient mode, an untrusted certificate is a 'tls' link fault if its peer requires TLS", async () => {
   const [a, b] = [await open(1, certified('n1', true)), await open(2, certified('n2-foreign', false))];
   for (const address of [b.peer.address, b.peer.address.replace('wss:', 'ws:')]) {
     a.transport.setPeers([]);
@@ -33,7 +33,7 @@ it("an untrusted certificate is reported as the link's fault if its peer require
   }
 });
 
-it('falling back to plaintext causes no warning if the peer has no TLS yet', async () => {
+it('in lenient mode, falling back to plaintext causes no warning if the peer has no TLS yet', async () => {
   const [a, b] = [await open(1, certified('n1', true)), await open(2, { limits: quick })];
   a.transport.setPeers([{ ...b.peer, address: b.peer.address.replace('ws:', 'wss:') }]);
   b.transport.setPeers([{ ...a.peer, address: a.peer.address.replace('wss:', 'ws:') }]);

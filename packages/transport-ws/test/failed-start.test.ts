@@ -3,7 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { Keepalive } from '../src/connection/keepalive.js';
 import { open } from './ends.js';
 
-it('leaves no timer behind if its server cannot be created', async () => {
+it('start() stops the keepalive timer if the WebSocket server cannot be created', async () => {
   onTestFinished(() => void vi.restoreAllMocks());
   const stop = vi.spyOn(Keepalive.prototype, 'stop');
   vi.spyOn(WebSocketServer.prototype, 'on').mockImplementation(() => {

@@ -85,9 +85,9 @@ describe('a fault found in an incoming hello', () => {
 
   it.each<[string, Partial<Hello>, string, string]>([
     ['another cluster', { clusterId: 'two' }, 'other-cluster', "it belongs to the cluster 'two', this peer to 'c'"],
-    ['another protocol', { version: 99 }, 'other-version', 'version 99'],
-    ['other ids', { from: { id: 8, name: 'friend' } }, 'other-list', 'uses the id 8 for itself'],
-    ['somebody else in our place', { to: { id: 4, name: 'n4' } }, 'misdirected', "dialed 'n4' at '127.0.0.1:"],
+    ['another protocol version', { version: 99 }, 'other-version', 'version 99'],
+    ['another id for the sender', { from: { id: 8, name: 'friend' } }, 'other-list', 'uses the id 8 for itself'],
+    ['a hello addressed to another peer', { to: { id: 4, name: 'n4' } }, 'misdirected', "dialed 'n4' at '127.0.0.1:"],
   ])('takes precedence over the failure to dial that peer: %s', async (_, change, reason, detail) => {
     const end = await open(1, { limits });
     end.transport.setPeers([{ ...friend, address: await goneAddress() }]);
@@ -165,7 +165,7 @@ describe('the link status of two peers', () => {
   });
 });
 
-it('is passed to a registered handler once per change, instead of being logged', async () => {
+it('a link fault is passed to a registered handler once per change, instead of being logged', async () => {
   const told: string[] = [];
   const a = await open(1, { limits }, (id, fault) => void told.push(`${id} ${fault?.reason ?? 'in order'}`));
   const b = await open(2, { limits });
@@ -181,7 +181,7 @@ it('is passed to a registered handler once per change, instead of being logged',
   expect(told).toEqual(['2 refused', '2 in order']);
 });
 
-it("reports 'not-listening' until the application's server listens", async () => {
+it("a transport reports the fault 'not-listening' until the application's server listens", async () => {
   const server = createHttpServer();
   const told: string[] = [];
   await open(1, { limits, listen: { server, path: '/raft' } }, (id, fault) => {

@@ -22,21 +22,31 @@ function limited() {
   return { exceeded, authenticated, send };
 }
 
-it.each([1, 7, 65_536])('detects a flood of frames before authentication, in reads of %i bytes', (readBytes) => {
-  const { exceeded, send } = limited();
-  send(Buffer.concat([frame(0x82, 125), frame(0x82, 126), frame(0x82, 66_000)]), 1, readBytes);
-  expect(exceeded).not.toHaveBeenCalled();
-  expect(send(frame(0x82), 400, readBytes).at(-1)).toBe(0xff);
-  expect(exceeded).toHaveBeenCalled();
-});
+it.each([1, 7, 65_536])(
+  'before authentication, the frame limit detects a flood of empty frames (bytes per read: %i)',
+  (readBytes) => {
+    const { exceeded, send } = limited();
+    send(Buffer.concat([frame(0x82, 125), frame(0x82, 126), frame(0x82, 66_000)]), 1, readBytes);
+    expect(exceeded).not.toHaveBeenCalled();
+    expect(send(frame(0x82), 400, readBytes).at(-1)).toBe(0xff);
+    expect(exceeded).toHaveBeenCalled();
+  },
+);
 
-it.each([0x00, 0x89, 0x8a])('after authentication, allows messages and bursts, but no flood of type %i', (type) => {
-  const { exceeded, authenticated, send } = limited();
-  authenticated();
-  send(frame(0x82), 20_000);
-  send(frame(type), 4_000);
-  send(frame(0x00, 256), 10_000);
-  expect(exceeded).not.toHaveBeenCalled();
-  send(frame(type), 30_000);
-  expect(exceeded).toHaveBeenCalled();
-});
+it.each([
+  ['continuation', 0x00],
+  ['ping', 0x89],
+  ['pong', 0x8a],
+])(
+  'after authentication, the frame limit allows messages and short bursts, but no flood of empty %s frames',
+  (_, type) => {
+    const { exceeded, authenticated, send } = limited();
+    authenticated();
+    send(frame(0x82), 20_000);
+    send(frame(type), 4_000);
+    send(frame(0x00, 256), 10_000);
+    expect(exceeded).not.toHaveBeenCalled();
+    send(frame(type), 30_000);
+    expect(exceeded).toHaveBeenCalled();
+  },
+);

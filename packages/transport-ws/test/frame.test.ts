@@ -40,7 +40,7 @@ describe('encodeMessages and decodeMessages', () => {
     ]);
   });
 
-  it('keep large data whole, and frames of one size never share memory with frames of another', () => {
+  it('round-trip 3 MiB of entry data, and later frames do not overwrite earlier ones', () => {
     const large = Uint8Array.from({ length: 3 << 20 }, (_, i) => (i * 13) & 0xff);
     const propose = (data: Uint8Array): Message => ({
       type: 'propose',
@@ -96,25 +96,25 @@ function decodeHostile(bytes: Uint8Array): 'messages' | 'refused' {
   }
 }
 
-describe('decodeMessages and hostile bytes', () => {
+describe('decodeMessages, given malformed input,', () => {
   it.each([
-    ['no bytes', []],
-    ['no version', [0x90]],
-    ['another format', [0x91, 2]],
-    ['an array of four thousand million elements', [0xdd, 0xff, 0xff, 0xff, 0xff]],
-    ['a map', [0x81, 1, 2]],
+    ['an empty frame', []],
+    ['a frame without a format version', [0x90]],
+    ['an unknown format version', [0x91, 2]],
+    ['an array that claims four billion elements', [0xdd, 0xff, 0xff, 0xff, 0xff]],
+    ['a map in place of the array', [0x81, 1, 2]],
     ['an unknown kind of message', [0x92, 1, 0x95, 12, 0, 1, 2, 3]],
     ['a message with an element too many', [0x92, 1, 0x96, 11, 0, 1, 2, 3, 4]],
     ['a message with an element too few', [0x92, 1, 0x94, 11, 0, 1, 2]],
     ['a negative number', [0x92, 1, 0x95, 11, 0, 1, 2, 0xff]],
     ['a fraction', [0x92, 1, 0x95, 11, 0, 1, 2, 0xcb, 0x3f, 0xe0, 0, 0, 0, 0, 0, 0]],
-    ['not a number', [0x92, 1, 0x95, 11, 0, 1, 2, 0xcb, 0x7f, 0xf8, 0, 0, 0, 0, 0, 0]],
+    ['NaN', [0x92, 1, 0x95, 11, 0, 1, 2, 0xcb, 0x7f, 0xf8, 0, 0, 0, 0, 0, 0]],
     ['an unsafe integer', [0x92, 1, 0x95, 11, 0, 1, 2, 0xcf, 0, 0x20, 0, 0, 0, 0, 0, 0]],
     ['bytes after the end', [0x92, 1, 0x95, 11, 0, 1, 2, 3, 0]],
-    ['text for a number', [0x92, 1, 0x95, 11, 0, 1, 2, 0xa1, 0x61]],
-    ['an extension', [0x92, 1, 0xd7, 0xff, 0, 0, 0, 0, 0, 0, 0, 1]],
+    ['a string in place of a number', [0x92, 1, 0x95, 11, 0, 1, 2, 0xa1, 0x61]],
+    ['a MessagePack extension', [0x92, 1, 0xd7, 0xff, 0, 0, 0, 0, 0, 0, 0, 1]],
     ['data longer than the frame', [0x92, 1, 0x96, 8, 0, 1, 2, 3, 0x91, 0x94, 0, 0, 0, 0xc6, 0x7f, 0xff, 0xff, 0xff]],
-    ['ten thousand arrays inside each other', Array.from({ length: 10_000 }, () => 0x91)],
+    ['ten thousand nested arrays', Array.from({ length: 10_000 }, () => 0x91)],
   ])('refuses %s', (_, bytes) => {
     expect(decodeHostile(Uint8Array.from(bytes))).toBe('refused');
   });

@@ -7,7 +7,7 @@ import { rolldown } from 'rolldown';
 import { expect, it } from 'vitest';
 import { closeAfterwards } from './ends.js';
 
-it('libraries are found beside a bundle in CommonJS, which has no import.meta.url', async () => {
+it('the ws package is loaded from beside a CommonJS bundle, which has no import.meta.url', async () => {
   const folder = await mkdtemp(path.join(tmpdir(), 'coterie-libraries-'));
   closeAfterwards({ close: () => rm(folder, { recursive: true }) });
   await mkdir(path.join(folder, 'node_modules', 'ws'), { recursive: true });

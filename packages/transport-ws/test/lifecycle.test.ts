@@ -32,7 +32,7 @@ b.setPeers([peer(1, a)]);
 while (a.status()[0].state !== 'connected' || b.status()[0].state !== 'connected') await new Promise((r) => setTimeout(r, 5));
 `;
 
-describe('close', () => {
+describe('closing a transport', () => {
   it('leaves no socket, server or timer', async () => {
     const program = `
       await Promise.all([a.close(), b.close()]);
@@ -42,7 +42,7 @@ describe('close', () => {
     expect((await run(program)).trim()).toBe('[]');
   });
 
-  it('is possible after unref, which lets the process end by itself', async () => {
+  it('works after unref(), and is then not needed for the process to exit', async () => {
     expect(await run(`a.unref(); b.unref(); process.on('exit', () => console.log('over'));`)).toBe('over\n');
     expect(await run(`a.unref(); b.unref(); await Promise.all([a.close(), b.close()]); console.log('closed');`)).toBe(
       'closed\n',
@@ -67,7 +67,7 @@ describe('close', () => {
     expect(b.unreachable[0]).toEqual([1, 'lost']);
   });
 
-  it('does not wait for a peer that does not answer, and calls no handler afterwards', async () => {
+  it('twice at once succeeds, and no handler is called afterwards', async () => {
     const [a, b] = await openPair({ limits: { ...quick, pingIntervalMs: 60_000 } });
     await Promise.all([a.transport.close(), a.transport.close()]);
     const told = a.unreachable.length;
@@ -76,7 +76,7 @@ describe('close', () => {
     expect([a.unreachable.length, a.beats.length]).toEqual([told, 0]);
   });
 
-  it('during start ends with the port free', async () => {
+  it('frees its port for a new transport', async () => {
     const first = await open(1);
     const { port } = first;
     await first.transport.close();

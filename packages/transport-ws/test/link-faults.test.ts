@@ -38,7 +38,7 @@ it('a fault from an unauthenticated hello does not override a working link', () 
   expect(told).toEqual([undefined, lost]);
 });
 
-it('after a peer moves, reaching its old address does not prevent the report of a wrong address', () => {
+it('after a peer moves, an earlier connection to its old address does not hide a wrong new address', () => {
   const { faults, told } = desk();
   faults.dialled(2, undefined);
   faults.heard(2, '10.0.0.7');

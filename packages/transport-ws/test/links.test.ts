@@ -49,8 +49,8 @@ async function portOfNobody(): Promise<number> {
   return port;
 }
 
-describe('the output of one event-loop iteration', () => {
-  it('is sent as one frame of messages and one of bytes, in order', async () => {
+describe('what a transport sends to a peer in one event-loop iteration', () => {
+  it('is batched into one frame of Raft messages, followed by one frame of opaque bytes', async () => {
     const { address, frames } = await greeter('n2', 2);
     const a = await open(1, { limits });
     a.transport.setPeers([{ id: 2, name: 'n2', address }]);
@@ -195,7 +195,7 @@ describe('a link', () => {
     await until('it carries', () => b.beats.includes(99));
   });
 
-  it('drops data for a slow peer above the high-water mark, and reports it at most once per iteration', async () => {
+  it('drops data for a slow peer above highWaterBytes, and reports it at most once per iteration', async () => {
     const { address, sockets } = await greeter('n2', 2);
     const highWaterBytes = 1 << 20;
     const a = await open(1, { limits: { ...limits, pingIntervalMs: 60_000, highWaterBytes } });
@@ -218,7 +218,7 @@ describe('a link', () => {
     await until('it drains', () => (a.transport.status()[0]?.backlogBytes ?? 1) === 0);
   });
 
-  it('follows a peer to a new address', async () => {
+  it('reconnects when setPeers gives its peer a new address', async () => {
     const [a, b] = await openPair({ limits });
     const wire = closeAfterwards(new TcpProxy(b.port));
     a.transport.setPeers([{ ...b.peer, address: `ws://127.0.0.1:${await wire.listen()}` }]);
@@ -236,7 +236,7 @@ describe('a link', () => {
     expect(a.unreachable.every(([, reason]) => reason === 'unreachable')).toBe(true);
   });
 
-  it('gives up a dial that nobody answers', async () => {
+  it("gives up an unanswered dial after connectTimeoutMs, and reports 'unreachable'", async () => {
     const mute = createServer((socket) => socket.on('error', () => undefined).resume());
     const port = await listen(mute);
     const a = await open(1, { limits: { ...limits, connectTimeoutMs: 100 } });
@@ -260,8 +260,8 @@ it('a handler that throws breaks neither the link nor the process', async () => 
   expect(a.unreachable).toEqual([]);
 });
 
-describe('a peer that does not list this one yet', () => {
-  it('is not dialed again when other links recover, but as soon as it connects', async () => {
+describe('a peer that refused a dial because it does not list the caller yet', () => {
+  it('is not redialed when other links recover, but as soon as it connects to the caller', async () => {
     const slow = { limits: { ...limits, backoffCapMs: 30_000 } };
     const [a, joiner, other] = [await open(1, slow), await open(2, slow), await open(3, slow)];
     const refusals = () => joiner.journal.lines.filter((line) => line.includes('connection refused')).length;

@@ -18,9 +18,9 @@ type Port = ClientPort & Pick<SocketPort, 'room' | 'bytesRead' | 'backlogBytes'>
 const next = (port: Port, event: 'message' | 'close' = 'message') => new Promise((resolve) => port.on(event, resolve));
 
 describe.each([
-  { copy: 'the same', Server: LocalServer, frames: 0 },
-  { copy: 'another', Server: otherCopy.LocalServer, frames: 2 },
-])('a connection to a host in $copy copy of the library', ({ Server, frames }) => {
+  ['the same', { Server: LocalServer, frames: 0 }],
+  ['another', { Server: otherCopy.LocalServer, frames: 2 }],
+])('a connection within one process to a host that uses %s copy of the library', (_, { Server, frames }) => {
   async function connected() {
     const dataDir = fs.realpathSync(fs.mkdtempSync(path.join(os.tmpdir(), 'local-')));
     let host!: Port;
@@ -51,17 +51,20 @@ describe.each([
     expect(received).toEqual(sent);
   });
 
-  it.each([1, 100_000])('shares no memory in either direction, with %i bytes', async (size) => {
-    const { client, host } = await connected();
-    const make = () => ({ list: [{ bytes: Buffer.alloc(size, 1) }], none: undefined, nothing: null });
-    for (const [from, to] of [[client, host] as const, [host, client] as const]) {
-      const [message, { bytesRead }] = [make(), to];
-      from.postMessage(message);
-      message.list.pop()!.bytes.fill(2);
-      expect(JSON.stringify(await next(to))).toBe(JSON.stringify(make()));
-      expect(to.bytesRead).toBeGreaterThan(bytesRead + size);
-    }
-  });
+  it.each([1, 100_000])(
+    'shares no memory between sender and receiver, for a %i-byte value in either direction',
+    async (size) => {
+      const { client, host } = await connected();
+      const make = () => ({ list: [{ bytes: Buffer.alloc(size, 1) }], none: undefined, nothing: null });
+      for (const [from, to] of [[client, host] as const, [host, client] as const]) {
+        const [message, { bytesRead }] = [make(), to];
+        from.postMessage(message);
+        message.list.pop()!.bytes.fill(2);
+        expect(JSON.stringify(await next(to))).toBe(JSON.stringify(make()));
+        expect(to.bytesRead).toBeGreaterThan(bytesRead + size);
+      }
+    },
+  );
 
   it('applies backpressure until a large response is delivered', async () => {
     const { host } = await connected();
@@ -94,7 +97,7 @@ describe.each([
     expect(await seen).toBeUndefined();
   });
 
-  it('closes with its host', async () => {
+  it('closes when its host closes', async () => {
     const { client, server } = await connected();
     server.close();
     await next(client, 'close');

@@ -6,37 +6,37 @@ import { End, open } from './ends.js';
 
 const refusing = (argument: string): object => expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT', argument });
 
-describe('options', () => {
-  it.each<[string, unknown]>([
-    ['listen', {}],
-    ['listen.port', { listen: { port: -1 } }],
-    ['listen.port', { listen: { port: '7001' } }],
-    ['listen.host', { listen: { port: 0, host: '0.0.0.0' } }],
-    ['listen.host', { listen: { port: 0, host: '::' } }],
-    ['listen.host', { listen: { port: 0, host: 'example.com' } }],
-    ['listen.path', { listen: { port: 0, path: 'raft' } }],
-    ['listen.server', { listen: { server: {}, path: '/' } }],
-    ['incarnation', { listen: { port: 0 }, incarnation: new Uint8Array(257) }],
-    ['limits.pingIntervalMs', { listen: { port: 0 }, limits: { pingIntervalMs: 0 } }],
-    ['limits.missedPings', { listen: { port: 0 }, limits: { missedPings: 1.5 } }],
-    ['limits.snapshotWindowBytes', { listen: { port: 0 }, limits: { snapshotWindowBytes: 10 } }],
-    ['limits.maxFrameBytes', { listen: { port: 0 }, limits: { maxFrameBytes: 1000 } }],
-  ])('refuse a bad %s by its name', (argument, options) => {
+describe('the WsTransport constructor', () => {
+  it.each<[string, string, unknown]>([
+    ['listen', 'missing', {}],
+    ['listen.port', 'negative', { listen: { port: -1 } }],
+    ['listen.port', 'a string', { listen: { port: '7001' } }],
+    ['listen.host', '0.0.0.0 without authentication', { listen: { port: 0, host: '0.0.0.0' } }],
+    ['listen.host', 'the IPv6 wildcard without authentication', { listen: { port: 0, host: '::' } }],
+    ['listen.host', 'a remote host without authentication', { listen: { port: 0, host: 'example.com' } }],
+    ['listen.path', 'not absolute', { listen: { port: 0, path: 'raft' } }],
+    ['listen.server', 'not a server', { listen: { server: {}, path: '/' } }],
+    ['incarnation', 'over 256 bytes', { listen: { port: 0 }, incarnation: new Uint8Array(257) }],
+    ['limits.pingIntervalMs', 'zero', { listen: { port: 0 }, limits: { pingIntervalMs: 0 } }],
+    ['limits.missedPings', 'a fraction', { listen: { port: 0 }, limits: { missedPings: 1.5 } }],
+    ['limits.snapshotWindowBytes', 'too small', { listen: { port: 0 }, limits: { snapshotWindowBytes: 10 } }],
+    ['limits.maxFrameBytes', 'too small', { listen: { port: 0 }, limits: { maxFrameBytes: 1000 } }],
+  ])('throws ERR_INVALID_ARGUMENT that names %s if it is %s', (argument, _what, options) => {
     expect(() => new WsTransport(options as WsTransportOptions)).toThrow(refusing(argument));
   });
 
-  it('treat undefined as omitted', () => {
+  it('treats an undefined option as omitted', () => {
     const options = { listen: { port: 0, host: undefined }, limits: { pingIntervalMs: undefined }, logger: undefined };
     expect(() => new WsTransport(options)).not.toThrow();
   });
 
-  it('allow unauthenticated listening beyond loopback if insecure is set', () => {
+  it('allows unauthenticated listening beyond loopback if insecure is set', () => {
     expect(() => new WsTransport({ listen: { port: 0, host: '0.0.0.0' }, insecure: true })).not.toThrow();
   });
 });
 
 describe('peer addresses', () => {
-  it('are ws: or wss: URLs on loopback unless insecure', () => {
+  it('must be ws: or wss: URLs, and on loopback unless insecure is set', () => {
     for (const address of ['ws://127.0.0.1:1', 'ws://localhost:1/path', 'wss://[::1]:1', 'ws://127.8.9.1']) {
       expect(parsePeerAddress(address).href).toContain('://');
     }
@@ -53,7 +53,7 @@ describe('peer addresses', () => {
     expect(parsePeerAddress('ws://10.0.0.1:1', true).hostname).toBe('10.0.0.1');
   });
 
-  it('change nothing when one of them is refused', async () => {
+  it('stay unchanged if setPeers refuses one of the new ones', async () => {
     const end = await open(1);
     end.transport.setPeers([{ id: 2, name: 'b', address: 'ws://127.0.0.1:9' }]);
     const bad = [{ id: 3, name: 'c', address: 'ws://10.0.0.1:9' }];
@@ -61,7 +61,7 @@ describe('peer addresses', () => {
     expect(end.transport.status().map(({ name }) => name)).toEqual(['b']);
   });
 
-  it('ignore the entry of the local peer', async () => {
+  it("create no link for the local peer's own entry", async () => {
     const end = await open(1);
     end.transport.setPeers([end.peer]);
     expect(end.transport.status()).toEqual([]);
@@ -80,12 +80,12 @@ describe('peer addresses', () => {
     ['127.0.0.1.example.com', false],
     ['notlocalhost', false],
     ['', false],
-  ])('%s is loopback: %s', (host, loopback) => {
+  ])("the host '%s' counts as loopback: %s", (host, loopback) => {
     expect(isLoopback(host)).toBe(loopback);
   });
 });
 
-describe('start', () => {
+describe('starting a transport', () => {
   it('rejects with ERR_CLOSED when it is called a second time, or after close', async () => {
     const end = await open(1);
     await expect(end.start()).rejects.toMatchObject({ code: 'ERR_CLOSED' });
@@ -94,7 +94,7 @@ describe('start', () => {
     await expect(closed.start()).rejects.toMatchObject({ code: 'ERR_CLOSED' });
   });
 
-  it('refuses names that do not fit a hello', async () => {
+  it('refuses a cluster id that is too long for the hello message', async () => {
     const { transport, handler } = new End(1);
     await expect(transport.start({ ...handler, clusterId: 'x'.repeat(513) })).rejects.toEqual(refusing('clusterId'));
   });

@@ -18,7 +18,7 @@ class Caller extends EventEmitter {
   }
 }
 
-it('at the limit per address, evicts a silent connection and keeps those that have sent data', () => {
+it('at maxPendingPerAddress, a new connection evicts a silent one, but none that has sent data', () => {
   const pending = new PendingConnections(
     { maxPendingConnections: 10, maxPendingPerAddress: 3, helloTimeoutMs: 60_000 },
     () => undefined,
@@ -35,7 +35,7 @@ it('at the limit per address, evicts a silent connection and keeps those that ha
   expect(enter(5)).toBe(true);
 });
 
-it('reports the address of a connection that is refused at maxPendingConnections', () => {
+it('a connection that is refused at maxPendingConnections is reported with its address', () => {
   const refused: string[] = [];
   const pending = new PendingConnections(
     { maxPendingConnections: 2, maxPendingPerAddress: 2, helloTimeoutMs: 60_000 },

@@ -41,7 +41,7 @@ async function handshake(agreed?: readonly [Offer, Offer]): Promise<readonly [he
   return [hello, end.welcome({ version, from: b, ...opaque }, hello)];
 }
 
-it('the protocol page shows the hello and the welcome of both versions', async () => {
+it('protocol.md shows the hello and welcome bytes that both protocol versions send', async () => {
   expect(offers.map(formatOffer)).toHaveLength(2);
   for (const [version, agreed] of [
     [1, undefined],
@@ -53,7 +53,7 @@ it('the protocol page shows the hello and the welcome of both versions', async (
   }
 });
 
-it('the protocol page describes how an authentication proof is computed', () => {
+it('the authentication proofs in protocol.md match the computation that it describes', () => {
   const digest = (part: string | Uint8Array): Buffer => createHash('sha256').update(part).digest();
   const key = scryptSync(secret, 'coterie/orders', 32, { N: 16_384, r: 8, p: 1 });
   const prove = (...parts: (string | Uint8Array)[]): string =>
@@ -87,13 +87,13 @@ const messages: readonly Message[] = [
   { type: 'transferLeader', ...head, target: 3 },
 ];
 
-it('the protocol page shows a frame with each kind of message, and a frame of bytes', () => {
+it('protocol.md shows the actual encoding of each kind of message, and of a frame of bytes', () => {
   expect(hex(encodeMessages(messages))).toBe(shown('messages'));
   expect(decodeMessages(Buffer.from(shown('messages'), 'hex'))).toEqual(messages);
   expect(hex(bytesFrame([text('one'), text('two')]))).toBe(shown('bytes'));
 });
 
-it('the protocol page shows each message of a snapshot transfer', () => {
+it('protocol.md shows the actual encoding of each message of a snapshot transfer', () => {
   const conf = { voters: [1, 2], votersOutgoing: [], learners: [3], learnersNext: [], autoLeave: false };
   const notes = [
     encodeBegin({ index: 8, term: 5, size: 2, conf }, 2),
@@ -108,7 +108,7 @@ it('the protocol page shows each message of a snapshot transfer', () => {
   expect(notes.map(hex).join('')).toBe(shown('snapshot'));
 });
 
-it('the protocol page lists the close codes', () => {
+it('protocol.md lists exactly the close codes that the transport defines', () => {
   const listed = [...page.matchAll(/^\| (1001|4\d{3}) /gm)].map(([, code]) => Number(code));
   expect(listed).toEqual(Object.values(closeCodes));
 });

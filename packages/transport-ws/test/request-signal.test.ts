@@ -17,7 +17,7 @@ async function started(id: number): Promise<WsTransport> {
   return transport;
 }
 
-it('leaves no listener on the signal of an answered request', async () => {
+it('request() leaves no abort listener on its signal after the response', async () => {
   const [a, b] = [await started(1), await started(2)];
   const { signal } = new AbortController();
   await a.request({ address: b.address! }, Uint8Array.of(1), { signal });

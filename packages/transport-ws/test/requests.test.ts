@@ -49,7 +49,7 @@ test('a request needs the cluster id and secret; a lenient listener treats no se
   await expect(ask(await open('d', {}, 'y'), plain)).rejects.toThrow(/another cluster/);
 });
 
-test('a certificate proves its name, or the host at which that name is listed', async () => {
+test("a caller's certificate authenticates it by its name, or by the host at which that name is listed", async () => {
   const n1 = await open('n1', certified('n1'));
   const other = await open('other', certified('n3'));
   expect([await ask(await open('n2', certified('n2')), n1), await ask(other, n1)]).toEqual(['name', 'none']);
@@ -59,7 +59,7 @@ test('a certificate proves its name, or the host at which that name is listed', 
   expect(await ask(other, listing)).toBe('host');
 });
 
-test("a listener's certificate must name the dialed host, the expected peer, or with anyName itself", async () => {
+test("a listener's certificate must name the dialed host, the expected peer or (anyName) the listener", async () => {
   const [n1, n2] = [await open('n1', certified('n1')), await open('n2', certified('n2'))];
   expect(await ask(n2, n1, { name: 'n1' })).toBe('name');
   await expect(ask(n2, n1, {})).rejects.toThrow(/TLS handshake failed/);

@@ -23,7 +23,7 @@ const hello: Hello = {
 test.each([
   ['without a certificate is refused', {}, 'a certificate that is trusted here is missing'],
   ['with a certificate is accepted', identity('n2'), undefined],
-])('a resumed TLS session is still checked for a client certificate: one %s', async (_, client, refusal) => {
+])('a resumed TLS session is still checked for a client certificate: a client %s', async (_, client, refusal) => {
   // Like an application's server, on which certificates are optional.
   const server = createServer({ ...identity('n1'), ca, requestCert: true, rejectUnauthorized: false });
   await once(server.listen(0, '127.0.0.1'), 'listening');

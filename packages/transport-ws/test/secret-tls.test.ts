@@ -92,7 +92,7 @@ describe("tls: 'secret'", () => {
     expect(fault).toMatchObject({ reason: 'not-admitted', detail: expect.stringContaining('cluster.secret differs') });
   });
 
-  test('refuses a listener that proves no secret, whatever its certificate', async () => {
+  test('refuses a listener that has no secret, although it has a certificate', async () => {
     const listener = await open(2, { listen: { port: 0, tls: certificate('n2') } });
     expect(await faultOf(bySecret, listener)).toEqual({
       reason: 'not-admitted',
@@ -132,7 +132,7 @@ describe("tls: 'secret'", () => {
   });
 
   test.each([[[]], [['x'.repeat(31)]], [[secret, 'x'.repeat(31)]], [['x'.repeat(31) + '\r\n']]])(
-    'refuses the secrets %j',
+    'refuses a secrets list that is empty or has a secret under 32 characters: %j',
     (secrets) => {
       for (const options of [{ listen: bySecret.listen }, { listen: { port: 0 }, tls: bySecret.tls }])
         expect(() => new WsTransport({ ...options, secrets, lenient: true })).toThrow(/^secrets .*32 characters/);

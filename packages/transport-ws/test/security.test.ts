@@ -123,14 +123,14 @@ describe('certificates', () => {
   });
 
   it.each([
-    ['another authority', 'n2-foreign', /self-signed|UNABLE_TO_VERIFY|unable to verify|CERT/i],
-    ['the past', 'n2-expired', /CERT_HAS_EXPIRED|expired/i],
-    ['another peer', 'n1', /another name|ERR_TLS_CERT_ALTNAME_INVALID|altnames/],
-  ])('from %s are refused', async (_, name, why) => {
+    ['come from an untrusted CA', 'n2-foreign', /self-signed|UNABLE_TO_VERIFY|unable to verify|CERT/i],
+    ['have expired', 'n2-expired', /CERT_HAS_EXPIRED|expired/i],
+    ['name another peer', 'n1', /another name|ERR_TLS_CERT_ALTNAME_INVALID|altnames/],
+  ])('are refused if they %s', async (_, name, why) => {
     await refuse(await pair(certified('n1'), certified(name)), why);
   });
 
-  it('for the service name identify every peer, and those for other names still do not', async () => {
+  it("for the service name are accepted for every peer, but those for another peer's name are not", async () => {
     const shared = { serviceName: 'n3' };
     await talk(await pair(certified('n3', shared), certified('n3', shared)));
     await refuse(await pair(certified('n3', shared), certified('n1', shared)), /another name|ALTNAME_INVALID|altnames/);
@@ -215,8 +215,8 @@ describe('certificates', () => {
   });
 
   it.each([
-    ['no authority at all', ''],
-    ['half of one', text('ca.crt').slice(0, 300)],
+    ['no certificate', ''],
+    ['a truncated certificate', text('ca.crt').slice(0, 300)],
   ])('are refused at startup if the CA option has %s', (_, ca) => {
     const tls = { cert: text('n1.crt'), key: text('n1.key'), ca };
     expect(() => new WsTransport({ listen: { port: 0, tls }, tls })).toThrow(/incomplete/);
@@ -230,7 +230,7 @@ describe('certificates', () => {
   });
 });
 
-describe('on an https server of the application', () => {
+describe("on the application's HTTPS server", () => {
   const { tls } = certified('n1');
 
   /** An end on a server that asks for certificates in this way. */
@@ -246,7 +246,7 @@ describe('on an https server of the application', () => {
     ['Sec-WebSocket-Key', {}, { secrets: [secret] }],
     ['Sec-WebSocket-Key', { requestCert: true }, {}],
   ])(
-    'a non-loopback caller gets a response containing %s, with server options %j and transport options %j',
+    "a remote caller needs a secret or requestCert: the response has '%s' with server options %j, transport options %j",
     async (answer, asks, more) => {
       const { server } = await attached(asks, more);
       // Emits the upgrade as Node would, to simulate a caller on another machine.
@@ -305,7 +305,7 @@ describe('unauthenticated connections', () => {
   it.each([
     ['', {}],
     [' with TLS', certified('n2')],
-    [' while a cluster is being secured', certified('n2', { lenient: true })],
+    [' in lenient mode', certified('n2', { lenient: true })],
   ])('are closed after the hello timeout, and do not block peers%s', async (_, options) => {
     const limits = { ...quick, helloTimeoutMs: 300, maxConnections: 50, maxPendingConnections: 20 };
     const b = await open(2, { ...options, secrets: [secret], limits });

@@ -32,13 +32,17 @@ describe('a listener', () => {
   });
 
   it.each<[string, Partial<Hello>, number]>([
-    ['another protocol', { version: 99 }, closeCodes.otherVersion],
-    ['another cluster', { clusterId: 'other' }, closeCodes.otherCluster],
-    ['a message for another id', { to: { id: 5, name: 'n1' } }, closeCodes.misdirected],
-    ['a message for another name', { to: { id: 1, name: 'x' } }, closeCodes.misdirected],
-    ['a stranger', { from: { id: 8, name: 'friend' } }, closeCodes.stranger],
-    ['a stranger with a known id', { from: { id: 7, name: 'other' } }, closeCodes.stranger],
-    ['a proof that nobody here can check', { proof: Uint8Array.of(1) }, closeCodes.notAdmitted],
+    ['a hello of another protocol version', { version: 99 }, closeCodes.otherVersion],
+    ['a hello from another cluster', { clusterId: 'other' }, closeCodes.otherCluster],
+    ['a hello addressed to another id', { to: { id: 5, name: 'n1' } }, closeCodes.misdirected],
+    ['a hello addressed to another name', { to: { id: 1, name: 'x' } }, closeCodes.misdirected],
+    ['a hello from an unlisted id', { from: { id: 8, name: 'friend' } }, closeCodes.stranger],
+    ['a hello with a listed id but another name', { from: { id: 7, name: 'other' } }, closeCodes.stranger],
+    [
+      'a hello with a proof of a secret, if it has no secret itself,',
+      { proof: Uint8Array.of(1) },
+      closeCodes.notAdmitted,
+    ],
   ])('refuses %s with a specific close code, and logs it', async (_, change, code) => {
     const end = await listening();
     const caller = await new Caller(end.transport.address ?? '').open();
@@ -73,8 +77,8 @@ describe('a listener', () => {
 
   it.each<[string, Uint8Array | string]>([
     ['an empty hello', new Uint8Array()],
-    ['bytes that are no hello', Uint8Array.of(0x93, 1, 2, 3)],
-    ['text', 'hello'],
+    ['bytes that are not a hello', Uint8Array.of(0x93, 1, 2, 3)],
+    ['a text frame', 'hello'],
   ])('closes a connection that starts with %s', async (_, first) => {
     const end = await listening();
     const caller = await new Caller(end.transport.address ?? '').open();
@@ -89,7 +93,7 @@ describe('a listener', () => {
     expect((await caller.closed).code).toBe(1006);
   });
 
-  it('refuses browsers: any page can open sockets to loopback', async () => {
+  it('refuses browsers by default, because any web page can open sockets to loopback', async () => {
     const end = await listening();
     const caller = new Caller(end.transport.address ?? '', { origin: 'https://example.com' });
     await caller.closed;
@@ -191,7 +195,7 @@ describe('a listener', () => {
   });
 });
 
-it('two ends that dial each other at the same time both stay connected', async () => {
+it('two peers that dial each other at the same time both stay connected', async () => {
   const [a, b] = await openPair();
   for (let i = 1; i <= 20; i++) {
     a.beat(b, i);

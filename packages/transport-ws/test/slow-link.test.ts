@@ -13,7 +13,7 @@ vi.mock('@coterie/system', async (importOriginal) => {
   return { ...system, setInterval };
 });
 
-it('neither end mistakes a slow link for a dead peer', async () => {
+it('a connection stays open while large frames on a slow link delay pongs beyond missedPings', async () => {
   const { a, b, wire } = await openWired({ ...quick, highWaterBytes: 64 << 20 });
   await until('connected', () => a.state(b) === 'connected' && b.state(a) === 'connected');
   let goOn: (() => void) | undefined;

@@ -35,7 +35,7 @@ it('a connection is not closed for missed pings while its reading is paused', as
   expect(connection.open).toBe(false);
 });
 
-it('shows the sender that it is alive while a large message is still arriving', async () => {
+it('a receiver sends unsolicited pongs while a large message is still arriving', async () => {
   const { sender } = await connected();
   let pongs = 0;
   sender.on('pong', () => pongs++);

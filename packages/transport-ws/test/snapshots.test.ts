@@ -157,7 +157,7 @@ describe('a snapshot transfer', () => {
     expect(store.ends).toEqual(['commit']);
   });
 
-  it('fails when the receiver falls silent', async () => {
+  it('fails when the receiver is silent for snapshotStallMs', async () => {
     const { a, b, wire } = await openWired({ ...limits, snapshotStallMs: 100, pingIntervalMs: 60_000 });
     b.takeSnapshot = async () => {
       wire.freeze();
@@ -166,7 +166,7 @@ describe('a snapshot transfer', () => {
     expect(await ship(a)).toBe('failed');
   });
 
-  it('fails while another one to the same peer is in progress', async () => {
+  it('fails if another transfer to the same peer is in progress', async () => {
     const { a, store } = await pairWithStore();
     const gate = new Gate();
     store.onWrite = () => gate.pass();
@@ -199,7 +199,7 @@ describe('a snapshot transfer', () => {
     },
   );
 
-  it('does not block close when its sink hangs', async () => {
+  it("fails, and does not block the receiver's close(), if the sink hangs", async () => {
     const { a, b, store } = await pairWithStore();
     store.onWrite = () => new Promise(() => undefined);
     const transfer = ship(a);
@@ -236,12 +236,18 @@ describe('a receiver of snapshots', () => {
 
   it.each<[string, () => Uint8Array[]]>([
     ['a damaged chunk', () => [encodeBegin(meta, 2000), damaged()]],
-    ['an end before the end', () => [encodeBegin(meta, 2000), encodeChunk(content.subarray(0, 1000)), encodeEnd()]],
-    ['more than was announced', () => [encodeBegin(meta, 500), encodeChunk(content.subarray(0, 1000))]],
-    ['a chunk without bytes', () => [encodeBegin(meta, 2000), encodeChunk(new Uint8Array())]],
-    ['a second beginning', () => [encodeBegin(meta, 2000), encodeBegin(meta, 2000)]],
-    ['noise', () => [encodeBegin(meta, 2000), Uint8Array.of(0x91, 0x63)]],
-    ['more on the way than the window', () => [encodeBegin(meta, 500_000), encodeChunk(content.subarray(0, 40_001))]],
+    [
+      'an end message before all bytes have arrived',
+      () => [encodeBegin(meta, 2000), encodeChunk(content.subarray(0, 1000)), encodeEnd()],
+    ],
+    ['more bytes than were announced', () => [encodeBegin(meta, 500), encodeChunk(content.subarray(0, 1000))]],
+    ['an empty chunk', () => [encodeBegin(meta, 2000), encodeChunk(new Uint8Array())]],
+    ['a second begin message', () => [encodeBegin(meta, 2000), encodeBegin(meta, 2000)]],
+    ['a malformed message', () => [encodeBegin(meta, 2000), Uint8Array.of(0x91, 0x63)]],
+    [
+      'more bytes in flight than snapshotWindowBytes',
+      () => [encodeBegin(meta, 500_000), encodeChunk(content.subarray(0, 40_001))],
+    ],
   ])('aborts its sink on %s', async (_, frames) => {
     const { store, caller } = await visited();
     const [begin = new Uint8Array(), ...rest] = frames();

@@ -12,30 +12,35 @@ it.each([
   ['n2', true],
   ['n2-foreign', false],
   ['n3', false],
-])('checks certificates over streams: n2 with the certificate %s is accepted: %s', async (certificate, accepted) => {
-  const listeners = new Map<string, (stream: Duplex) => void>();
-  const end = (id: number, file: string) => {
-    const streams: Streams = {
-      dial: async ({ host }) => {
-        const [there, back] = [new PassThrough(), new PassThrough()];
-        listeners.get(host)!(Duplex.from({ readable: there, writable: back }));
-        return Duplex.from({ readable: back, writable: there });
-      },
-      listen: (accept) => (listeners.set(`n${id}`, accept), { close: () => listeners.delete(`n${id}`) }),
+])(
+  'over custom streams, peer n2 is accepted only with its own trusted certificate (certificate %s: %s)',
+  async (certificate, accepted) => {
+    const listeners = new Map<string, (stream: Duplex) => void>();
+    const end = (id: number, file: string) => {
+      const streams: Streams = {
+        dial: async ({ host }) => {
+          const [there, back] = [new PassThrough(), new PassThrough()];
+          listeners.get(host)!(Duplex.from({ readable: there, writable: back }));
+          return Duplex.from({ readable: back, writable: there });
+        },
+        listen: (accept) => (listeners.set(`n${id}`, accept), { close: () => listeners.delete(`n${id}`) }),
+      };
+      const tls = { cert: fixture(`${file}.crt`), key: fixture(`${file}.key`), ca: fixture('ca.crt') };
+      return open(id, { listen: { streams, tls: { ...tls, requestCert: true } }, tls, checkNames: true });
     };
-    const tls = { cert: fixture(`${file}.crt`), key: fixture(`${file}.key`), ca: fixture('ca.crt') };
-    return open(id, { listen: { streams, tls: { ...tls, requestCert: true } }, tls, checkNames: true });
-  };
-  const [a, b] = [await end(1, 'n1'), await end(2, certificate)];
-  a.transport.setPeers([{ ...b.peer, address: 'wss://n2' }]);
-  b.transport.setPeers([{ ...a.peer, address: 'wss://n1' }]);
-  a.beat(b, 1);
-  b.beat(a, 2);
-  await until('both dials end', () => [a, b].every(({ beats, unreachable }) => beats.length + unreachable.length > 0));
-  expect([...b.beats, ...a.beats]).toEqual(accepted ? [1, 2] : []);
-});
+    const [a, b] = [await end(1, 'n1'), await end(2, certificate)];
+    a.transport.setPeers([{ ...b.peer, address: 'wss://n2' }]);
+    b.transport.setPeers([{ ...a.peer, address: 'wss://n1' }]);
+    a.beat(b, 1);
+    b.beat(a, 2);
+    await until('both dials end', () =>
+      [a, b].every(({ beats, unreachable }) => beats.length + unreachable.length > 0),
+    );
+    expect([...b.beats, ...a.beats]).toEqual(accepted ? [1, 2] : []);
+  },
+);
 
-it('stops reading a stream while its data is not consumed, and loses none at its end', async () => {
+it('a socket over a custom stream stops reading while its data is not consumed, and loses none', async () => {
   const stream = new PassThrough();
   const socket = socketOver(() => stream);
   for (let at = 0; at < 100; at++) stream.write(Buffer.alloc(10_000));
@@ -45,7 +50,7 @@ it('stops reading a stream while its data is not consumed, and loses none at its
   expect(Buffer.concat(await socket.toArray()).length).toBe(1_000_000);
 });
 
-it("turns off Nagle's algorithm on a stream that is a TCP socket", () => {
+it("a socket over a custom stream turns off Nagle's algorithm if the stream is a TCP socket", () => {
   const stream = new Socket();
   const setNoDelay = vi.spyOn(stream, 'setNoDelay');
   socketOver(() => stream).destroy();

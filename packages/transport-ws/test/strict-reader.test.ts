@@ -9,12 +9,12 @@ const packr = packer();
 const edges = [0, 15, 16, 31, 32, 127, 128, 255, 256, 65_535, 65_536];
 const length = fc.oneof(fc.constantFrom(...edges), fc.nat(300));
 
-describe('the strict reader accepts what msgpackr writes:', () => {
+describe('the strict MessagePack reader accepts what msgpackr writes for', () => {
   it.each<[string, fc.Arbitrary<unknown>, (reader: StrictReader) => unknown]>([
     ['numbers', fc.oneof(fc.constantFrom(...edges, 2 ** 32 - 1, 2 ** 32), fc.maxSafeNat()), (r) => r.uint()],
-    ['texts', fc.string({ unit: 'grapheme', maxLength: 400 }), (r) => r.text()],
+    ['strings', fc.string({ unit: 'grapheme', maxLength: 400 }), (r) => r.text()],
     [
-      'long texts',
+      'long strings',
       length.filter((n) => n < 65_536).map((n) => 'é'.repeat(n >> 1) + 'x'.repeat(n & 1)),
       (r) => r.text(),
     ],
@@ -37,7 +37,7 @@ describe('the strict reader accepts what msgpackr writes:', () => {
   });
 });
 
-describe('the strict reader refuses a non-minimal encoding:', () => {
+describe('the strict MessagePack reader refuses a non-minimal encoding of', () => {
   it.each<[string, number[], (reader: StrictReader) => unknown]>([
     ['a number in 8 bits', [0xcc, 1], (r) => r.uint()],
     ['a number in 16 bits', [0xcd, 0, 255], (r) => r.uint()],
@@ -45,7 +45,7 @@ describe('the strict reader refuses a non-minimal encoding:', () => {
     ['a number in 64 bits', [0xcf, 0, 0, 0, 1, 0, 0, 0, 0], (r) => r.uint()],
     ['a small number as a float', [0xcb, 0x3f, 0xf0, 0, 0, 0, 0, 0, 0], (r) => r.uint()],
     ['an array', [0xdc, 0, 1, 1], (r) => r.array()],
-    ['a text', [0xd9, 1, 0x61], (r) => r.text()],
+    ['a string', [0xd9, 1, 0x61], (r) => r.text()],
     ['bytes', [0xc5, 0, 1, 1], (r) => r.bin()],
   ])('%s', (_, bytes, read) => {
     expect(() => read(new StrictReader(Uint8Array.from(bytes)))).toThrow(/shortest form|expected a number/);

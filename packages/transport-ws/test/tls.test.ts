@@ -13,7 +13,7 @@ const [key, cert] = [fixture('localhost-key.pem'), fixture('localhost-cert.pem')
 const secure = { listen: { port: 0, tls: { key, cert } }, tls: { ca: cert }, limits: quick };
 
 describe('over TLS', () => {
-  it('two peers exchange messages, and close leaks nothing', async () => {
+  it('two peers exchange messages, and stay connected while idle', async () => {
     const [a, b] = [await open(1, secure), await open(2, secure)];
     expect(a.transport.address).toMatch(/^wss:/);
     a.transport.setPeers([b.peer]);

@@ -61,7 +61,7 @@ test('voters spread over the zones of members that join later', async () => {
   expect(zones().sort()).toEqual(['east', 'north', 'west']);
 });
 
-test('calls and watches continue when a removed member rejoins', async () => {
+test('pending calls and watches continue while a member that autopilot removed rejoins', async () => {
   await using cluster = new GrowingCluster({ autopilot: { voters: 1, deadAfterMs } });
   const a = await grown(cluster, ['b']);
   await a.put('old', 'value');

@@ -23,12 +23,12 @@ test('a new leader does not promote a member that announced its shutdown before 
 });
 
 test.each([
-  ['lacks its admission', { match: 4 }, true],
-  ['has its admission', { match: 5 }, false],
+  ["lacks the joiner's admission entry", { match: 4 }, true],
+  ["has the joiner's admission entry", { match: 5 }, false],
   ['receives a snapshot', { match: 5, healthy: false, caughtUp: false }, true],
-  ['is listed and dead', { listed: true, healthy: false, caughtUp: false, silentMs: 99_000 }, false],
+  ['is dead, but in the static peer list', { listed: true, healthy: false, caughtUp: false, silentMs: 99_000 }, false],
 ])(
-  'autopilot defers a join only for a lagging voter that it can replace, and not for long: a voter %s',
+  'autopilot defers a join, for at most 6 s, only for a lagging voter that it can replace: a voter %s',
   (_, voter, waits) => {
     const autopilot = new Autopilot(settings, 1000, logger);
     const states = members().map((each) => ({

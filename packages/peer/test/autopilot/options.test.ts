@@ -12,12 +12,15 @@ const invalid: [PeerOptions['autopilot'], string][] = [
   ['on' as unknown as boolean, 'autopilot'],
 ];
 
-test.each(invalid)('%o is refused with the name of the option', async (autopilot, argument) => {
-  await using cluster = new GrowingCluster({ autopilot });
-  await expect(cluster.start('b', ['a'])).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument });
-});
+test.each(invalid)(
+  'with cluster.join, openPeer refuses autopilot: %o, and names the invalid option',
+  async (autopilot, argument) => {
+    await using cluster = new GrowingCluster({ autopilot });
+    await expect(cluster.start('b', ['a'])).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument });
+  },
+);
 
-test('with a static list, invalid values only cause a warning', async () => {
+test('with a static peer list, an invalid autopilot option causes only a warning', async () => {
   await using cluster = new GrowingCluster({ autopilot: { cleanup: true } });
   await cluster.found(['a']);
   expect(cluster.warnings).toEqual([expect.stringMatching(/autopilot stays off: .*autopilot\.cleanup/)]);

@@ -34,8 +34,8 @@ function after(before: Observed[], { promote = [], demote = [], remove = [] }: S
     .map((each) => ({ ...each, voter: promote.includes(each.id) || (each.voter && !demote.includes(each.id)) }));
 }
 
-describe('the number of voters', () => {
-  test('is three up to six members, and five from seven on', () => {
+describe('the number of voters that autopilot plans', () => {
+  test('is three with up to six members, and five with seven or more', () => {
     expect(next(['voter', 'voter', 'learner'])).toMatchObject({ promote: [3] });
     expect(next([...times(3, 'voter'), ...times(3, 'learner')])).toBeUndefined();
     expect(next([...times(3, 'voter'), ...times(4, 'learner')])).toMatchObject({ promote: [4] });
@@ -62,7 +62,7 @@ describe('a dead voter', () => {
   });
 
   test.each(['lagging', 'silent', 'closing', 'demoted', 'replica'])(
-    'is not replaced by a learner that is %s',
+    "is not replaced by a learner in the state '%s'",
     (why) => {
       expect(next(['voter', 'voter', 'voter dead', `learner ${why}`])).toBeUndefined();
     },
@@ -80,7 +80,7 @@ describe('a dead voter', () => {
   });
 });
 
-test('dead learners are removed, except listed, demoted and joining ones', () => {
+test('dead learners are removed, unless they are in the static peer list, demoted or joining', () => {
   const learners = ['learner dead', 'learner dead replica', 'learner dead listed', 'learner dead demoted'];
   expect(next([...times(3, 'voter'), ...learners, 'learner silent'])).toEqual({ reason: 'dead', remove: [4, 5] });
   expect(next([...times(3, 'voter'), 'learner dead joining'])).toBeUndefined();
@@ -92,7 +92,7 @@ test('a learner takes the vote of a closing voter, starting with one that is alr
   expect(next(['voter', 'voter', 'voter closing'])).toBeUndefined();
 });
 
-test('voters are spread over zones', () => {
+test('autopilot spreads the voters over zones, but swaps in only stable learners, and keeps promoted voters', () => {
   expect(next(['voter @a', 'voter @b', 'learner @a', 'learner @c'])).toMatchObject({ promote: [4] });
   expect(next(['voter @a', 'voter @b', 'voter @c dead', 'learner @a', 'learner @c'])).toMatchObject({ promote: [5] });
   expect(next(['voter @a', 'voter @a', 'voter @b', 'learner @c'])).toMatchObject({ promote: [4], demote: [2] });
@@ -101,7 +101,7 @@ test('voters are spread over zones', () => {
   expect(next(['voter @a', 'voter @a promoted', 'voter @b', 'learner @c'])).toBeUndefined();
 });
 
-test('for any generated cluster, the planned changes obey every rule and terminate', () => {
+test('for any cluster, planned changes end, and respect the quorum, minVoters, the peer list and demotions', () => {
   const member = fc
     .tuple(
       fc.constantFrom('voter', 'learner'),
@@ -131,7 +131,7 @@ test('for any generated cluster, the planned changes obey every rule and termina
   fc.assert(property, { numRuns: 1000 });
 });
 
-test('a member that stands by for a silent voter does not take the vote of a closing one', () => {
+test('a joiner that is reserved to replace a silent voter does not take the vote of a closing one', () => {
   const voter = { voter: true, leader: false, condition: 'stable', closing: false, caughtUp: true } as const;
   const members = [
     { ...voter, id: 1, closing: true },

@@ -110,7 +110,7 @@ test('in random scenarios, a join ends in time, and as a learner only if no repl
 });
 
 test.each([0, 1, 2])(
-  'if the voters lag in turns, a join beside %i spares ends, and no demoted voter is promoted again',
+  'if voters take turns lagging, a joiner becomes a voter and no demoted voter is promoted again (spare learners: %i)',
   (spares) => {
     const policy = new Autopilot({ voters: 3, minVoters: 3, deadAfterMs: 60_000 }, electionTimeoutMs, logger);
     let members = Array.from({ length: 3 + spares }, (_, i) => record(i + 1, { voter: i < 3 }));
@@ -133,7 +133,7 @@ test.each([
   [2, { reason: 'zones', promote: [4], demote: [2] }],
   [3, undefined],
 ])(
-  'a voter is swapped to spread the zones only if the remaining voters have caught up: voter %i lags',
+  'autopilot swaps out voter 2 to spread the zones only if the other voters have caught up: voter %i lags',
   (slow, step) => {
     const policy = new Autopilot({ voters: 3, minVoters: 3, deadAfterMs: 60_000 }, electionTimeoutMs, logger);
     const members = ['a', 'a', 'b', 'c'].map((zone, i) =>

@@ -2,7 +2,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { ClientHandler } from '../../src/clients/client-handler.js';
 import { SmallCluster } from '../integrity/small-cluster.js';
 
-test('a backup fails when a later one on its connection replaces it', async () => {
+test('a backup fails with ERR_ABORTED when the same client connection starts another backup', async () => {
   const cluster = new SmallCluster(['a']);
   onTestFinished(() => cluster.close());
   await cluster.openAll();

@@ -39,7 +39,7 @@ async function backupFile(keys: number): Promise<{ file: string; revision: numbe
   return { file, revision };
 }
 
-it('one member is restored, and two others join it on empty directories', async () => {
+it('a restored member serves the backup, and two peers with empty directories join it as voters', async () => {
   const { file, revision } = await backupFile(50);
   const peers = await threePeers();
   const dirs = Object.fromEntries(Object.keys(peers).map((name) => [name, fresh()]));
@@ -105,13 +105,13 @@ it("a peer's backup restores into a store, and a store's backup into a peer", as
 });
 
 it.each([
-  ['name', { name: '' }],
-  ['name', { cluster: { id: 'x', peers: { other: 'ws://127.0.0.1:1' } } }],
-  ['cluster.id', { cluster: { id: '' } }],
-  ['cluster.peers.a', { cluster: { id: 'x', peers: { a: 'nowhere' } } }],
-  ['bumpRevisions', { bumpRevisions: 0.5 }],
-  ['dataDir', { dataDir: '' }],
-])('a restore refuses a bad %s before it creates anything', async (argument, options) => {
+  ['name', 'empty', { name: '' }],
+  ['name', 'not in cluster.peers', { cluster: { id: 'x', peers: { other: 'ws://127.0.0.1:1' } } }],
+  ['cluster.id', 'empty', { cluster: { id: '' } }],
+  ['cluster.peers.a', 'not a URL', { cluster: { id: 'x', peers: { a: 'nowhere' } } }],
+  ['bumpRevisions', 'a fraction', { bumpRevisions: 0.5 }],
+  ['dataDir', 'empty', { dataDir: '' }],
+])('restoreBackup refuses an invalid %s (%s) before it creates the directory', async (argument, _what, options) => {
   const dataDir = fresh();
   const given = { dataDir, name: 'a', cluster: { id: 'x' }, ...options } as RestoreOptions;
   const restoring = restoreBackup(Readable.from([]), given);

@@ -48,7 +48,7 @@ const refuses = (cluster: SmallCluster, name: string): boolean => cluster.engine
 const voters = (cluster: SmallCluster, name: string): number =>
   cluster.engine(name).status.members.filter(({ voter }) => voter).length;
 
-test('members that were each restored refuse writes until only one of them is left', async () => {
+test('members that were each restored from one backup refuse writes until all but one are wiped', async () => {
   const [backup, names] = [await firstBackup(), ['a', 'b', 'c']];
   const cluster = clusterOf(names);
   for (const name of names) await restoreOn(cluster, name, backup);
@@ -78,7 +78,7 @@ test('a restored member refuses even its first write if a peer was restored from
   await expect(cluster.put('b', 'owner', 'b')).rejects.toMatchObject({ code: 'ERR_CORRUPT', outcome: 'not-applied' });
 }, 60_000);
 
-test('a restored member keeps reporting the still running source of its backup, and accepts writes', async () => {
+test("a restored member accepts writes, and keeps reporting that its backup's source still runs", async () => {
   const cluster = clusterOf(['a', 'b']);
   await restoreOn(cluster, 'a', await firstBackup());
   await restoreOn(cluster, 'b', await backupOf(cluster, 'a'));
@@ -89,7 +89,7 @@ test('a restored member keeps reporting the still running source of its backup, 
   expect(await codeOf(cluster.put('b', 'owner', 'b'))).toBeUndefined();
 }, 60_000);
 
-test('a member that is restored after the others have formed their cluster refuses writes', async () => {
+test('a member restored from a backup refuses writes if the others already formed a cluster from it', async () => {
   const [backup, cluster] = [await firstBackup(), clusterOf(['a', 'b', 'c'])];
   await restoreOn(cluster, 'a', backup);
   await cluster.open('b');
@@ -104,7 +104,7 @@ test('a member that is restored after the others have formed their cluster refus
   await until('c has joined', () => voters(cluster, 'c') === 3 && !refuses(cluster, 'c'));
 }, 60_000);
 
-test('a second restore of one backup is not blocked by the members of the first', async () => {
+test("a member restored again from a backup accepts writes while the first restore's members still run", async () => {
   const [backup, cluster] = [await firstBackup(), clusterOf(['a', 'b', 'c'])];
   await restoreOn(cluster, 'a', backup);
   for (const name of ['b', 'c']) await cluster.open(name);

@@ -5,7 +5,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { openPeerEngine } from '../../src/open-peer.js';
 
-test('a peer that is closed while it becomes a member leaves nothing running', async () => {
+test('a peer that is closed while it becomes a member opens no replica, and releases its directory', async () => {
   const network = new MemoryNetwork();
   const dir = fs.mkdtempSync(path.join(os.tmpdir(), 'rev-'));
   const peers = { a: 'memory://a', b: 'memory://b' };

@@ -6,7 +6,7 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-it('a test that fakes all timers and clocks does not stop a cluster, nor one that it opens meanwhile', async () => {
+it('a cluster opened under fake timers and clocks serves calls, also after real timers are restored', async () => {
   vi.useFakeTimers({
     toFake: ['setTimeout', 'setInterval', 'setImmediate', 'clearTimeout', 'clearInterval', 'Date', 'performance'],
   });

@@ -27,7 +27,7 @@ test('a follower can request a leadership transfer, with or without a target', a
 }, 30_000);
 
 test.each([{ leaseReads: true }, {}])(
-  'lease reads on every member see the latest write, with %o',
+  'lease reads on every member see the latest write, with the peer options %o',
   async (options) => {
     const all = await cluster(options);
     for (const [i, peer] of all.entries()) {

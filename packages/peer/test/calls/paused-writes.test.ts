@@ -3,7 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { Running } from '../../src/lifecycle/running.js';
 import { SmallCluster } from '../integrity/small-cluster.js';
 
-test('a write that waits for its session is rejected with the reason when the member pauses writes', async () => {
+test('if a member pauses writes, a write still waiting for its session is rejected with the reason', async () => {
   const cluster = new SmallCluster(['a'], { requestTimeoutMs: 20_000 });
   onTestFinished(() => cluster.close());
   await cluster.openAll();

@@ -11,7 +11,7 @@ const list = { id: 'alone', peers: { a: 'ws://127.0.0.1:1' } };
 test.each<[string, ClusterOptions, object]>([
   ['a solo peer', { id: 'alone', solo: true }, {}],
   ['a solo peer with lease reads', { id: 'alone', solo: true }, { leaseReads: true }],
-  ['a static list of one', list, { listen: { port: 0, host: '127.0.0.1' } }],
+  ['the only peer of a static list', list, { listen: { port: 0, host: '127.0.0.1' } }],
 ])('%s serves without waiting for an election timeout, on every start', async (_what, cluster, more) => {
   const root = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-alone-'));
   for (let start = 1; start <= 3; start++) {

@@ -12,7 +12,7 @@ afterAll(() => {
   fs.rmSync(root, { recursive: true, force: true, maxRetries: 5 });
 });
 
-it("a peer refuses a store's directory, and leaves it as it is", async () => {
+it('openPeer refuses a directory created by openStore, and leaves its data intact', async () => {
   const dir = path.join(root, 'store');
   const store = await openStore({ dir });
   await store.put('k', 'v');
@@ -22,7 +22,7 @@ it("a peer refuses a store's directory, and leaves it as it is", async () => {
   expect((await again.get('k'))?.value).toBe('v');
 });
 
-it("a store refuses a peer's directory, and leaves it as it is", async () => {
+it('openStore refuses a directory created by openPeer, and leaves its data intact', async () => {
   const dir = path.join(root, 'peer');
   const peer = await solo(dir);
   await peer.put('k', 'v');

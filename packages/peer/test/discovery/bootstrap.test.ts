@@ -123,7 +123,7 @@ class World {
 const oneCluster = [expect.any(Number)];
 
 describe('bootstrap from discovered peers', () => {
-  test('five peers with three expected bootstrap one cluster from the first three names', () => {
+  test('five peers with expect: 3 bootstrap one cluster, whose founders are the first three by name', () => {
     const world = new World('abcde', 3);
     world.run('edcba');
     expect(world.outcomes('abcde')).toEqual(oneCluster);
@@ -131,13 +131,13 @@ describe('bootstrap from discovered peers', () => {
     expect(world.at('d').bootstrap.committed).toBeUndefined();
   });
 
-  test('a single expected peer bootstraps a cluster alone', () => {
+  test('with expect: 1, a peer bootstraps a cluster alone', () => {
     const world = new World('a', 1);
     world.run('a');
     expect(world.committed.size).toBe(1);
   });
 
-  test('nothing is proposed while a peer is missing or silent', () => {
+  test('no peer proposes a cluster while an expected peer is missing or silent', () => {
     const world = new World('abc', 3);
     world.run('ab');
     for (let round = 0; round < 9; round++) world.step('abc', 'abc', false);
@@ -163,7 +163,7 @@ describe('bootstrap from discovered peers', () => {
     expect(world.at('d').record).toEqual({ epoch: 0 });
   });
 
-  test('founders withdraw the proposal of a proposer that is gone, and it cannot finish when it returns', () => {
+  test('founders withdraw the proposal of a lost proposer, which cannot commit it when it returns', () => {
     const world = new World('abcd', 3);
     world.step('bcabc', 'abc');
     const late = ['b', 'c'].map((name) => world.at(name).history.at(-1)!);
@@ -198,7 +198,7 @@ describe('bootstrap from discovered peers', () => {
     expect(world.outcomes('bde')).toEqual([uid]);
   });
 
-  test('a directory that has seen a cluster never bootstraps, even after a restart', () => {
+  test('no cluster is bootstrapped if a founder has seen an existing cluster, even after its restart', () => {
     const world = new World('abc', 3);
     world.at('c').bootstrap.sawCluster(77);
     world.at('c').restart();
@@ -208,7 +208,7 @@ describe('bootstrap from discovered peers', () => {
 });
 
 describe('bootstrap under random schedules', () => {
-  test('views that share one peer never yield two clusters, and no promise to a committed proposal is dropped', () => {
+  test('views that overlap in one peer never yield two clusters, or drop a promise to a committed proposal', () => {
     let committed = 0;
     let withdrawn = 0;
     for (let seed = 1; seed <= seeds; seed++) {
@@ -225,7 +225,7 @@ describe('bootstrap under random schedules', () => {
     expect(Math.min(committed, withdrawn)).toBeGreaterThan(seeds / 10);
   });
 
-  test('founders that hear only a few of each other reach the same outcome', () => {
+  test('a proposal is never both committed and withdrawn when founders miss most announcements', () => {
     const outcomes = new Set<string>();
     for (let seed = 1; seed <= seeds; seed++) {
       const world = new World('abcde', 5, seed);
@@ -244,7 +244,7 @@ describe('bootstrap under random schedules', () => {
     expect(outcomes).not.toContain('1 committed, 1 withdrawn');
   });
 
-  test('the others still form one cluster after a minority of founders is lost at any moment', () => {
+  test('the remaining peers form one cluster if a minority of the founders is lost at any moment', () => {
     for (let seed = 1; seed <= seeds; seed++) {
       const names = seed % 2 === 0 ? 'abcd' : 'abcdefg';
       const world = new World(names, seed % 2 === 0 ? 3 : 5, seed);
@@ -264,12 +264,12 @@ describe('bootstrap under random schedules', () => {
   });
 });
 
-describe('announcements', () => {
+describe('bootstrap announcements', () => {
   const world = new World('abc', 3);
   world.step('bcabca', 'abc');
   const valid = world.at('a').history.at(-1)!;
 
-  test('survive encoding', () => {
+  test('are unchanged by encoding and decoding', () => {
     expect(decodeAnnouncement(encodeAnnouncement(valid))).toEqual(valid);
   });
 

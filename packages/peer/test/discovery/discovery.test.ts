@@ -46,33 +46,39 @@ describe('discovery through DNS', () => {
     expect(world.clusters()).toEqual(['abc']);
   });
 
-  test.each([5100, 20_000])('answers that take %i ms form a cluster, whenever each peer started', async (ms) => {
-    const world = new Replicas();
-    const slow = (): Promise<string> => new Promise((resolve) => world.time.schedule(ms, () => resolve('abc')));
-    for (const name of 'abc') {
-      startAll(world, name, slow);
-      await world.run(ms / 3);
-    }
-    await world.run(ms + 3000);
-    expect(world.clusters()).toEqual(['abc']);
-  });
+  test.each([5100, 20_000])(
+    'peers that start at different times form a cluster although each DNS answer takes %i ms',
+    async (ms) => {
+      const world = new Replicas();
+      const slow = (): Promise<string> => new Promise((resolve) => world.time.schedule(ms, () => resolve('abc')));
+      for (const name of 'abc') {
+        startAll(world, name, slow);
+        await world.run(ms / 3);
+      }
+      await world.run(ms + 3000);
+      expect(world.clusters()).toEqual(['abc']);
+    },
+  );
 
-  test.each([1, 3])('%i lookups that hang delay the bootstrap by 5 s each, and are aborted', async (hanging) => {
-    const world = new Replicas();
-    const hung: AbortSignal[] = [];
-    const source = new DnsSource('_c._tcp.orders.test', {
-      srv: async (_name, signal) => {
-        if (hung.length === hanging) return [{ name: 'a', port: 1 }];
-        hung.push(signal);
-        return new Promise(() => undefined);
-      },
-      addresses: async () => [],
-    });
-    world.start('a', { source, expect: 1 });
-    await world.run(hanging * 5000 + 4000);
-    expect(world.clusters()).toEqual(['a']);
-    expect(hung.map(({ aborted }) => aborted)).toEqual(Array(hanging).fill(true));
-  });
+  test.each([1, 3])(
+    'a hanging lookup delays the bootstrap by at most 5 s, and is aborted (hanging lookups: %i)',
+    async (hanging) => {
+      const world = new Replicas();
+      const hung: AbortSignal[] = [];
+      const source = new DnsSource('_c._tcp.orders.test', {
+        srv: async (_name, signal) => {
+          if (hung.length === hanging) return [{ name: 'a', port: 1 }];
+          hung.push(signal);
+          return new Promise(() => undefined);
+        },
+        addresses: async () => [],
+      });
+      world.start('a', { source, expect: 1 });
+      await world.run(hanging * 5000 + 4000);
+      expect(world.clusters()).toEqual(['a']);
+      expect(hung.map(({ aborted }) => aborted)).toEqual(Array(hanging).fill(true));
+    },
+  );
 
   test('one slow answer that omits a silent address does not unblock the bootstrap', async () => {
     const world = new Replicas();
@@ -84,7 +90,7 @@ describe('discovery through DNS', () => {
     expect(world.clusters()).toEqual([]);
   });
 
-  test('a host name without a port is reported as a missing SRV record', async () => {
+  test('a name without a port or SRV records is reported, with the advice to add a port', async () => {
     const world = new Replicas();
     const source = new DnsSource('orders.test', { srv: async () => [], addresses: async () => ['10.0.0.1'] });
     const a = world.start('a', { source, expect: 1 });
@@ -131,7 +137,7 @@ describe('discovery through DNS', () => {
     expect(problemsOf(d!)).toContain('already bootstrapped');
   });
 
-  test('a member that has given up its id does not bootstrap', async () => {
+  test('a former member that has given up its member id does not bootstrap a new cluster', async () => {
     const world = new Replicas();
     const [a] = startAll(world, 'a', () => 'a', 1);
     await world.run(1000);
@@ -142,7 +148,7 @@ describe('discovery through DNS', () => {
     expect(world.clusters()).toEqual([]);
   });
 
-  test('two clusters from disjoint views are reported on both sides until one is gone', async () => {
+  test('two clusters formed from disjoint DNS answers report each other until one is gone', async () => {
     const world = new Replicas();
     let merged = false;
     const [a] = startAll(world, 'abc', () => (merged ? 'abcdef' : 'abc'));
@@ -159,7 +165,7 @@ describe('discovery through DNS', () => {
     expect(a!.problems).toEqual([]);
   });
 
-  test('a peer recognises itself and the others under the addresses that DNS gives', async () => {
+  test('founders are recorded under their advertised URLs, although DNS returns their IP addresses', async () => {
     const world = new Replicas();
     const addresses = ['10.0.0.1', '10.0.0.2', '10.0.0.3'];
     const source = new DnsSource('orders.test:1', { srv: async () => [], addresses: async () => addresses });
@@ -171,11 +177,16 @@ describe('discovery through DNS', () => {
   });
 
   test.each([
-    ['no expect', { expect: undefined }, { expect: undefined }, 'set cluster.expect'],
-    ['different expects', { expect: 2 }, { expect: 3 }, 'cluster.expect is 2 on'],
-    ['a learner', { expect: 2 }, { expect: 2, mayFound: false }, 'found 1 (a)'],
-    ['a shared advertise', { expect: 2, url: 'ws://b:1', aliases: ['ws://a:1'] }, { expect: 2 }, 'its own advertise'],
-    ['an unreachable advertise', { expect: 2 }, { expect: 2, url: 'ws://x:1', aliases: ['ws://b:1'] }, 'ws://x:1'],
+    ['a missing cluster.expect', { expect: undefined }, { expect: undefined }, 'set cluster.expect'],
+    ['a cluster.expect that differs between peers', { expect: 2 }, { expect: 3 }, 'cluster.expect is 2 on'],
+    ['a learner among the expected peers', { expect: 2 }, { expect: 2, mayFound: false }, 'found 1 (a)'],
+    [
+      'an advertise URL that two peers share',
+      { expect: 2, url: 'ws://b:1', aliases: ['ws://a:1'] },
+      { expect: 2 },
+      'its own advertise',
+    ],
+    ['an unreachable advertise URL', { expect: 2 }, { expect: 2, url: 'ws://x:1', aliases: ['ws://b:1'] }, 'ws://x:1'],
   ])('%s prevents the bootstrap and is reported', async (_, first, second, text) => {
     const world = new Replicas();
     const a = world.start('a', { source: srv(() => 'ab'), ...first });
@@ -195,7 +206,7 @@ describe('discovery through DNS', () => {
     expect(problemsOf(a)).toContain("both use the name 'a'");
   });
 
-  test('a replica sends few probes once it has found a member, and members do not probe each other', async () => {
+  test('members do not probe each other, and new peers send at most five probes each to find a member', async () => {
     const world = new Replicas();
     let hosts = 'abc';
     startAll(world, hosts, () => hosts);
@@ -209,7 +220,7 @@ describe('discovery through DNS', () => {
     expect(world.probes).toBeLessThanOrEqual(10 * 5);
   });
 
-  test('peers that answer slowly get three probes at a time, and still form a cluster', async () => {
+  test('a peer has at most three probes in flight if answers are slow, and a cluster still forms', async () => {
     const world = new Replicas();
     world.latencyMs = 2000;
     startAll(world, 'abcdefg', () => 'abcdefg');
@@ -218,7 +229,7 @@ describe('discovery through DNS', () => {
     expect(world.probes / 7).toBeLessThanOrEqual(3 * (1 + world.time.now / world.latencyMs));
   });
 
-  test('a caller without the right to join changes nothing', async () => {
+  test('an announcement from a caller that may not join does not prevent the bootstrap', async () => {
     const world = new Replicas();
     const [a] = startAll(world, 'a', () => 'a', 1);
     const claim = encodeAnnouncement({ name: 'x', incarnation: 'x', url: 'ws://x:1', epoch: 0, memberOf: 5 });
@@ -227,7 +238,7 @@ describe('discovery through DNS', () => {
     expect(world.clusters()).toEqual(['a']);
   });
 
-  test('thirty peers form one cluster with far fewer probes than all pairs at every tick', async () => {
+  test('thirty peers form one cluster with fewer than three probes per ordered pair of peers', async () => {
     const world = new Replicas();
     const names = 'abcdefghijklmnopqrstuvwxyz____'.split('').map((letter, i) => `${letter === '_' ? 'z' : letter}${i}`);
     const resolver = { srv: async () => names.map((name) => ({ name, port: 1 })), addresses: async () => [] };
@@ -252,7 +263,7 @@ describe('discovery through a service', () => {
     expect((await kv.get('coterie/discovery/t/uid'))?.value).toBe(String(replicas[0]!.identity.uid));
   });
 
-  test('a token does not bootstrap again after all members are lost', async () => {
+  test('a used token cannot bootstrap a second cluster, even after all members are lost', async () => {
     await using kv = await openStore({});
     const world = new Replicas();
     const first = world.start('a', { source: new ServiceSource(kv, 't'), expect: 1 });
@@ -265,7 +276,7 @@ describe('discovery through a service', () => {
     expect(problemsOf(second)).toContain('use a new cluster.discovery.token');
   });
 
-  test('of two groups that cannot see each other, only one gets the token', async () => {
+  test('of two peers that share a token but cannot see each other, only one bootstraps a cluster', async () => {
     await using kv = await openStore({});
     const world = new Replicas();
     for (const name of 'ab') {
@@ -290,7 +301,7 @@ describe('discovery through a service', () => {
     expect((await kv.range({ all: true })).entries).toEqual([]);
   });
 
-  test('a function that opens the store is retried, and its result is closed', async () => {
+  test('a cluster.discovery.kv function is retried if it fails, and its store is closed with discovery', async () => {
     const kv = await openStore({});
     const attempts = [Promise.reject.bind(Promise, new Error('down')), () => Promise.resolve(kv)];
     const source = new ServiceSource(() => attempts.shift()!() as Promise<typeof kv>, 't');
@@ -302,15 +313,18 @@ describe('discovery through a service', () => {
     await expect(kv.get('k')).rejects.toMatchObject({ code: 'ERR_CLOSED' });
   });
 
-  test.each([undefined, {}])('a function that returns %o instead of a store is reported', async (result) => {
-    const source = new ServiceSource(async () => result as never, 't');
-    const world = new Replicas();
-    const a = world.start('a', { source, expect: 1 });
-    await world.run(1000);
-    expect(problemsOf(a)).toContain('cluster.discovery.kv must return a Kv');
-  });
+  test.each([undefined, {}])(
+    'a cluster.discovery.kv function that returns %o instead of a store is reported',
+    async (result) => {
+      const source = new ServiceSource(async () => result as never, 't');
+      const world = new Replicas();
+      const a = world.start('a', { source, expect: 1 });
+      await world.run(1000);
+      expect(problemsOf(a)).toContain('cluster.discovery.kv must return a Kv');
+    },
+  );
 
-  test('a member logs an outage once, and reports a token of another cluster', async () => {
+  test('a member reports a token that belongs to another cluster, and logs a service outage once', async () => {
     const kv = await openStore({});
     const world = new Replicas();
     const a = world.start('a', { source: new ServiceSource(kv, 't'), expect: 1 });

@@ -72,7 +72,7 @@ async function foreignServer(host: string, port: number): Promise<void> {
 }
 
 describe.each(rounds)('five identical processes form one cluster, round %i', { timeout: 2 * limitMs }, (round) => {
-  test.skipIf(lacks({ dnsmasq: hasDnsmasq }))('through SRV records, started at once', async () => {
+  test.skipIf(lacks({ dnsmasq: hasDnsmasq }))('through SRV records, when all start at once', async () => {
     await using dns = await Dnsmasq.create();
     const ports = await freePorts(5);
     await dns.setHosts({ 'host.test': ['127.0.0.1'] });
@@ -82,7 +82,7 @@ describe.each(rounds)('five identical processes form one cluster, round %i', { t
   });
 
   test.skipIf(lacks({ dnsmasq: hasDnsmasq }, 'loopbackAddresses'))(
-    'through A records, in random order, while stale records expire',
+    'through A records, when they start in random order while stale records expire',
     async () => {
       await using dns = await Dnsmasq.create();
       const port = await freePort();
@@ -112,8 +112,8 @@ describe.each(rounds)('five identical processes form one cluster, round %i', { t
   );
 
   test.each([
-    ['started at once', false],
-    ['in random order, while stale registrations expire', true],
+    ['when all start at once', false],
+    ['when they start in random order while stale registrations expire', true],
   ])('through a discovery service, %s', async (_, staggered) => {
     const [port = 0, dead = 0, foreign = 0, ...ports] = await freePorts(8);
     const url = `ws://127.0.0.1:${port}`;

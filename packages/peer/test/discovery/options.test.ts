@@ -27,7 +27,7 @@ async function complete(options: object, facts = host('web-0', 'fe80::1', 'fd00:
   return `${name} ${advertise}`;
 }
 
-describe('bad discovery options name the option', () => {
+describe('invalid discovery options are refused with ERR_INVALID_ARGUMENT', () => {
   test.each([
     ['cluster.dns', { dns: '' }, /SRV name .* or host:port/],
     ['cluster.dns', { dns: 'ws://orders.test:7001' }, /host:port/],
@@ -60,19 +60,31 @@ describe('bad discovery options name the option', () => {
   });
 
   test.each([
-    ['name', { name: '' }],
-    ['name', { name: null }],
-    ['name', { cluster: { id: 'orders', peers: { a: 'ws://127.0.0.1:1' }, join: ['ws://127.0.0.1:1'] } }],
-    ['advertise', { listen: { server: createServer(), path: '/coterie' } }],
-    ['advertise', { advertise: 'ws://a.test:1', cluster: { id: 'orders', dns } }],
-    ['cluster.secret', { listen: { port: 7001, tls: { cert: 'c', key: 'k', ca: 'a' } } }],
-    ['cluster.dns', { listen: undefined, transport: { start: () => undefined } }],
-  ])('%s is named in the ERR_INVALID_ARGUMENT of case %#', async (argument, options) => {
+    ['name', 'empty', { name: '' }],
+    ['name', 'null', { name: null }],
+    [
+      'name',
+      'missing with a static peer list',
+      { cluster: { id: 'orders', peers: { a: 'ws://127.0.0.1:1' }, join: ['ws://127.0.0.1:1'] } },
+    ],
+    [
+      'advertise',
+      'missing with a server that does not listen yet',
+      { listen: { server: createServer(), path: '/coterie' } },
+    ],
+    ['advertise', 'a remote ws: URL without security', { advertise: 'ws://a.test:1', cluster: { id: 'orders', dns } }],
+    [
+      'cluster.secret',
+      'missing with TLS certificates',
+      { listen: { port: 7001, tls: { cert: 'c', key: 'k', ca: 'a' } } },
+    ],
+    ['cluster.dns', 'combined with a custom transport', { listen: undefined, transport: { start: () => undefined } }],
+  ])('%s is named in the error if it is %s', async (argument, _what, options) => {
     await expect(complete(options)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument });
   });
 });
 
-describe('default names and addresses', () => {
+describe("a peer's default name and advertised address", () => {
   test.each([
     [{ port: 7001 }, 'web-0-7001 ws://127.0.0.1:7001'],
     [{ port: 7002, host: '0.0.0.0' }, 'web-0-7002 ws://10.0.0.4:7002'],
@@ -95,7 +107,7 @@ describe('default names and addresses', () => {
     await expect(complete({ listen: { port: 1, host: '0.0.0.0' } }, facts)).rejects.toThrow("use '::'");
   });
 
-  test('keep the name that the data directory has', async () => {
+  test('keep the name that is stored in the data directory', async () => {
     const dataDir = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-name-'));
     try {
       await (await openPeer({ name: 'old-host-7001', dataDir, cluster: { id: 'orders', solo: true } })).close();
@@ -105,20 +117,20 @@ describe('default names and addresses', () => {
     }
   });
 
-  test('take the port that the system has assigned', async () => {
+  test('use the port that the system assigns if listen.port is 0', async () => {
     const [, url = ''] = (await complete({ listen: { port: 0, host: '0.0.0.0' } })).split(' ');
     expect(withBoundPort(url, 'ws://localhost:4321')).toBe('ws://10.0.0.4:4321');
     expect(withBoundPort('ws://[fd00::0]:80/c', 'ws://localhost:4321/c')).toBe('ws://[fd00::0]:80/c');
   });
 
-  test('are valid and distinct for any host names', () => {
+  test('have a valid, distinct name for empty, non-ASCII and very long host names', () => {
     const hostnames = ['', "Ann's Mac", '東京', '大阪', `${'x'.repeat(200)}1`, `${'x'.repeat(200)}2`, '_db'];
     const names = hostnames.map((hostname) => defaultName(host(hostname), ['7001']));
     for (const name of names) checkName('name', name);
     expect(new Set(names).size).toBe(hostnames.length);
   });
 
-  test('a shared certificate is for the DNS name without its SRV labels', () => {
+  test('use cluster.dns without its SRV labels or port as the name for a shared certificate', () => {
     const names = ['_coterie._tcp.orders.test.', 'orders.test:7001'].map((name) => serviceNameOf(parseDnsName(name)));
     expect(names).toEqual(['orders.test', 'orders.test']);
   });

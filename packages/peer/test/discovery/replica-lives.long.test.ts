@@ -48,7 +48,7 @@ function untilProblem(peer: Peer, text: RegExp): Promise<unknown> {
 }
 
 describe.skipIf(lacks({ dnsmasq: hasDnsmasq }, 'loopbackAddresses'))(
-  'replicas behind a DNS name',
+  'peers that discover each other through a DNS name',
   { timeout: 90_000 },
   () => {
     test('keep their names and data when all come back at new addresses', async () => {
@@ -74,7 +74,7 @@ describe.skipIf(lacks({ dnsmasq: hasDnsmasq }, 'loopbackAddresses'))(
         .toEqual(hosts.map((host) => `ws://${host}:${port}`));
     });
 
-    test('wait for the DNS server and for their own names, and follow a name to a new address', async () => {
+    test('wait until the DNS server is up and their host names resolve, and follow a changed address', async () => {
       await using dns = await Dnsmasq.create();
       const port = await freePort();
       const cluster = { ...base, dns: `orders.test:${port}`, dnsServers: dns.servers, expect: 2, insecure: true };
@@ -95,7 +95,7 @@ describe.skipIf(lacks({ dnsmasq: hasDnsmasq }, 'loopbackAddresses'))(
       await expectShared([a, await pod(1, '127.0.0.4')], 'second');
     });
 
-    test('do not bootstrap over the one survivor of three', async () => {
+    test('do not bootstrap a new cluster on empty disks while one of three old members survives', async () => {
       await using dns = await Dnsmasq.create();
       const port = await freePort();
       const hosts = ['127.0.0.2', '127.0.0.3', '127.0.0.4', '127.0.0.5'];
@@ -114,7 +114,7 @@ describe.skipIf(lacks({ dnsmasq: hasDnsmasq }, 'loopbackAddresses'))(
       expect(await c.get('kept', { consistency: 'serializable' })).toBeDefined();
     });
 
-    test('join a cluster that has a static list, without expect', async () => {
+    test('join a cluster that has a static peer list, without cluster.expect', async () => {
       await using dns = await Dnsmasq.create();
       const port = await freePort();
       await dns.setHosts({ 'orders.test': ['127.0.0.2', '127.0.0.3'] });
@@ -126,7 +126,7 @@ describe.skipIf(lacks({ dnsmasq: hasDnsmasq }, 'loopbackAddresses'))(
       await expectShared([founder, replica], 'k');
     });
 
-    test('share one certificate for the service name', async () => {
+    test('form a cluster with one shared certificate for the service name', async () => {
       await using dns = await Dnsmasq.create();
       const port = await freePort();
       const hosts = ['127.0.0.2', '127.0.0.3', '127.0.0.4'];
@@ -142,7 +142,7 @@ describe.skipIf(lacks({ dnsmasq: hasDnsmasq }, 'loopbackAddresses'))(
       );
     });
 
-    test("listen on a path of the application's server", async () => {
+    test("form a cluster when they listen on a path of the application's server", async () => {
       await using dns = await Dnsmasq.create();
       const ports = await freePorts(2);
       await dns.setHosts({ 'host.test': ['127.0.0.1'] });
@@ -161,7 +161,7 @@ describe.skipIf(lacks({ dnsmasq: hasDnsmasq }, 'loopbackAddresses'))(
       }
     });
 
-    test.skipIf(lacks('ipv6'))('use IPv6', async () => {
+    test.skipIf(lacks('ipv6'))('form a cluster over IPv6', async () => {
       await using dns = await Dnsmasq.create();
       const ports = await freePorts(2);
       await dns.setHosts({ 'host.test': ['::1'] });
@@ -173,7 +173,7 @@ describe.skipIf(lacks({ dnsmasq: hasDnsmasq }, 'loopbackAddresses'))(
       );
     });
 
-    test('report a second cluster that formed from a disjoint view', async () => {
+    test('report a second cluster that formed from a disjoint DNS answer', async () => {
       await using first = await Dnsmasq.create();
       await using second = await Dnsmasq.create();
       const port = await freePort();
@@ -198,8 +198,8 @@ describe.skipIf(lacks({ dnsmasq: hasDnsmasq }, 'loopbackAddresses'))(
   },
 );
 
-describe('replicas with a discovery service', { timeout: 90_000 }, () => {
-  test('register again after a restart, and restart without the service', async () => {
+describe('peers that use a discovery service', { timeout: 90_000 }, () => {
+  test('register again after a restart, and can also restart while the service is down', async () => {
     const kv = await openStore({});
     const ports = await freePorts(3);
     const cluster = { ...base, discovery: { kv, token: 't' }, expect: 3 };

@@ -46,7 +46,7 @@ async function nameServer(
 }
 
 test.each([
-  ['every answer takes 6 s', [6000]],
+  ['every DNS answer takes 6 s', [6000]],
   ['the first name server is silent', [Infinity, 0]],
 ])(
   'members with host names form a cluster while %s',
@@ -65,13 +65,13 @@ test.each([
   150_000,
 );
 
-test('a name server that returns after a silence answers the pending lookup', async () => {
+test('a pending lookup succeeds when the name server answers again after 10 s of silence', async () => {
   const backAtMs = performance.now() + 10_000;
   const dns = new SystemDns([await nameServer(() => (performance.now() < backAtMs ? Infinity : 0))]);
   expect(await dns.addresses('a.test', 4)).toEqual(['127.0.0.1']);
 }, 60_000);
 
-test('a dial does not wait for an address family whose queries are dropped', async () => {
+test('a lookup returns the IPv4 address without waiting for IPv6 queries that are dropped', async () => {
   const dns = new SystemDns([await nameServer((type) => (type === typeA ? 0 : Infinity))]);
   const found = await new Promise((resolve) =>
     dns.lookup('a.test', { all: true }, (error, all) => resolve(error ?? all)),

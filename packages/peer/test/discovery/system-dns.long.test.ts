@@ -18,7 +18,7 @@ function lookup(dns: Dnsmasq, host: string): Promise<unknown> {
 }
 
 test.skipIf(lacks({ dnsmasq: hasDnsmasq }))(
-  'address records take the scheme, path and address family of the local URL',
+  "URLs built from A and AAAA records use the scheme, path and address family of the peer's own URL",
   async () => {
     await using dns = await Dnsmasq.create();
     await dns.setHosts({ 'dual.test': ['127.0.0.2', '127.0.0.3', '::1'], 'six.test': ['::1'] });
@@ -44,7 +44,7 @@ test.skipIf(lacks({ dnsmasq: hasDnsmasq }))(
 );
 
 test.skipIf(lacks({ dnsmasq: hasDnsmasq }))(
-  'each lookup sees the current records, and a failure is not mistaken for a refused connection',
+  'each lookup sees the current records, and fails with EAI_AGAIN, not ECONNREFUSED, if the DNS server is down',
   async () => {
     await using dns = await Dnsmasq.create();
     await dns.start();

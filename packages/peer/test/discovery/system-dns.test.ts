@@ -4,7 +4,7 @@ import { SystemDns } from '../../src/discovery/system-dns.js';
 const answer = vi.hoisted((): ((found: { address: string }[]) => void)[] => []);
 vi.mock('node:dns/promises', () => ({ lookup: () => new Promise((resolve) => answer.push(resolve)) }));
 
-test('lookups of a slow host do not pile up in the thread pool', async () => {
+test('at most two lookups of a slow host run in the thread pool, and later calls share the second', async () => {
   const dns = new SystemDns(undefined);
   const lookups: Promise<readonly string[]>[] = [];
   for (let count = 0; count < 5; count++) {

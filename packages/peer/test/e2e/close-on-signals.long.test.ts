@@ -79,7 +79,7 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
     ['after', '[a, b, ...servers]'],
     ['between', '[a, servers[0], servers[1], b]'],
   ])(
-    'closes servers and the peers that listen on them, servers %s peers',
+    'closes servers and the peers that listen on them, if the servers are listed %s the peers',
     async (_where, things) => {
       const { lines, by } = await closes(`${attached} closeOnSignals(${things}, ${patient});`);
       expect([...lines].sort()).toEqual(['peer closed', 'peer closed', 'server closed', 'server closed']);
@@ -140,7 +140,7 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
     expect((await closes(sockets('[server]'))).lines).toContain('server closed');
   }, 30_000);
 
-  it('closes http2 sessions after their streams', async () => {
+  it('lets open HTTP/2 streams finish before it closes their sessions', async () => {
     const { lines } = await closes(`
       const server = http2.createServer((_, res) => setTimeout(() => res.end('answer'), 300));
       closeOnSignals([server, { close: () => sleep(300) }], ${patient});
@@ -170,7 +170,7 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
   it.each([
     [undefined, 'close'],
     [0, 'keep-alive'],
-  ])('with drainMs %s, answers with Connection: %s after the signal', async (drainMs, header) => {
+  ])('with drainMs %s, lets a server answer with Connection: %s after the signal', async (drainMs, header) => {
     const { lines } = await closes(`
       const server = http.createServer((_, res) => res.end());
       const url = 'http://127.0.0.1:' + (await listen(server));
@@ -180,7 +180,7 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
     expect(lines).toEqual([header, 'server closed']);
   });
 
-  it('gives each call its own timeout', async () => {
+  it("applies each call's timeoutMs only to the items of that call", async () => {
     const slow = `{ close: () => sleep(600).then(() => say('slow closed')) }`;
     const finished = await closes(`
       closeOnSignals([${slow}], ${patient});
@@ -194,12 +194,12 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
     expect(stuck.lines).toContain('warn: closing took too long: exiting');
   }, 30_000);
 
-  it('closes an item that was registered 20,000 times within the default timeout', async () => {
+  it('finishes within the default timeout if an item was registered 20,000 times', async () => {
     const code = `const item = { close() {} }; for (let n = 0; n < 20_000; n++) closeOnSignals([item], { logger });`;
     expect(await closes(code)).toEqual({ lines: [], by: 'SIGTERM' });
   }, 30_000);
 
-  it('passes a callback only to a close that takes one, and goes on when one fails', async () => {
+  it('passes a callback only to a close() that takes one, and continues after a close() throws', async () => {
     const { lines } = await closes(`
       const flag = async (force) => say('force', force);
       closeOnSignals([
@@ -264,20 +264,20 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
 });
 
 describe('the arguments of closeOnSignals', () => {
-  it.each<[string, () => unknown]>([
-    ['timeoutMs', () => closeOnSignals([], { timeoutMs: Number.NaN })],
-    ['timeoutMs', () => closeOnSignals([], { timeoutMs: -1 })],
-    ['timeoutMs', () => closeOnSignals([], { timeoutMs: '5' as never })],
-    ['drainMs', () => closeOnSignals([], { drainMs: Number.NaN })],
-    ['drainMs', () => closeOnSignals([], { drainMs: -1 })],
-    ['drainMs', () => closeOnSignals([], { drainMs: '5' as never })],
-    ['drainMs', () => closeOnSignals([], { drainMs: false as never })],
-    ['signals', () => closeOnSignals([], { signals: ['SIGTRM' as never] })],
-    ['signals', () => closeOnSignals([], { signals: ['SIGKILL'] })],
-    ['things[1]', () => closeOnSignals([{ close: () => undefined }, undefined as never])],
-    ['opts', () => closeOnSignals([], null as never)],
-    ['things', () => closeOnSignals({ close: () => undefined } as never)],
-  ])('an invalid %s throws ERR_INVALID_ARGUMENT, and adds no signal listener', (argument, call) => {
+  it.each<[string, string, () => unknown]>([
+    ['timeoutMs', 'NaN', () => closeOnSignals([], { timeoutMs: Number.NaN })],
+    ['timeoutMs', 'negative', () => closeOnSignals([], { timeoutMs: -1 })],
+    ['timeoutMs', 'a string', () => closeOnSignals([], { timeoutMs: '5' as never })],
+    ['drainMs', 'NaN', () => closeOnSignals([], { drainMs: Number.NaN })],
+    ['drainMs', 'negative', () => closeOnSignals([], { drainMs: -1 })],
+    ['drainMs', 'a string', () => closeOnSignals([], { drainMs: '5' as never })],
+    ['drainMs', 'false', () => closeOnSignals([], { drainMs: false as never })],
+    ['signals', 'an unknown name', () => closeOnSignals([], { signals: ['SIGTRM' as never] })],
+    ['signals', 'SIGKILL', () => closeOnSignals([], { signals: ['SIGKILL'] })],
+    ['things[1]', 'undefined', () => closeOnSignals([{ close: () => undefined }, undefined as never])],
+    ['opts', 'null', () => closeOnSignals([], null as never)],
+    ['things', 'not an array', () => closeOnSignals({ close: () => undefined } as never)],
+  ])('an invalid %s (%s) throws ERR_INVALID_ARGUMENT, and adds no signal listener', (argument, _what, call) => {
     const before = process.listenerCount('SIGTERM');
     expect(call).toThrow(expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT', argument }));
     expect(process.listenerCount('SIGTERM')).toBe(before);

@@ -56,7 +56,7 @@ describe.skipIf(lacks({ 'strace, and permission to trace': canTrace() }))(
       expect(trace('sequential').length).toBeGreaterThanOrEqual(puts);
     });
 
-    test('concurrent puts share their syncs', () => {
+    test('1,000 concurrent puts need fewer than 100 syncs', () => {
       const syncs = trace('concurrent').length;
       expect(syncs).toBeGreaterThan(0);
       expect(syncs).toBeLessThan(100);

@@ -62,7 +62,7 @@ test('a leader whose followers have just died closes in time, although it cannot
   await expectEndsByItself(exit);
 });
 
-test('all three members can close at the same time', async () => {
+test('three members that close at the same time all finish in time, and their processes exit', async () => {
   const closeTimeoutMs = 2_000;
   await using cluster = await (await PeerCluster.of(['a', 'b', 'c'], { closeTimeoutMs })).startReady();
   const closing = await Promise.all(cluster.names.map((name) => cluster.close(name)));
@@ -72,14 +72,14 @@ test('all three members can close at the same time', async () => {
   }
 });
 
-test('a peer that never found its cluster closes and leaves nothing behind', async () => {
+test('after close(), the process of a peer that never reached its cluster exits by itself', async () => {
   await using cluster = await PeerCluster.of(['a', 'b', 'c']);
   await cluster.start('a');
   const { exit } = await cluster.close('a');
   await expectEndsByItself(exit);
 });
 
-test('a solo peer closes and leaves nothing behind, with calls under way', async () => {
+test('after close() with calls in flight, the process of a solo peer exits by itself', async () => {
   const solo = await PeerProcess.open({ name: 'one', cluster: { id: 'solo', solo: true } });
   await solo.call('ready');
   const puts = Array.from({ length: 500 }, (_, i) =>
@@ -93,7 +93,7 @@ test('a solo peer closes and leaves nothing behind, with calls under way', async
   await expectEndsByItself(exit);
 });
 
-test('leadership moves to the peer that is named', async () => {
+test('transferLeadership({ to }) makes the named peer the leader', async () => {
   await using cluster = await (await PeerCluster.of(['a', 'b', 'c'])).startReady();
   const leader = await cluster.leader();
   const to = cluster.names.find((name) => name !== leader)!;

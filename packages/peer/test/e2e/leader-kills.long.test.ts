@@ -46,7 +46,7 @@ async function killLonelyLeader(cluster: PeerCluster, ledger: WriteLedger): Prom
   await cluster.ready([leader]);
 }
 
-test('twenty leaders are killed under load and no acknowledged write is lost', { timeout: 180_000 }, async () => {
+test('no acknowledged write is lost when twenty leaders are killed under load', { timeout: 180_000 }, async () => {
   const random = seededRandom('leader kills');
   await using cluster = await (await PeerCluster.of(['a', 'b', 'c'])).startReady();
   const ledger = new WriteLedger();

@@ -16,7 +16,7 @@ test('after a clean shutdown, a member that restarts alone serves the data that 
   expect(await read(await cluster.start('a'), 'k49')).toMatchObject({ value: 'v' });
 });
 
-test('members that were killed under load serve no older data after their restart', async () => {
+test("after all members are killed and restarted, the writer's member serves its last write", async () => {
   await using cluster = await (await PeerCluster.of(names)).startReady();
   await cluster.at('a').call('putMany', 'k', 2_000, 100);
   await Promise.all(names.map((name) => cluster.kill(name)));

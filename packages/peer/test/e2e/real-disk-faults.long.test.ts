@@ -58,7 +58,7 @@ describe.skipIf(noStrace)('a fault of a real disk under a solo peer', () => {
     ['pwrite64:error=EIO', 'ERR_STORAGE'],
     ['pwrite64:error=ENOSPC', 'ERR_STORAGE'],
     ['fdatasync:error=EIO:when=3', 'ERR_STORAGE'],
-  ])('%s stops it with %s; the application lives, and nothing acknowledged is missing', async (fault, code) => {
+  ])('%s stops the peer with %s, but not its process, and loses no acknowledged write', async (fault, code) => {
     const options = soloOptions();
     const peer = await PeerProcess.open(options);
     await peer.call('ready');
@@ -92,7 +92,7 @@ describe.skipIf(noStrace)('a fault of a real disk under a solo peer', () => {
     await expectAll(options, 50);
   });
 
-  test('a sync that takes seconds is waited for, and nothing is lost', async () => {
+  test('a sync that takes 3 s fails no write, and loses none', async () => {
     const options = { ...soloOptions(), requestTimeoutMs: 30_000 };
     const peer = await PeerProcess.open(options);
     await peer.call('ready');
@@ -104,7 +104,7 @@ describe.skipIf(noStrace)('a fault of a real disk under a solo peer', () => {
   });
 });
 
-describe.skipIf(noStrace)('a fault of a real disk under the leader of three', () => {
+describe.skipIf(noStrace)('a fault of a real disk under the leader of three members', () => {
   test('stops the leader; the others continue, and it catches up after a restart', { timeout: 180_000 }, async () => {
     await using cluster = await (await PeerCluster.of(['a', 'b', 'c'])).startReady();
     const ledger = new WriteLedger();

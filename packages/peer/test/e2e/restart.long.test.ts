@@ -16,7 +16,7 @@ function expected(revisions: readonly number[]): [string, string, number][] {
   return entries.sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
-test('a solo peer that was killed has every write at its revision', async () => {
+test('a solo peer that is killed and restarted has every acknowledged write, at the same revision', async () => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-e2e-'));
   const options = { name: 'one', dataDir: path.join(folder, 'one'), cluster: { id: 'solo', solo: true as const } };
   try {
@@ -39,7 +39,7 @@ test('a solo peer that was killed has every write at its revision', async () => 
   }
 });
 
-test('three processes that were killed at once have every write at its revision', async () => {
+test('three members killed at once and restarted have every acknowledged write, at the same revision', async () => {
   await using cluster = await (await PeerCluster.of(['a', 'b', 'c'])).startReady();
   const leader = await cluster.leader();
   const revisions = await cluster.at(leader).call<number[]>('putMany', 'k', count, inFlight);

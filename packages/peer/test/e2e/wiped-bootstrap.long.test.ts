@@ -30,7 +30,7 @@ async function writeEarly(cluster: PeerCluster, name: string, acknowledged: Map<
 }
 
 test.each(names.flatMap((victim) => Array.from({ length: roundsPerVictim }, (_, round) => [victim, round] as const)))(
-  'one cluster forms, with every acknowledged write, if %s loses its disk during the bootstrap (round %i)',
+  "one cluster forms, with every acknowledged write, if peer '%s' loses its disk during the bootstrap (round %i)",
   async (victim, round) => {
     await using cluster = await PeerCluster.of(names);
     const delayMs = Math.floor(((round + random.next()) * latestMs) / roundsPerVictim);

@@ -37,7 +37,7 @@ async function expectVotes(cluster: PeerCluster, name: string): Promise<void> {
   expect(await cluster.at(name).call('put', 'with two', 'of three')).toMatchObject({ ok: true });
 }
 
-test.each(['c', 'a'])('a wiped disk joins as a new member: %s', async (name) => {
+test.each(['c', 'a'])("member '%s' rejoins with a new id and all data after its disk is wiped", async (name) => {
   await using cluster = await readyWithData();
   const before = identityOf(cluster, name).memberId!;
   await cluster.kill(name);
@@ -54,7 +54,7 @@ test.each(['c', 'a'])('a wiped disk joins as a new member: %s', async (name) => 
 test.each([
   ['b', 'c'],
   ['a', 'b'],
-])('a wiped majority does not bootstrap a new cluster: %s and %s', async (...wiped) => {
+])('a wiped majority (members %s and %s) does not bootstrap a new cluster', async (...wiped) => {
   await using cluster = await readyWithData();
   const survivor = names.find((name) => !wiped.includes(name))!;
   const { uid } = identityOf(cluster, survivor);

@@ -16,7 +16,7 @@ test('a solo peer that failed with a damaged store can be closed and opened agai
   await cluster.close();
 });
 
-test('closing during a rebuild stops after the current attempt to read the store, and discards nothing', async () => {
+test('a peer closed during a rebuild stops after the current read of its store, and discards nothing', async () => {
   const cluster = new SmallCluster(['a', 'b']);
   await cluster.openAll();
   const name = cluster.followers[0]!;

@@ -17,7 +17,7 @@ function compared(own: number, others: Readonly<Record<number, number>>, voters:
   return comparison.verdict([at(1024, own)], voters).kind;
 }
 
-test("a hash that differs from a majority of the voters is 'minority', and one that matches it is 'agree'", () => {
+test("the verdict is 'minority' if a state hash differs from most voters, and 'agree' if it matches", () => {
   expect(compared(5, { 2: 9, 3: 9 }, conf(1, 2, 3))).toBe('minority');
   expect(compared(9, { 2: 9, 3: 5 }, conf(1, 2, 3))).toBe('agree');
   // A learner is compared with the voters, but does not count toward a majority.
@@ -25,7 +25,7 @@ test("a hash that differs from a majority of the voters is 'minority', and one t
   expect(compared(5, { 2: 5, 3: 9 }, conf(1, 2))).toBe('agree');
 });
 
-test("differing hashes without a majority are a 'split', and missing reports are not a difference", () => {
+test("the verdict is 'split' if hashes differ without a majority; a missing report is no difference", () => {
   expect(compared(5, { 2: 9 }, conf(1, 2))).toBe('split');
   expect(compared(5, { 2: 9 }, conf(1, 2, 3))).toBe('split');
   expect(compared(5, { 2: 9, 3: 9 }, conf(1, 2, 3, 4, 5))).toBe('split');
@@ -33,7 +33,7 @@ test("differing hashes without a majority are a 'split', and missing reports are
   expect(compared(5, {}, conf(1, 2, 3))).toBe('agree');
 });
 
-test('both halves of a joint configuration must agree; a new report takes the place of the old one', () => {
+test("'minority' needs both majorities of a joint configuration, and a new report replaces the old", () => {
   const joint = { ...conf(1, 2, 3), votersOutgoing: [3, 4, 5] };
   expect(compared(5, { 2: 9, 3: 9 }, joint)).toBe('split');
   expect(compared(5, { 2: 9, 3: 9, 4: 9 }, joint)).toBe('minority');

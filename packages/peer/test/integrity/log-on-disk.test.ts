@@ -26,7 +26,7 @@ function damageEntry({ disk }: Machine, text: string): void {
   disk.flipBit(path, 8 * place(path));
 }
 
-test('a member catches up although an entry that it lacks is damaged, and in no checkpoint yet', async () => {
+test("a member catches up even if an entry it lacks is damaged in the leader's log, and in no checkpoint", async () => {
   await start(['a', 'b', 'c']);
   const { leader } = cluster;
   const [away, third] = cluster.followers as [string, string];

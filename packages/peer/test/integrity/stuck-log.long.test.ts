@@ -63,7 +63,7 @@ async function renouncing(): Promise<{ name: string; disk: StuckDisk }> {
   return { name, disk };
 }
 
-test('closing during a rebuild releases the directory, even if closing the log hangs', async () => {
+test('closing a member during a rebuild releases the directory, even if closing the log hangs', async () => {
   const name = await begin();
   await cluster.engine(name).close();
   const disk = new StuckDisk(cluster.machines[name]!);
@@ -77,13 +77,13 @@ test('closing during a rebuild releases the directory, even if closing the log h
   await until('the directory is let go of', () => disk.released, 5000);
 });
 
-test('closing while the member renounces its id releases the directory, even if closing the log hangs', async () => {
+test('closing a rolled-back member as it gives up its id releases the directory, even if the log hangs', async () => {
   const { name, disk } = await renouncing();
   await cluster.engine(name).close();
   await until('the directory is let go of', () => disk.released, 5000);
 });
 
-test('ready() obeys its timeout and its signal while the member renounces its id', async () => {
+test('ready() obeys its timeout and its signal while a rolled-back member gives up its id', async () => {
   const { name } = await renouncing();
   const engine = cluster.engine(name);
   const aborting = new AbortController();

@@ -73,7 +73,7 @@ test.each(Object.entries(changes))('a %s waits until a majority of the current v
   }
 });
 
-test('a change that leaves the voters alone does not depend on their health', () => {
+test('the leader removes a stalled learner even if only half of the voters respond', () => {
   const expired = member(20, 'new', { ...joining, ...silent, stalledMs: 61_000 });
   expect(leaderOf(4, { learner: expired, step: 'remove 20' })(2)).toBe(true);
 });

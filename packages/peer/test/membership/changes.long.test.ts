@@ -35,7 +35,7 @@ describe.concurrent('membership changes', { timeout: 90_000 }, () => {
     expect((await again.get('k'))?.value).toBe('last');
   });
 
-  test('a demoted member stays a learner until it is promoted, and every call can be repeated', async () => {
+  test('a demoted member stays a learner until promoted; demote, promote and remove are idempotent', async () => {
     await using cluster = new GrowingCluster();
     const peers = await cluster.found(['a', 'b', 'c']);
     const leader = cluster.peers.get(peers[0]!.status().leader!)!;
@@ -79,7 +79,7 @@ describe.concurrent('membership changes', { timeout: 90_000 }, () => {
     expect(roster(a!)).toBe('a x? y?');
   });
 
-  test('a change that would lose the quorum is refused, even right after the crash', async () => {
+  test('a removal or leave() that would lose the quorum is refused, even right after a voter stops', async () => {
     await using cluster = new GrowingCluster();
     const [a, , c] = await cluster.found(['a', 'b', 'c']);
     await a!.members.remove('never-there');
@@ -106,7 +106,7 @@ describe.concurrent('membership changes', { timeout: 90_000 }, () => {
     expect(again!.status().problems?.map(({ name }) => name) ?? []).not.toContain('c');
   });
 
-  test('an added member starts with the full list, and a bad address is never stored', async () => {
+  test('members.add refuses a bad address or name, and the added peer joins with the full peer list', async () => {
     await using cluster = new GrowingCluster({
       clients: { billing: { secret: 's'.repeat(16), manage: true } },
       cluster: { secret: 'c'.repeat(16) },
@@ -129,7 +129,7 @@ describe.concurrent('membership changes', { timeout: 90_000 }, () => {
     await b!.members.add('a', url);
   });
 
-  test('a member moves, with members.update or only with a new advertised address', async () => {
+  test('a member is reached at a new address after members.update, or after it advertises one', async () => {
     await using cluster = new GrowingCluster();
     const [a, b] = await cluster.found(['a', 'b']);
     const c = await cluster.join('c', ['b']);

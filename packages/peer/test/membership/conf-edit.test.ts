@@ -3,7 +3,7 @@ import { encodeEdit } from '../../src/membership/conf-edit.js';
 import { decodeMember } from '../../src/network/member-record.js';
 
 test.each([{ wanted: 'demoted', leaving: true }, { wanted: 'demoted' }, { returning: true }] as const)(
-  'a learner that a forced recovery made the voter loses the marks %o with the next change',
+  'the next membership change clears the flags %o of a learner that a forced recovery made the voter',
   (marks) => {
     const well = { voter: true, leader: true, healthy: true, caughtUp: true, silentMs: 0 };
     const members = [{ id: 1, name: 'a', url: 'm://a', incarnation: 'a1', rev: 30, ...well, ...marks }];

@@ -34,7 +34,7 @@ function basic(inner: Transport, onPeers: (peers: readonly TransportPeer[]) => v
   };
 }
 
-test('a custom transport is told of new members, and learners are not told of each other', async () => {
+test("a custom transport's setPeers lists new members, but a learner's list omits other learners", async () => {
   const network = new MemoryNetwork();
   const told: Record<string, string> = {};
   const spied = (name: string): Transport => {
@@ -52,7 +52,7 @@ test('a custom transport is told of new members, and learners are not told of ea
   await until('x is told of the new voter', () => told['x']!.includes('y'));
 });
 
-test('a transport without requests allows removals but no joins; a rejected address is only reported', async () => {
+test('a transport without request() allows removals but no joins; an address it rejects is reported', async () => {
   const network = new MemoryNetwork();
   const peers = { a: 'memory://a', b: 'memory://b' };
   const picky = (given: readonly TransportPeer[]): void => {

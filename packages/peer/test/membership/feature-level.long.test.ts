@@ -65,7 +65,7 @@ const levels = (): number[] => [...running.values()].map((engine) => engine.repl
 const quota = { kind: 'setQuota', prefix: 'a', bytes: 50, range: prefixRange('a') } as const;
 const put = (key: string) => ({ kind: 'put', key, value: new Uint8Array(50), prev: false }) as const;
 
-test('in a rolling upgrade, the feature level rises with the last member, then excludes older builds', async () => {
+test('a rolling upgrade raises the feature level after the last member, and older builds then fail', async () => {
   await Promise.all((['a', 'b', 'c'] as const).map((name) => start(name, 1)));
   await Promise.all([...running.values()].map((engine) => engine.ready(null, {})));
   for (const name of ['a', 'b'] as const) {

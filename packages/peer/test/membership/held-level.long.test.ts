@@ -72,7 +72,7 @@ test("the lowest featureLevelMax caps the cluster's level until it is lifted, an
   await vi.waitFor(() => expect(levels()).toEqual(levels().map(() => newestFeatureLevel)), { timeout: 20_000 });
 });
 
-test('an add with a TTL is refused below feature level 7, and keeps its call order in a new cluster', async () => {
+test('add() with a TTL is refused below feature level 7, and keeps its call order in a new cluster', async () => {
   const [a, , c] = await Promise.all([start('a'), start('b'), start('c', 6)]);
   await vi.waitFor(() => expect(levels()).toEqual([6, 6, 6]), { timeout: 20_000 });
   const refused = { code: 'ERR_FEATURE_LEVEL', level: 7, supported: 6, outcome: 'not-applied' };
@@ -107,7 +107,7 @@ test('a member with featureLevelMax below the active level still restarts, rejoi
 });
 
 test.each([0, -1, 1.5, NaN, newestFeatureLevel + 1, '1', null, true])(
-  'featureLevelMax: %s is refused',
+  'openPeer refuses featureLevelMax: %o before it creates the directory',
   async (value) => {
     const dataDir = join(directory, 'x');
     const options = {

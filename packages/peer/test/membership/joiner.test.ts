@@ -117,7 +117,7 @@ class TestPeer {
   }
 }
 
-describe('joining', () => {
+describe('a peer that joins with an empty disk', () => {
   const { incarnation, names } = { incarnation: 'a1', names: ['a', 'b', 'c'] };
   const member = (id: number, name: Name, of: string) => ({ id, name, incarnation: of, voter: true });
   const before = [member(1, 'a', 'a0'), member(2, 'b', 'b0'), member(3, 'c', 'c0')];
@@ -149,7 +149,7 @@ describe('joining', () => {
     return peer.problems;
   }
 
-  test('judges whether the quorum is lost by the member with the highest applied index', () => {
+  test('judges whether the quorum is lost from the answer with the highest applied index', () => {
     expect(problemsWith({ members: before, appliedIndex: 5 }, { members: now, appliedIndex: 20 })).toEqual([]);
     expect(problemsWith({ members: before, appliedIndex: 20 }, { members: now, appliedIndex: 5 }).join()).toContain(
       'lost its quorum',
@@ -166,7 +166,7 @@ describe('joining', () => {
   });
 
   test.each(['member', 'promised'])(
-    "does not advise a recovery because of a late answer from a peer's former disk, in the state %s",
+    "does not advise a recovery because of a late answer from a peer's former disk, in the state '%s'",
     (state) => {
       const current = { members: now, appliedIndex: 20 };
       const late = { state, incarnation: 'former', members: before, appliedIndex: 5 };

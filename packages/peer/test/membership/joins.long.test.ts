@@ -37,7 +37,7 @@ describe('joins', { timeout: 90_000 }, () => {
     await untilRoster(back, 'a b c d');
   });
 
-  test('empty peers with join never bootstrap, even with a list that is complete', async () => {
+  test('an empty peer with cluster.join never bootstraps, even if all peers of its list are up', async () => {
     await using cluster = new GrowingCluster();
     const peers = await cluster.list(['a', 'b']);
     const both = await Promise.all([
@@ -63,7 +63,7 @@ describe('joins', { timeout: 90_000 }, () => {
     expect(a!.status().members.at(-1)).toMatchObject({ name: 'c', url: await cluster.url('twin') });
   });
 
-  test('a stuck join blocks no other, is dropped, and succeeds once its address is corrected', async () => {
+  test('a join with an unreachable address blocks no other, is dropped, and succeeds once corrected', async () => {
     await using cluster = new GrowingCluster({ limits: { joinTimeoutMs: 6000 } });
     const [a] = await cluster.found(['a']);
     const stuck = await cluster.start('x', ['a'], { advertise: await cluster.url('nowhere') });
@@ -119,7 +119,7 @@ describe('joins', { timeout: 90_000 }, () => {
     expect(await old.closed).toMatchObject({ reason: 'failed', error: { code: 'ERR_CORRUPT' } });
   });
 
-  test('a joined member is force-recovered, and the cluster grows again', async () => {
+  test('after a forced recovery of a member that joined later, a wiped peer can join it', async () => {
     await using cluster = new GrowingCluster();
     const [a] = await cluster.found(['a']);
     const b = await cluster.join('b', ['a']);

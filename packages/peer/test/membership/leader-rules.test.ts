@@ -53,7 +53,7 @@ const three = [voter(1, 'a'), voter(2, 'b'), voter(3, 'c')];
 const refusal = (pattern: RegExp): object => ({ refusal: expect.stringMatching(pattern) as unknown });
 
 describe('a join', () => {
-  test('of a peer that keeps losing its disk leaves one learner behind, in the format that older builds read', () => {
+  test('of a peer that lost its disk again replaces its earlier learner, in a format older builds read', () => {
     const members = [voter(1, 'a'), voter(2, 'b'), voter(3, 'c', down(9000)), joiner(41, 'c', down(9000))];
     const admission = admitted(members, { name: 'c' }, { link: 3 });
     if (admission === undefined || !('edit' in admission)) throw new Error('not admitted');
@@ -72,7 +72,7 @@ describe('a join', () => {
     expect(records.map((record) => Buffer.from(record!).toString())).toEqual(['[1,"c","m://c","new"]']);
   });
 
-  test('waits while a member of that name lives, and longer if it is at another address', () => {
+  test('waits while a member of that name responds, and waits longer if it is at another address', () => {
     const after = (silentMs: number, url: string): unknown =>
       admitted([...three.slice(0, 2), voter(3, 'c', down(silentMs))], { name: 'c', url });
     expect(admitted(three, { name: 'c', url: 'm://other' })).toMatchObject({ remedy: 'wait' });
@@ -93,7 +93,7 @@ describe('a join', () => {
     expect(admitted(three.slice(0, 2), { name: 'c' }, { credential: 'name' }, retired)).toHaveProperty('refusal');
   });
 
-  test('is refused with a bad name or address, the address of a live member, or 64 members', () => {
+  test("is refused for a bad name or address, a live member's address, or if there are 64 members", () => {
     expect(admitted(three, { name: 'd e' })).toHaveProperty('refusal');
     expect(admitted(three, { name: 'd', url: 'ws://0.0.0.0:7001' })).toMatchObject(refusal(/not to dial/));
     expect(admitted(three, { name: 'd', url: 'm://b' })).toMatchObject(refusal(/'b' has the address/));
@@ -116,7 +116,7 @@ describe('a join', () => {
 });
 
 describe('the leader', () => {
-  test('promotes up to nine voters, and never a learner that wants to stay one', () => {
+  test('promotes joiners until there are nine voters, but never one that is meant to stay a learner', () => {
     const nine = Array.from({ length: 9 }, (_, at) => voter(at + 1, `n${at}`));
     const next = (members: readonly TrackedMember[]): unknown => nextEdit(members, rules, 0)?.write?.[0];
     expect(next([...three, joiner(20, 'd')])).toMatchObject({ voter: true, joining: undefined });
@@ -139,13 +139,13 @@ describe('the leader', () => {
     expect(nextEdit([...three, joiner(9, 'c')], rules, 0)).toEqual({ remove: [9] });
   });
 
-  test('also drops a learner with a duplicate name in the format of levels 1 to 4, once the level allows it', () => {
+  test('drops a learner with a duplicate name, recorded at feature levels 1 to 4, once the level allows', () => {
     const members = [...three, voter(9, 'c', { voter: false, ...down(100) })];
     expect(nextEdit(members, rules, 0)).toEqual({ remove: [9] });
     expect(nextEdit(members, { ...rules, joinTimeoutMs: Infinity }, 0)).toBeUndefined();
   });
 
-  test('swaps a new member for a silent voter of another name at its address, and for no other', () => {
+  test('replaces a voter with a joiner of another name only if it is silent and has the same address', () => {
     const next = (old: Partial<TrackedMember>, more: Partial<TrackedMember> = {}): unknown => {
       const added = joiner(9, 'd', { url: 'm://c', link: linkIdOf('d', 'm://c'), ...more });
       return nextEdit([...three.slice(0, 2), voter(3, 'c', old), added], rules, 0);
@@ -170,7 +170,7 @@ describe('the leader', () => {
     return at;
   }
 
-  test('counts snapshot progress as a sign of life', () => {
+  test('does not count a learner as silent or stalled while its snapshot transfer makes progress', () => {
     const snapshotBytes = new Map<number, number>();
     const at = silentLearner(snapshotBytes);
     expect(at(70_000)).toMatchObject({ silentMs: 70_000, stalledMs: 70_000 });
@@ -197,7 +197,7 @@ describe('the leader', () => {
   });
 });
 
-test('a removal applies to earlier members of its name, also after it has left the bounded list', () => {
+test('a removal covers earlier member ids of that name, even after the bounded removal list evicts it', () => {
   let removals = withRemoval(withRemoval(removalsOf([]), 'a', 5, ['a']), 'x', 10, ['a']);
   expect([9, 11].map((id) => wasRemoved(removals, 'x', id))).toEqual([true, false]);
   expect(wasRemoved(removals, 'y', 9)).toBe(false);
@@ -205,7 +205,7 @@ test('a removal applies to earlier members of its name, also after it has left t
   expect([removals.names.length, removals.names[0], wasRemoved(removals, 'x', 9)]).toEqual([129, ['a', 5], true]);
 });
 
-test('a dropped member may rejoin however many removals follow, and however often other names are dropped', () => {
+test('a member that the cluster dropped may rejoin, however many removals and repeated drops follow', () => {
   let removals = withDrop(withDrop(removalsOf([]), { name: 'x', id: 2 }), { name: 'y', id: 3 });
   removals = withRemoval(removals, 'y', 10, []);
   for (let at = 20; at < 420; at += 2)

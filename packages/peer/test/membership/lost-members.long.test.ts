@@ -67,12 +67,12 @@ class Peers implements AsyncDisposable {
   }
 }
 
-describe('autopilot replaces a member without a static list', () => {
+describe('autopilot replaces a dead member that has no static peer list', () => {
   test.each([
-    ['no list', {}],
-    ['solo', { solo: true }],
-    ['a list', { peers: { a: 'ws://127.0.0.1:1' } }],
-  ] as const)('that was restored with %s, also after it has rejoined', async (_, restoredWith) => {
+    ['no peer list', {}],
+    ['cluster.solo', { solo: true }],
+    ['a peer list', { peers: { a: 'ws://127.0.0.1:1' } }],
+  ] as const)('if it was restored with %s, and again after it has rejoined', async (_, restoredWith) => {
     await using peers = new Peers({ autopilot: { deadAfterMs } });
     await using service = await openPeer({ name: 'infra', cluster: { id: 'infra', solo: true } });
     await service.backup(createWriteStream(peers.dir('backup')));
@@ -89,7 +89,7 @@ describe('autopilot replaces a member without a static list', () => {
     await untilRoster(b!, 'b c d');
   });
 
-  test('that was restored, and runs with a list of only itself', async () => {
+  test('if it was restored, and runs with a list of only itself', async () => {
     await using peers = new Peers({ autopilot: { deadAfterMs } });
     await using source = await openPeer({ name: 'old', cluster: { id: 'x', solo: true } });
     await source.backup(createWriteStream(peers.dir('backup')));
@@ -104,7 +104,7 @@ describe('autopilot replaces a member without a static list', () => {
     await untilRoster(b!, 'b c d');
   });
 
-  test('that restarted without its list and died, but not one that had gone back to its list', async () => {
+  test('if it last restarted without its list, but not if it had gone back to its list', async () => {
     // Long enough that a restart on a busy machine does not count as a death.
     const deadAfterMs = 5000;
     await using peers = new Peers({ autopilot: { voters: 3, minVoters: 2, deadAfterMs } });
@@ -163,7 +163,7 @@ describe('with autopilot, a member that is needed as a voter is ready only when 
       .replace(/\w\? ?/g, '')
       .trim();
 
-  test.each([3, 5])('if it replaces a killed one under a new name (%i voters wanted)', async (voters) => {
+  test.each([3, 5])('if it replaces a killed voter under a new name (%i voters wanted)', async (voters) => {
     await using peers = new Peers({ autopilot: { voters, minVoters: 3, deadAfterMs: 600_000 } });
     await peers.ready('a', listOf('a'));
     const [b, c] = await peers.ready('bc', through('a'));
@@ -175,7 +175,7 @@ describe('with autopilot, a member that is needed as a voter is ready only when 
     expect(votersOf(e!)).toBe('a d e');
   });
 
-  test('if it has given up its vote in close()', async () => {
+  test('if it restarts after it gave up its vote in close()', async () => {
     await using peers = new Peers({ autopilot: { voters: 3, minVoters: 1 }, closeTimeoutMs: 20_000 });
     const [a] = await peers.ready('a', listOf('a'));
     const [, c] = await peers.ready('bc', through('a'));
@@ -195,7 +195,7 @@ test('a peer with learner: true finishes its join as a learner, although a voter
   expect(roster(d!)).toBe('a b c d?');
 });
 
-test('after 129 removals, dropped members rejoin and a removed one does not', async () => {
+test('after 129 removals, members that autopilot dropped can rejoin, but a removed one cannot', async () => {
   await using peers = new Peers({ autopilot: { voters: 1, deadAfterMs } });
   const [a] = await peers.ready('a', listOf('a'));
   const [early, late, removed] = await peers.ready('bcd', through('a'));
@@ -245,7 +245,7 @@ describe('below feature level 5', () => {
     await until('the level rises', () => e.status().featureLevel > 4);
   });
 
-  test('no member is removed while a running one holds the level', async () => {
+  test("members.remove is refused while a running member's featureLevelMax caps the level", async () => {
     await using peers = new Peers();
     const held = peers.ready('de', { ...listOf('abcde'), featureLevelMax: 4 });
     const [[a], [, e]] = await Promise.all([peers.ready('abc', listOf('abcde')), held]);

@@ -84,7 +84,7 @@ test('a restarting member is not reported as wiped, before or after it has read 
   expect(problems).toEqual(['a wiped']);
 });
 
-test('a removed member keeps running until another member has also applied the removal', () => {
+test('a removed member keeps running until another voter has also applied the removal', () => {
   const conf = { ...nobody, voters: [1, 2] };
   const { manager, removals } = managerOf({ applied: 60, conf });
   manager.tick();
@@ -101,7 +101,7 @@ test('a removed member keeps voting while only a learner knows of its removal', 
   expect(removals()).toBe(0);
 });
 
-test("a learner accepts another learner's report that it was dropped", () => {
+test('a learner treats itself as removed when another learner reports a newer member list without it', () => {
   const { manager, removals } = managerOf({ applied: 58, conf: { ...nobody, voters: [2], learners: [1, 57] } });
   manager.onControl(1, description({ members: [{ ...voter(1, 'a'), voter: false }, voter(2, 'b')], appliedIndex: 60 }));
   expect(removals()).toBe(1);
@@ -133,7 +133,7 @@ test('a new member is not treated as removed by a member that has not applied it
   expect(removals()).toBe(0);
 });
 
-test('a discovered founder that never answers does not keep the cluster below the level of membership changes', () => {
+test('a discovered founder that never answers does not keep the cluster below feature level 5', () => {
   const raisedAfter = (heartbeats: number, link: object): number | undefined => {
     const founders = ['a', 'b', 'c'].map((name) => ({ name, url: `m://${name}`, incarnation: `${name}1`, ...link }));
     const conf = { ...nobody, voters: [1, 2, 3] };

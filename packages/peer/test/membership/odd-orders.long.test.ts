@@ -33,7 +33,7 @@ test('a founder that has just left rejoins with an empty directory', async () =>
   await untilRoster(a, 'a b');
 });
 
-test('a peer removed again after it rejoined and autopilot dropped it gets ERR_REMOVED on restart', async () => {
+test('a peer that was removed, rejoined, was dropped and removed again gets ERR_REMOVED on restart', async () => {
   const dataDir = mkdtempSync(path.join(tmpdir(), 'coterie-members-'));
   onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
   const open = opener();
@@ -47,7 +47,7 @@ test('a peer removed again after it rejoined and autopilot dropped it gets ERR_R
   await expect((await open('b', { join }, { dataDir })).ready()).rejects.toMatchObject({ code: 'ERR_REMOVED' });
 });
 
-describe('a new name at the address of a stopped voter', () => {
+describe('a peer that joins under a new name at the address of a stopped voter', () => {
   async function withoutC(more: Partial<PeerOptions>): Promise<Record<'a' | 'b' | 'd', Peer>> {
     const open = opener();
     const a = await open('a', alone);
@@ -59,7 +59,7 @@ describe('a new name at the address of a stopped voter', () => {
     return { a, b, d };
   }
 
-  test('has replaced that voter when it is ready, so that the next member can stop', async () => {
+  test('has replaced that voter once it is ready, so the quorum survives the stop of another member', async () => {
     const { a, b, d } = await withoutC({});
     expect(d.status().members.map(({ name }) => name)).not.toContain('c');
     await b.close();
@@ -75,14 +75,14 @@ describe('a new name at the address of a stopped voter', () => {
   });
 });
 
-describe('the reason is reported', () => {
+describe('the error or status explains the cause', () => {
   test('when cluster.join has only the address of the peer itself', async () => {
     const a = await opener()('a', { join });
     await untilProblem(a, /only this peer's own address/);
     await expect(a.ready({ timeoutMs: 50 })).rejects.toThrow(/^no leader within \d+ ms\. .*cluster\.peers/);
   });
 
-  test('when the last voter leaves, or leadership is transferred to a learner', async () => {
+  test('when the last voter tries to leave, or to transfer leadership to a learner', async () => {
     const open = opener();
     const a = await open('a', alone);
     await (await open('l', { join }, { learner: true })).ready();

@@ -51,7 +51,7 @@ test('a restored member refuses writes if another cluster has added its name, bu
   expect(new Restored().refusesBeside('')).toBe(true);
 });
 
-test("a restored member refuses writes beside a newly bootstrapped cluster, but not beside its backup's source", () => {
+test("a restored member refuses writes if a peer is in a new cluster, but not if in its backup's source", () => {
   const b = new Restored();
   expect(b.refusesBeside(undefined, 7)).toBe(false);
   b.identity = { ...b.identity, replaces: [7] };
@@ -59,7 +59,7 @@ test("a restored member refuses writes beside a newly bootstrapped cluster, but 
   expect([b.refusesBeside(undefined, 7), b.refusesBeside(undefined, 8)]).toEqual([false, true]);
 });
 
-test('a restored member still refuses writes after its name joins the rival cluster, and after a restart', () => {
+test('a restored member still refuses writes after its name joins a rival cluster, and after a restart', () => {
   const b = new Restored();
   expect([b.refusesBeside(), b.refusesBeside('later')]).toEqual([true, true]);
   b.restart();

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { Machine, SmallCluster } from '../integrity/small-cluster.js';
 
 test.each([1, newestFeatureLevel])(
-  'a founder with a new disk is ready only when it votes in place of its old id (level %i)',
+  'a founder with a new disk is ready only when it votes in place of its old id (feature level %i)',
   async (featureLevel) => {
     const cluster = new SmallCluster(['a', 'b', 'c'], { featureLevel });
     try {

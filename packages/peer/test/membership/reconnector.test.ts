@@ -25,12 +25,15 @@ function memberOf(name: string, fault: 'unreachable' | undefined) {
 test.each([
   ['unreachable', 'ws://b-moved'],
   [undefined, 'ws://b'],
-] as const)("a voter learns another one's new address from a learner, if the old one is %s", (fault, dialed) => {
-  const learner = memberOf('c', 'unreachable').directory;
-  learner.hint('b', 'b', 'ws://b-moved');
-  const sender = { name: 'c', incarnation: 'c', state: 'member', uid: 7, names: ['c'], url: 'ws://c' } as const;
-  const description: ControlMessage = { ...sender, type: 'iam', moved: learner.movedVoters(() => true) };
-  const { directory, reconnector } = memberOf('a', fault);
-  reconnector.observe(decodeControl(encodeControl(description))!);
-  expect(directory.linkNamed('b')?.address).toBe(dialed);
-});
+] as const)(
+  "a voter dials another voter's new address, as reported by a learner, only if the old one fails (dial fault: %s)",
+  (fault, dialed) => {
+    const learner = memberOf('c', 'unreachable').directory;
+    learner.hint('b', 'b', 'ws://b-moved');
+    const sender = { name: 'c', incarnation: 'c', state: 'member', uid: 7, names: ['c'], url: 'ws://c' } as const;
+    const description: ControlMessage = { ...sender, type: 'iam', moved: learner.movedVoters(() => true) };
+    const { directory, reconnector } = memberOf('a', fault);
+    reconnector.observe(decodeControl(encodeControl(description))!);
+    expect(directory.linkNamed('b')?.address).toBe(dialed);
+  },
+);

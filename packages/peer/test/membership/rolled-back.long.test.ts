@@ -64,8 +64,8 @@ test.each(['follower', 'leader'])(
   },
 );
 
-test.each(['whole', 'damaged'])(
-  'restoring the same old disk repeatedly gives the member a new id each time (%s)',
+test.each(['intact', 'damaged'])(
+  'restoring the same old disk repeatedly gives the member a new id each time (the store is %s)',
   async (state) => {
     await three();
     const name = cluster.followers[0]!;
@@ -157,7 +157,7 @@ test('a write survives if one member missed it and another is rolled back while 
   for (const name of ['a', 'b', 'c']) expect(await read(name, 'k')).toBe('new');
 });
 
-test('a member that was killed or closed keeps its id, and so does a cluster restored from one moment', async () => {
+test('members keep their ids after a kill, a close, or a rollback of all disks to the same moment', async () => {
   await three();
   await cluster.put('a', 'k', 'v');
   const ids = ['a', 'b', 'c'].map(idOf);
@@ -201,32 +201,35 @@ test('a member with a committed write that the majority has lost fails instead o
 
 // Both histories start from the same disk copies, so their leaders usually have the same term.
 test.each([
-  { who: 'the majority', lost: 5, since: 30 },
-  { who: 'the one that was away', lost: 30, since: 5 },
-])('diverged logs are detected by an entry that $who has only on disk', async ({ lost, since }) => {
-  const options = completeNodeOptions({ electionTimeoutMs: 1000, heartbeatMs: 50, logMemoryBytes: 0 });
-  cluster = new SmallCluster(['a', 'b', 'c'], { featureLevel: newestFeatureLevel, options });
-  await cluster.openAll();
-  await cluster.put('a', 'k', 'old');
-  for (const name of ['b', 'c']) await read(name, 'k');
-  const copies = Object.fromEntries(['a', 'b', 'c'].map((name) => [name, copyOf(cluster.machines[name]!)]));
-  const goOn = async (other: string, writes: number): Promise<void> => {
-    await stop(...cluster.engines.keys());
-    for (const name of ['b', other]) putBack(name, copyOf(copies[name]!));
-    await Promise.all(['b', other].map((name) => cluster.open(name)));
-    await cluster.engine(other).ready(null, { timeoutMs: 20_000 });
-    await cluster.fill(other, writes, other);
-  };
-  await goOn('c', lost);
-  const killed = copyOf(cluster.machines['c']!);
-  await goOn('a', since);
-  if (lost > since) {
-    // The length of a leader's log would tell them apart as well.
-    await stop('b');
-    await until('nobody leads', () => !cluster.engine('a').replica!.node.isLeader);
-  }
-  putBack('c', killed);
-  const c = await cluster.open('c');
-  const refusal = { code: 'ERR_CORRUPT', message: expect.stringContaining('but differs') };
-  await expect(c.ready(null, { timeoutMs: 20_000 })).rejects.toMatchObject(refusal);
-});
+  ['the majority', { lost: 5, since: 30 }],
+  ['that member', { lost: 30, since: 5 }],
+])(
+  'a returning member with a diverged log fails with ERR_CORRUPT if %s has the deciding entry only on disk',
+  async (_, { lost, since }) => {
+    const options = completeNodeOptions({ electionTimeoutMs: 1000, heartbeatMs: 50, logMemoryBytes: 0 });
+    cluster = new SmallCluster(['a', 'b', 'c'], { featureLevel: newestFeatureLevel, options });
+    await cluster.openAll();
+    await cluster.put('a', 'k', 'old');
+    for (const name of ['b', 'c']) await read(name, 'k');
+    const copies = Object.fromEntries(['a', 'b', 'c'].map((name) => [name, copyOf(cluster.machines[name]!)]));
+    const goOn = async (other: string, writes: number): Promise<void> => {
+      await stop(...cluster.engines.keys());
+      for (const name of ['b', other]) putBack(name, copyOf(copies[name]!));
+      await Promise.all(['b', other].map((name) => cluster.open(name)));
+      await cluster.engine(other).ready(null, { timeoutMs: 20_000 });
+      await cluster.fill(other, writes, other);
+    };
+    await goOn('c', lost);
+    const killed = copyOf(cluster.machines['c']!);
+    await goOn('a', since);
+    if (lost > since) {
+      // The length of a leader's log would tell them apart as well.
+      await stop('b');
+      await until('nobody leads', () => !cluster.engine('a').replica!.node.isLeader);
+    }
+    putBack('c', killed);
+    const c = await cluster.open('c');
+    const refusal = { code: 'ERR_CORRUPT', message: expect.stringContaining('but differs') };
+    await expect(c.ready(null, { timeoutMs: 20_000 })).rejects.toMatchObject(refusal);
+  },
+);

@@ -12,7 +12,7 @@ function sessionsOf({ replica }: PeerEngine): number {
 }
 
 test.each([true, false])(
-  'short runs of a peer raise the feature level and leave no session (writes: %s)',
+  'a peer that is closed right after it is ready raises the feature level, and leaves no session (it writes: %s)',
   async (writes) => {
     const cluster = new SmallCluster(['a'], newest);
     for (let run = 0; run < 3; run++) {
@@ -25,7 +25,7 @@ test.each([true, false])(
   },
 );
 
-test('short runs of the last member to be upgraded raise the feature level', async () => {
+test('the feature level rises even if the last member to be upgraded runs only for one write', async () => {
   const cluster = new SmallCluster(['a', 'b', 'c'], newest);
   const [a, b, c] = await Promise.all([cluster.open('a'), cluster.open('b'), cluster.open('c', { featureLevel: 1 })]);
   await c.ready(null, {});

@@ -5,7 +5,7 @@ test.each([
   ['is empty', 'a1', ['not-admitted']],
   ['has yet to read its directory', '', []],
 ])(
-  "a joiner reports 'not-admitted' only for a seed that is known to be empty: the seed %s",
+  "a joiner reports 'not-admitted' only if the peer at its join address is known to be empty: that peer %s",
   (_, incarnation, expected) => {
     const reasons: string[] = [];
     const answer = { type: 'iam', name: 'a', incarnation, state: 'empty', names: ['a'], url: 'm://a' };

@@ -163,7 +163,7 @@ describe('the reason that ready() and status() give for waiting', () => {
   });
 });
 
-test('names the wiped members if a majority has lost its data', async () => {
+test('ready() and status() name the wiped members if a majority has lost its data', async () => {
   const trio = await Trio.make();
   const dataDir = await mkdtemp(path.join(tmpdir(), 'coterie-survivor-'));
   const first = [await trio.open('a', { dataDir }), await trio.open('b'), await trio.open('c')];
@@ -198,7 +198,7 @@ describe('calls that need a leader reject with ERR_NO_LEADER', () => {
       expect(await failure(call(a)), name).toMatchObject({ code: 'ERR_NO_LEADER', retryable: true });
   });
 
-  test('after the quorum is lost, and name the missing peer', async () => {
+  test('after the quorum is lost, and the error names a missing peer', async () => {
     const trio = await Trio.make();
     const [a, b, c] = await Promise.all(names.map((name) => trio.open(name)));
     await Promise.all([a!.ready(), b!.ready(), c!.ready()]);
@@ -214,7 +214,7 @@ describe('calls that need a leader reject with ERR_NO_LEADER', () => {
   });
 });
 
-test('members that have never responded are unhealthy, and have the addresses of the current peer list', async () => {
+test('after a restart at new addresses, status() lists those, and shows an absent member as unhealthy', async () => {
   const trio = await Trio.make();
   const dir = await mkdtemp(path.join(tmpdir(), 'coterie-moved-'));
   const first = await Promise.all(names.map((name) => trio.open(name, { dataDir: `${dir}/${name}` })));

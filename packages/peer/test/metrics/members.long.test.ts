@@ -5,7 +5,7 @@ import { GrowingCluster } from '../membership/growing-cluster.js';
 
 const patiently = { timeout: 30_000, interval: 20 };
 
-test('a member that joins and is removed is logged once per change, and leaves no series', async () => {
+test("a member's join, promotion and removal are each logged once, and its metrics are then removed", async () => {
   const events: { event?: string; peer?: string; member?: string }[] = [];
   const logger = { ...guardedLogger(undefined), info: (fields: object) => void events.push(fields) };
   await using cluster = new GrowingCluster({ logger, electionTimeoutMs: 1000 });

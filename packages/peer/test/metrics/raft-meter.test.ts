@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { RaftMeter } from '../../src/metrics/raft-meter.js';
 
-test('batches are timed until they are synced and committed, unless a new leader overwrites them', () => {
+test('sync and commit times are recorded per batch, but no commit time for an overwritten batch', () => {
   let nowMs = 0;
   const meter = new RaftMeter({ now: () => nowMs });
   const append = (atMs: number, action: 'started' | 'durable', seq: number, first: number, last: number): void => {
@@ -25,7 +25,7 @@ test('batches are timed until they are synced and committed, unless a new leader
   expect(commits).toMatchObject([{ count: 2, sum: 2 + 1 }]);
 });
 
-test('the disk probe counts a wait only while a sync is pending, even for a vote, and none completes', () => {
+test('the disk probe counts a wait only while a sync is pending, even for a vote; a finished sync resets it', () => {
   const meter = new RaftMeter({ now: () => 0 });
   const after = (action: 'started' | 'durable', seq: number, mustSync = true): number[] => {
     meter.observe({ type: 'append', action, seq, first: 0, last: 0, term: 0, mustSync });

@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { EngineMeter } from '../../src/metrics/engine-meter.js';
 import { SmallCluster, until } from '../integrity/small-cluster.js';
 
-test('a peer has metrics while it waits for a rebuild, and those of its store afterwards', async () => {
+test("a peer reports metrics while it waits for a rebuild, and adds its store's metrics afterwards", async () => {
   const cluster = new SmallCluster(['a', 'b']);
   onTestFinished(() => cluster.close());
   await cluster.openAll();

@@ -159,7 +159,7 @@ test('the limit on queue and namespace labels in metrics applies to all processe
   expect(read.coterie_config_stale).toHaveLength(metricNamesMax);
 });
 
-test('only the most recent senders are remembered, and unknown metrics are ignored', () => {
+test('the totals detect duplicate reports only from recent senders, and ignore unknown metrics', () => {
   const [totals, connection] = [new RecipeTotals(), {}];
   const sample = { labels: { kind: 'rw' }, value: 1 };
   const series = ['coterie_locks_lost_total', 'future'].map((name) => ({ name, sample })) as RecipeReport['series'];

@@ -49,7 +49,7 @@ test('each change of the membership is logged once', () => {
   expect(log.after({ members: [member('a'), member('b'), member('c')] })).toEqual(['member-removed d']);
 });
 
-test('a new leader reports only the members that stay silent', () => {
+test('a new leader logs member-down only for members that stay silent for an election timeout', () => {
   const log = follower();
   const silent = { healthy: false };
   const members = [member('a'), member('b', silent), member('c', silent)];

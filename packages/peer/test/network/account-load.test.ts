@@ -13,14 +13,14 @@ function fill(connection: ClientReads, method: string): (() => void)[] {
   return releases;
 }
 
-it('leaves room for reads when an account has opened all the watches that it can', () => {
+it('an account that has opened as many watches as accountBytes allows can still make reads', () => {
   const connection = connectionOf(new AccountLoad(4 << 20));
   expect(fill(connection, 'watch').length).toBeGreaterThan(200);
   expect(fill(connection, 'get').length).toBeGreaterThan(20);
 });
 
 it.each(['news', 'session', 'status'])(
-  'an account at its accountBytes limit may still hold eight small %s requests per connection',
+  "an account at its accountBytes limit may still hold eight small '%s' requests per connection",
   (method) => {
     const account = new AccountLoad(4 << 20);
     const [first, second] = [connectionOf(account), connectionOf(account)];
@@ -33,7 +33,7 @@ it.each(['news', 'session', 'status'])(
   },
 );
 
-it('refuses a watch before reading its first page if the page could exceed accountBytes', async () => {
+it('a watch is refused before its first page is read if the page could exceed accountBytes', async () => {
   const connection = connectionOf(new AccountLoad(32 << 20));
   let reads = 0;
   const scan = { next: () => Promise.resolve([{ at: reads++, value: new Uint8Array(1_000_000) }]), close: () => {} };
@@ -43,7 +43,7 @@ it('refuses a watch before reading its first page if the page could exceed accou
   expect(reads).toBe(4);
 });
 
-it('stops reading pages for open watches when another page could exceed accountBytes', async () => {
+it('open watches stop reading pages when another page could exceed accountBytes', async () => {
   const connection = connectionOf(new AccountLoad(32 << 20));
   let reads = 0;
   const watches = Array.from({ length: 20 }, () => {
@@ -56,7 +56,7 @@ it('stops reading pages for open watches when another page could exceed accountB
   expect(reads).toBe(4);
 });
 
-it('closes an idle scan whose page does not fit, and continues it after that page', async () => {
+it("an idle scan is closed if its page exceeds the account's budget, and reopened after that page", async () => {
   const connection = connectionOf(new AccountLoad(4 << 20));
   let open = 0;
   const scan = (page: number) => {

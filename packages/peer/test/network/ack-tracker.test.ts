@@ -35,7 +35,7 @@ test('a member counts as rolled back if it lost an acknowledged entry or a vote,
   expect(acks.of(2)).toEqual({ term: 4, index: 0, vote: 0 });
 });
 
-test('the vote floor blocks candidates that lack committed entries, and votes in a term already reached', () => {
+test('the vote floor denies votes to candidates that lack committed entries, and in a term already reached', () => {
   const floor = new VoteFloor();
   const vote = (type: 'vote' | 'preVote', term: number, lastTerm: number, lastIndex: number): Message => ({
     ...head,

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { ClusterView } from '../../src/network/cluster-view.js';
 import { LinkDirectory } from '../../src/network/link-directory.js';
 
-test("an idle leader's view changes when a member catches up", () => {
+test("an idle leader's cluster view counts as changed when a follower catches up", () => {
   const quiet = (): void => undefined;
   const logger = { debug: quiet, info: quiet, warn: quiet, error: quiet };
   const ports = { clock: { now: () => 0 } as Clock };

@@ -21,7 +21,7 @@ function directoryOf(book: Partial<AddressBook>, listed: Record<string, string> 
 
 const dialed = ({ others }: LinkDirectory): string[] => others.map(({ address }) => address).sort();
 
-test('a removed founder is not dialed, and one that has yet to join after a restore is', () => {
+test('a founder that has yet to join after a restore is dialed, but a removed founder is not', () => {
   expect(dialed(directoryOf({ members: [entry(1, 'a'), entry(9, 'd')], retired: ['b'] }))).toEqual([
     'ws://c',
     'ws://d',
@@ -33,7 +33,7 @@ test('the static list overrides the address of a founder, but not of a later mem
   expect(dialed(directoryOf({ members }))).toEqual(['ws://b', 'ws://new']);
 });
 
-test('a founder keeps its link id under a list with other names', () => {
+test('a founder keeps its link id when its static peer list changes to other names', () => {
   expect(directoryOf({ members: [entry(1, 'a')] }, { '0': 'ws://0', a: 'ws://a' }).self.id).toBe(1);
 });
 
@@ -49,7 +49,7 @@ test('an older address book is ignored, and the link of a removed member is kept
   expect(directory.others).toEqual([]);
 });
 
-test('a reported address is tried, and given up if it keeps failing', () => {
+test("a member's reported new address is dialed, and the recorded one again if it keeps failing", () => {
   const directory = directoryOf({ members: [entry(1, 'a'), entry(9, 'd')], retired: ['b', 'c'] });
   directory.hint('d', 'another incarnation', 'ws://other');
   for (let report = 0; report < 2; report++) directory.hint('d', 'd', 'ws://moved');

@@ -3,18 +3,15 @@ import { intentOf } from '../../src/network/member-intent.js';
 import { withDrop, type Removals } from '../../src/network/removals.js';
 
 test.each([
-  ['an older release', undefined, 'learner', undefined],
-  ['the option', true, undefined, undefined],
-  ['a call', false, 'learner', 'learner'],
-])(
-  'a learner role set by %s survives a lost disk unless set by option, and a drop only if set by a call',
-  (_, byOption, afterLoss, afterDrop) => {
-    const { assigned, remembered, isKept } = intentOf({ wanted: 'learner', byOption });
-    expect([assigned.wanted, remembered.wanted, isKept]).toEqual([afterLoss, afterDrop, false]);
-  },
-);
+  ['a lost disk, but not a drop from the cluster, if an older release set it', undefined, 'learner', undefined],
+  ['neither a lost disk nor a drop from the cluster, if the learner option set it', true, undefined, undefined],
+  ['both a lost disk and a drop from the cluster, if a members call set it', false, 'learner', 'learner'],
+])('the learner role survives %s', (_, byOption, afterLoss, afterDrop) => {
+  const { assigned, remembered, isKept } = intentOf({ wanted: 'learner', byOption });
+  expect([assigned.wanted, remembered.wanted, isKept]).toEqual([afterLoss, afterDrop, false]);
+});
 
-test('the last 128 dropped names keep their roles, and so do all founders', () => {
+test('the cluster remembers the roles of the last 128 dropped members, and of all dropped founders', () => {
   let removals: Removals = { names: [], horizon: 0 };
   for (let id = 0; id < 200; id++) removals = withDrop(removals, { name: `m${id}`, id }, { wanted: 'voter' }, ['m0']);
   expect(removals.dropped).toHaveLength(129);

@@ -30,7 +30,7 @@ describe('the log of peer problems', () => {
     expect(world.warned).toHaveLength(3);
   });
 
-  test('limits the warnings about one peer, even if their details differ each time', () => {
+  test('has at most eight warnings about one peer, even if their details differ each time', () => {
     const { world, problems } = desk();
     for (let i = 0; i < 1000; i++) problems.link(2, { reason: 'other-cluster', detail: `of the cluster ${i}` });
     expect(world.warned).toHaveLength(8);
@@ -38,7 +38,7 @@ describe('the log of peer problems', () => {
   });
 });
 
-test('discovered founders that start a moment apart cause no warning, and no advice about cluster.peers', () => {
+test('warnings about a discovered founder wait for a grace period, and never mention cluster.peers', () => {
   const { world, problems, directory } = desk({});
   const founders = ['a', 'b'].map((name, i) => ({ name, url: `ws://${name}:1`, incarnation: name, link: 100 + i }));
   directory.enter({ memberId: 1, founders });
@@ -82,7 +82,7 @@ describe('a new member that has not learned of its admission', () => {
     expect(warnsAt({ 0: unlisted })).toBe(30);
   });
 
-  test('is not confused with a voter, a wiped member or a wrong address', () => {
+  test('does not extend its 30 s grace period to a voter, a wiped member or a wrong address', () => {
     expect(warnsAt({ 0: unlisted }, true)).toBe(3);
     expect(warnsAt({ 0: undefined, 5: unlisted })).toBe(5);
     expect(warnsAt({ 0: { reason: 'misdirected', detail: 'another peer' } })).toBe(3);
@@ -100,7 +100,7 @@ test('an expiring certificate is logged as due for renewal, not as a connection 
   expect(texts).toEqual(['a certificate must be renewed']);
 });
 
-test('a problem in the messages of a peer is listed despite a healthy link, and later expires', () => {
+test("a problem found in a peer's messages is listed despite a healthy link, and later expires", () => {
   const { world, problems } = desk();
   problems.link(2, undefined);
   const error = new CoterieError('ERR_NO_LEADER', { message: 'it was founded anew' });
@@ -127,7 +127,7 @@ test('without link states from the transport, reachability follows received mess
   expect([problems.reached(2), problems.list()]).toEqual([true, []]);
 });
 
-describe('the message of a problem', () => {
+describe('the message of a peer problem', () => {
   const cures: readonly [LinkFaultReason, RegExp, Partial<LinkFault>?][] = [
     ['refused', /start 'b'.*cluster\.peers.*listen\.host/],
     ['refused', /'b' is up and connects from 10\.0\.0\.7: correct its address/, { callsFrom: '10.0.0.7' }],
@@ -149,7 +149,7 @@ describe('the message of a problem', () => {
     ['not-listening', /listen\(\)/],
     ['dropped', /log of 'b'/],
   ];
-  test.each(cures)('names the remedy for %s: %s', (reason, cure, more) => {
+  test.each(cures)("names the remedy for the reason '%s', matching %s", (reason, cure, more) => {
     const { problems } = desk();
     problems.link(2, { reason, detail: 'it is so', ...more });
     expect(problems.list()[0]?.message).toMatch(cure);
@@ -166,7 +166,7 @@ describe('the message of a problem', () => {
   });
 });
 
-test('without link states, traffic from a moved peer does not hide that its old address fails', () => {
+test("without link states from the transport, a moved peer's traffic does not hide failing dials", () => {
   const { world, problems } = desk();
   problems.unreachable(2, 'refused');
   problems.heard(2);
@@ -176,7 +176,7 @@ test('without link states, traffic from a moved peer does not hide that its old 
   expect(problems.dialFaultOf(2)).toBeUndefined();
 });
 
-test('a peer that has joined stops advising a recovery at once', () => {
+test("a peer clears its 'lost its quorum' problem as soon as it has joined", () => {
   const { problems } = desk();
   problems.report({ name: 'a', reason: 'wiped' }, new CoterieError('ERR_NO_LEADER', { message: 'lost its quorum' }));
   problems.joined();
@@ -184,7 +184,7 @@ test('a peer that has joined stops advising a recovery at once', () => {
 });
 
 test.each(['disk', 'loop', 'link'] as const)(
-  "a peer's slow %s is listed as a problem only once it does harm, and the problem expires",
+  "a peer's slow '%s' is shown as a problem only once showWaits() reports harm, and later expires",
   (part) => {
     const { world, problems } = desk();
     problems.waited('b', part, 499);
@@ -211,7 +211,7 @@ test.each(['disk', 'loop', 'link'] as const)(
   },
 );
 
-test('a silent server is a wrong address only if the peer has never responded there', () => {
+test('a silent server causes the advice to correct the address only if the peer never responded there', () => {
   const { problems } = desk();
   problems.link(2, undefined);
   for (const id of [2, 3]) problems.link(id, { reason: 'foreign', detail: 'silent', silentMs: 2000 });

@@ -11,7 +11,7 @@ function waits(pace: RetryPace, count: number, tookMs = 0): number[] {
   });
 }
 
-test('the first retries are immediate, and later ones wait one to two seconds until a reset', () => {
+test('the first two retries are immediate, and later ones wait one to two seconds until a reset', () => {
   const pace = new RetryPace('a');
   const found = waits(pace, 20);
   expect(found.slice(0, 2)).toEqual([0, 0]);
@@ -24,6 +24,6 @@ test('a slow attempt is followed by a wait of the same length', () => {
   expect(waits(new RetryPace('a'), 2, 3000)).toEqual([3000, 3000]);
 });
 
-test('peers with different names do not retry together', () => {
+test('peers with different names have different retry delays', () => {
   expect(waits(new RetryPace('a'), 8)).not.toEqual(waits(new RetryPace('b'), 8));
 });

@@ -31,7 +31,7 @@ function account(cheap = () => false) {
   return { submitted, add, nextRound };
 }
 
-test("an account's connections submit batches in shared rounds, each after the last was applied or lost", async () => {
+test("an account's connections submit batches in shared rounds, each after the previous round ends", async () => {
   const { submitted, add, nextRound } = account();
   for (const sequence of [1, 65, 129, 193]) add('a', sequence);
   add('b', 1);
@@ -103,7 +103,7 @@ test('a transaction of puts counts as read-heavy only if it asks for the previou
   expect([false, true].map((prev) => readsMuch({ ...command, request: puts(prev) }))).toEqual([false, true]);
 });
 
-test("a gateway's large write waits only until its deadline or signal, and plain puts do not wait", async () => {
+test("a gateway's queued read-heavy write fails at its deadline or abort; plain puts are not queued", async () => {
   const open: { timeoutMs: number | undefined; end: () => void }[] = [];
   const write = (_: unknown, { timeoutMs }: { timeoutMs?: number }) =>
     new Promise<void>((end) => open.push({ timeoutMs, end }));

@@ -93,7 +93,7 @@ const change = (index: number, given: ConfChange): Entry => {
   return { term: 5, index, kind: 'conf', data: encodeConfChange(given, new Uint8Array(0)) };
 };
 
-test('a crash at any disk call leaves the old member or the recovered one', async () => {
+test('a crash at any disk call of a forced recovery leaves the old member or the recovered one', async () => {
   const whole = await new Machine().prepare(tail);
   const before = whole.disk.counters.calls;
   await whole.done(whole.recover());
@@ -200,7 +200,7 @@ test('a learner is recovered only with allowLearner', async () => {
   expect(members.map(({ name, voter }) => [name, voter])).toEqual([['a', true]]);
 });
 
-test('a directory that never became a member has nothing to recover', async () => {
+test('the recovery of a directory that never became a member is refused with ERR_INVALID_ARGUMENT', async () => {
   const machine = new Machine();
   const storage = machine.storage();
   await machine.done(storage.open());

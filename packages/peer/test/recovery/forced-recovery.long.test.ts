@@ -15,7 +15,7 @@ async function raisesRevisions(cluster: PeerCluster): Promise<void> {
   await until('level 3', async () => ((await cluster.status('c')).featureLevel >= 3 ? true : undefined));
 }
 
-test('a survivor of a lost quorum becomes a cluster of its own, and emptied peers join it again', async () => {
+test('a forced recovery makes the survivor of a lost quorum a new cluster, which wiped peers join', async () => {
   await using cluster = await (await PeerCluster.of(names)).startReady();
   await cluster.at('a').call('putMany', 'k', written, 50);
   const { uid } = identityOf(cluster, 'b');
@@ -116,11 +116,11 @@ test('a recovered member can be recovered again', async () => {
 
 test.each([
   ['no options', undefined],
-  ['no directory', {}],
+  ['no dataDir', {}],
   ['an empty path', { dataDir: '' }],
-  ['a path with a zero', { dataDir: 'a\0b' }],
-  ['a directory that is not there', { dataDir: 'not/there' }],
-  ['a flag that is none', { dataDir: 'not/there', allowLearner: 1 }],
-])('a forced recovery refuses %s', async (_, options) => {
+  ['a path with a NUL character', { dataDir: 'a\0b' }],
+  ['a directory that does not exist', { dataDir: 'not/there' }],
+  ['an allowLearner that is not a boolean', { dataDir: 'not/there', allowLearner: 1 }],
+])('recoverCluster rejects with ERR_INVALID_ARGUMENT if it is given %s', async (_, options) => {
   await expect(recoverCluster(options as never)).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' });
 });

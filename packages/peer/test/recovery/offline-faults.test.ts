@@ -5,9 +5,9 @@ import { OfflineMachine } from './offline-machine.js';
 
 test('a killed recovery can be run again', () => sweepRecovery({ dies: 'kill', when: 'after' }, 19), 60_000);
 
-test('a recovery that meets a disk error leaves the old member', () => sweepRecovery({ code: 'EIO' }, 17), 60_000);
+test('a recovery that fails with EIO leaves the member unchanged', () => sweepRecovery({ code: 'EIO' }, 17), 60_000);
 
-test('a recovery of a log that does not apply leaves the old member', async () => {
+test('a recovery fails with ERR_FEATURE_LEVEL and changes nothing if the log needs a newer build', async () => {
   const machine = await new OfflineMachine().survivor(3, newestFeatureLevel + 1);
   const before = await stateOf(machine);
   const error = await machine.done(machine.recover()).catch((thrown: unknown) => thrown);

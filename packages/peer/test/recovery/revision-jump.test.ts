@@ -9,8 +9,8 @@ const survivorRevision = 1 + keys;
 
 test.each([
   ['grows with the time since the last write', 60_000, undefined, 1_060_000_000],
-  ['is the minimum if the clock is behind', -60_000, undefined, 1_000_000_000],
-  ['is exact if it is given', 60_000, 7, 7],
+  ['is the minimum, one billion, if the clock is behind the last write', -60_000, undefined, 1_000_000_000],
+  ['equals bumpRevisions if that is set', 60_000, 7, 7],
   ['may reach the highest revision', 0, revisionMax - survivorRevision - 1, revisionMax - survivorRevision - 1],
 ])('a recovery raises the revision by an amount that %s', async (_, ageMs, bumpRevisions, jump) => {
   const machine = await new OfflineMachine().survivor(keys);
@@ -18,7 +18,7 @@ test.each([
   expect((await machine.done(machine.recover({ bumpRevisions }))).revision).toBe(survivorRevision + jump);
 });
 
-test('a recovery raises the revision even below the feature level that has a log entry for that', async () => {
+test('a recovery raises the revision even at a feature level without a log entry for revision jumps', async () => {
   const machine = await new OfflineMachine().survivor(keys, 2);
   await machine.done(machine.recover({ bumpRevisions: 100 }));
   const revision = survivorRevision + 100;
@@ -26,9 +26,9 @@ test('a recovery raises the revision even below the feature level that has a log
 });
 
 test.each([
-  ['given', { bumpRevisions: revisionMax - survivorRevision + 1 }, 0],
+  ['requested', { bumpRevisions: revisionMax - survivorRevision + 1 }, 0],
   ['default', {}, revisionMax / 1000],
-])('a recovery refuses a %s jump that overflows, and changes nothing', async (_, options, ageMs) => {
+])('a recovery refuses a %s revision jump that overflows, and changes nothing', async (_, options, ageMs) => {
   const machine = await new OfflineMachine().survivor(keys);
   machine.wallMs = writtenAtMs + ageMs;
   const before = await machine.done(inspectStorage(machine.storage()));
@@ -37,7 +37,7 @@ test.each([
   expect(await machine.done(inspectStorage(machine.storage()))).toEqual(before);
 });
 
-test('a later offline backup of one directory restores to higher revisions', async () => {
+test('the later an offline backup of the same directory is taken, the higher its restored revision', async () => {
   const machine = await new OfflineMachine().survivor(keys);
   for (const ageMs of [60_000, 120_000]) {
     const target = new OfflineMachine();

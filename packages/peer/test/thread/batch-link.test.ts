@@ -46,7 +46,7 @@ function linked(events: { readonly near?: LinkEvents; readonly far?: LinkEvents 
 const upTo = (count: number): number[] => Array.from({ length: count }, (_, at) => at);
 
 describe('a link between threads', () => {
-  it('posts the messages of one iteration as one batch, in order across channels', async () => {
+  it('posts the messages of one event-loop iteration as one batch, in order across channels', async () => {
     const { nearEnd, farEnd, received, open, run } = linked();
     const channels = [open(1), open(2)];
     for (const n of upTo(100)) channels[n % 2]!.postMessage(n);
@@ -55,7 +55,7 @@ describe('a link between threads', () => {
     expect([nearEnd.sizes.length, farEnd.sizes.length]).toEqual([1, 0]);
   });
 
-  it('spreads a burst over iterations, and lets urgent messages overtake it', async () => {
+  it('spreads a burst over event-loop iterations, and lets urgent messages overtake it', async () => {
     const { received, open, run } = linked();
     const [ordinary, urgent] = [open(1), open(2, true)];
     for (const n of upTo(5000)) ordinary.postMessage(n);
@@ -68,7 +68,7 @@ describe('a link between threads', () => {
     expect([ordinary.unsent, ordinary.unsentBytes]).toEqual([0, 0]);
   });
 
-  it('passes a blocked thread about 1 MiB at most', async () => {
+  it('sends at most about 1 MiB to a blocked thread, and queues the rest', async () => {
     const { nearEnd, farEnd, open, run } = linked();
     farEnd.blocked = true;
     const channel = open(1);
@@ -103,7 +103,7 @@ describe('a link between threads', () => {
     expect(received).toEqual(['new', 'result']);
   });
 
-  it('settles once the other end has handled everything, and then stays quiet', async () => {
+  it('is settled once the other end confirms all messages, and then sends nothing more', async () => {
     const { near, nearEnd, farEnd, open, run } = linked();
     open(1).postMessage('sent earlier');
     await run(3);
@@ -131,7 +131,7 @@ describe('a link between threads', () => {
   });
 });
 
-it('the forwarded logger drops what a blocked application cannot take, and reports how much', async () => {
+it("the forwarded logger drops records while the application's thread is blocked, and logs how many", async () => {
   const { farEnd, received, open, run } = linked({ near: { onProgress: () => logger.reportDropped() } });
   const logger: ForwardedLogger = new ForwardedLogger(open(1));
   farEnd.blocked = true;

@@ -42,13 +42,13 @@ const targets: readonly FuzzTarget[] = [
   target('hello', 10, [encodeHello(aHello)], decodeHello),
   target('welcome', 10, [encodeWelcome({ ...aHello, from: end })], decodeWelcome),
   target(
-    'what the sender of a snapshot says',
+    'snapshot sender message',
     5,
     [snapshot.encodeBegin({ index: 9, term: 2, conf, size: 700 }, 700), snapshot.encodeChunk(new Uint8Array(300))],
     (input) => snapshot.decodeSenderMessage(input, 1 << 20),
   ),
   target(
-    'what its receiver says',
+    'snapshot receiver message',
     5,
     (['busy', 'done'] as const)
       .map((type) => snapshot.encodeReceiverMessage({ type }))
