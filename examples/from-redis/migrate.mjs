@@ -13,6 +13,7 @@ const redis = new Redis(process.env.REDIS_URL, { retryStrategy: () => null });
 const kv = await openSharedPeer({ name: 'a', dataDir: './data/shop', cluster: { id: 'shop', solo: true } });
 const prefix = { bullmq: 'bull', connectRedis: 'sess:', coterieStore: 'sessions/', markers: 'from-redis/' };
 const dayMs = 86_400_000;
+const idBytesMax = 256;
 
 /** @param {string} key @param {AnyOp[]} success */
 const unlessExists = (key, ...success) => ({ compare: [cmp.version(key, '==', 0)], success });
@@ -20,8 +21,25 @@ const unlessExists = (key, ...success) => ({ compare: [cmp.version(key, '==', 0)
 /** @param {string} name @param {AnyOp} write */
 const once = (name, write) => kv.txn(unlessExists(prefix.markers + name, op.put(prefix.markers + name, ''), write));
 
-/** The id under which your application would add this job again. @param {Job} job @param {Queue} from */
-async function idOf(job, from) {
+/**
+ * BullMQ keeps deduplication ids apart from job ids, and has no limit on their length.
+ *
+ * @param {string} id @param {Queue} from @param {ExtendedQueue<unknown>} to
+ */
+async function canBeJobId(id, from, to) {
+  if (Buffer.byteLength(id) > idBytesMax || (await isUnfinished(id, to))) return false;
+  return (await redis.type(from.toKey(id))) !== 'hash' || !(await from.getJob(id))?.opts.jobId;
+}
+
+/** @param {string} id @param {ExtendedQueue<unknown>} to */
+const isUnfinished = async (id, to) => ['waiting', 'delayed', 'active'].includes((await to.get(id))?.state ?? '');
+
+/**
+ * The id under which your application would add this job again.
+ *
+ * @param {Job} job @param {Queue} from @param {ExtendedQueue<unknown>} to
+ */
+async function idOf(job, from, to) {
   const deduplicationId = await redis.hget(from.toKey(String(job.id)), 'deid');
   if (job.opts.jobId) {
     if (deduplicationId && deduplicationId !== job.id)
@@ -29,7 +47,10 @@ async function idOf(job, from) {
     return String(job.id);
   }
   // Several jobs can have one deduplication id, for example after its `ttl`. Only one of them holds it.
-  if (deduplicationId && (await redis.get(from.toKey(`de:${deduplicationId}`))) === job.id) return deduplicationId;
+  if (deduplicationId && (await redis.get(from.toKey(`de:${deduplicationId}`))) === job.id) {
+    if (await canBeJobId(deduplicationId, from, to)) return deduplicationId;
+    console.log(`${from.name}: job ${job.id} loses its deduplication id, which is too long or in use as a job id`);
+  }
   // BullMQ numbers its jobs. Without a prefix, job 2 would block a new job whose id is that of user 2.
   return `bullmq-${job.id}`;
 }
@@ -42,8 +63,8 @@ async function moveJob(job, from, to) {
   if (type !== 'fixed' && type !== 'exponential') return 'it has a custom backoff';
   const data = { name: job.name, data: job.data };
   if (Buffer.byteLength(JSON.stringify(data)) > 256 * 1024) return 'it is too large';
-  const id = await idOf(job, from);
-  if (Buffer.byteLength(id) > 256) return 'its id is too long';
+  const id = await idOf(job, from, to);
+  if (Buffer.byteLength(id) > idBytesMax) return 'its id is too long';
   // Only the score has the due time after a retry or `changeDelay`. Its low 12 bits are a counter.
   const dueAt = Math.floor(Number(await redis.zscore(from.toKey('delayed'), String(job.id))) / 4096);
   const add = to.addOp(data, {
@@ -57,7 +78,7 @@ async function moveJob(job, from, to) {
   });
   const marker = `jobs/${from.name}:${job.id}:${job.timestamp}`;
   // The add would do nothing, and its marker would make a rerun remove the job.
-  const isTaken = ['waiting', 'delayed', 'active'].includes((await to.get(id))?.state ?? '');
+  const isTaken = await isUnfinished(id, to);
   if (isTaken && !(await kv.get(prefix.markers + marker))) return 'an unfinished job on Coterie has its id';
   await once(marker, add);
   // BullMQ 5 would release the deduplication id, even if a later job holds it.

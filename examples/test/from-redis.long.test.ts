@@ -146,6 +146,19 @@ describe.skipIf(skip)('moving jobs from BullMQ', { timeout: 120_000 }, () => {
     expect(await drain(await scene.openPeer(), 'emails')).toMatchObject([{ id: 'order-7' }]);
   });
 
+  it('moves a job whose deduplication id is too long, or is the jobId of another job', async () => {
+    const scene = await Scene.start();
+    const emails = scene.bullQueue('emails');
+    await emails.add('named first', 0, { jobId: 'before' });
+    for (const id of ['before', 'after', 'x'.repeat(257), 'wait'])
+      await emails.add('digest', 0, { deduplication: { id } });
+    await emails.add('named last', 0, { jobId: 'after' });
+
+    expect((await scene.migrate('emails')).match(/loses its deduplication id/g)).toHaveLength(3);
+    const ids = (await drain(await scene.openPeer(), 'emails')).map(({ id }) => id);
+    expect(ids).toEqual(['before', 'bullmq-2', 'bullmq-3', 'bullmq-4', 'wait', 'after']);
+  });
+
   it('moves the jobs behind listed ids whose data is gone', async () => {
     const scene = await Scene.start();
     await scene.bullQueue('emails').addBulk(numbers(1_202).map((data) => ({ name: 'email', data })));
