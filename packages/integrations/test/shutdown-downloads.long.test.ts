@@ -2,6 +2,7 @@ import { loggerFor } from '@coterie/kv';
 import { openPeer, type Peer } from 'coterie';
 import coterie from 'coterie/fastify';
 import fastify, { type FastifyInstance } from 'fastify';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';
@@ -100,7 +101,7 @@ function connect(server: net.Server, secure: boolean) {
   };
 }
 
-async function scene(kind: Kind, drainTimeoutMs = Infinity, timeoutMs = Infinity) {
+async function scene(kind: Kind, drainTimeoutMs = Infinity) {
   const responses: http.ServerResponse[] = [];
   const hooks: string[] = [];
   const { thing, server } = await listen(kind, (_request, response) => responses.push(response), drainTimeoutMs, hooks);
@@ -114,7 +115,7 @@ async function scene(kind: Kind, drainTimeoutMs = Infinity, timeoutMs = Infinity
   }));
   const things = [kind.wrapped ? { close: () => thing.close() } : thing, ...later];
   const list =
-    kind.drainMs === undefined ? undefined : new CloseInOrder(things, loggerFor(false), timeoutMs, kind.drainMs);
+    kind.drainMs === undefined ? undefined : new CloseInOrder(things, loggerFor(false), Infinity, kind.drainMs);
   const exit = vi.fn();
   return {
     list,
@@ -159,7 +160,7 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
       idle.request();
       expect(await idleResponses).toEqual([[200, 2]]);
     }
-    if (pipelined && !kind.second) expect(steps).toEqual([]);
+    if (!kind.second) expect(steps).toEqual([]);
     pipelined?.response.end('ok');
     const earlyExits = exit.mock.calls.length;
     expect(await download.read()).toEqual([[200, body.length], ...(pipelined ? [[200, 2]] : [])]);
@@ -185,47 +186,33 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
     expect(exit).toHaveBeenCalledOnce();
   });
 
-  test.each(['before', 'after'])('a stalled response that ends %s the signal delays only the exit', async (when) => {
-    const { visit, stop, list, hooks, steps, exit } = await scene(kind);
+  test('reports the end of a download once, after its last byte, and in the context of its request', async () => {
+    const { visit, stop, steps, hooks } = await scene(kind);
     const download = await visit();
-    if (when === 'before') download.response.end(body);
-    const { closed } = await stop();
-    if (when === 'after') download.response.end(body);
-    await vi.waitFor(() => {
-      if (list) expect(steps).toEqual(['worker closing', 'worker closed', 'store closing', 'store closed']);
-      // Without a list, only the plugin's own hook can delay the exit.
-      if (kind.framework) expect(hooks).toEqual(['before the store', ...(list ? ['after the store'] : [])]);
-    }, patience);
-    list?.hurry();
-    await passPolls();
-    expect(exit).not.toHaveBeenCalled();
-    expect(await download.read()).toEqual([[200, body.length]]);
-    await closed;
-  });
-
-  test('a download runs its listeners once, before the store closes, and takes no further request', async () => {
-    const { visit, stop, steps, responses } = await scene(kind);
-    const download = await visit();
+    const context = new AsyncLocalStorage<string>();
     const events: string[] = [];
-    for (const event of ['finish', 'close'])
-      download.response.on(event, () => events.push(steps.includes('store closing') ? 'late' : event));
-    download.response.end(body);
+    const isStoreOpen = () => (kind.plugin ? !hooks.includes('after the store') : !steps.includes('store closing'));
+    const record = (event: string) => () => events.push(isStoreOpen() ? `${event} ${context.getStore()}` : 'late');
+    // An application may reuse its buffer from the callback on.
+    context.run('request', () => download.response.on('close', record('close')).end(body, record('callback')));
     const { closed } = await stop();
-    expect(events).toEqual(['finish', 'close']);
-    download.request();
-    await passPolls();
+    expect(events).toEqual([]);
     expect(await download.read()).toEqual([[200, body.length]]);
     await closed;
-    expect([events, responses.length]).toEqual([['finish', 'close'], 0]);
+    expect(events).toEqual(['callback request', 'close request']);
   });
 
-  if (!kind.framework) {
-    test('cuts a stalled download at the timeout of its list, so that it holds up no other list', async () => {
-      const { visit, stop } = await scene(kind, Infinity, 200);
+  if (kind.drainMs !== undefined && !kind.wrapped && !kind.second) {
+    test('cuts a stalled download when the list runs out of time, and runs its listener before the rest', async () => {
+      const { visit, stop, list, steps, hooks } = await scene(kind);
       const download = await visit();
-      download.response.end(body);
-      await stop();
-      await vi.waitFor(() => expect(download.response.req.socket.destroyed).toBe(true), patience);
+      download.response.on('close', () => steps.push('download closed')).end(body);
+      const { closed } = await stop();
+      list?.hurry();
+      await closed;
+      expect(steps[0]).toBe('download closed');
+      expect(steps).toContain('store closing');
+      if (kind.framework) expect(hooks).toEqual(['before the store', 'after the store']);
     });
   }
 
@@ -242,7 +229,7 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
     expect(hooks.filter((hook) => hook !== 'before the store')).toEqual(['response', 'after the store']);
   });
 
-  test('cuts a stalled download at drainTimeoutMs', async () => {
+  test('cuts a stalled download within drainTimeoutMs', async () => {
     const { visit, stop } = await scene(kind, 200);
     const download = await visit();
     download.response.end(body);
@@ -250,6 +237,19 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
     await closed;
     expect(download.response.req.socket.destroyed).toBe(true);
   });
+
+  if (kind.wrapped) {
+    test('cuts a stalled download before a stuck request, which leaves time to close the store', async () => {
+      const { visit, stop } = await scene(kind, 5_000);
+      const stuck = await visit();
+      const download = await visit();
+      const cut = once(download.response.end(body), 'close');
+      const { closed } = await stop();
+      await cut;
+      expect(stuck.response.req.socket.destroyed).toBe(false);
+      await closed;
+    });
+  }
 
   test('sends for longer than WebSockets get to close', async () => {
     const { visit, stop } = await scene(kind);

@@ -18,7 +18,10 @@ declare module 'fastify' {
 export interface FastifyCoterieOptions extends KvSource {
   /** Adds `/livez`, `/readyz` and `/metrics`, at the root or below this path, such as `'/ops'`. Default: false. */
   routes?: boolean | string | undefined;
-  /** How long `app.close()` waits for requests and downloads before it ends them, in ms. Default 10,000. */
+  /**
+   * How long `app.close()` waits for requests before it ends their connections, in ms. Default 10,000. A response that
+   * has ended but is still being sent gets 80 % of it.
+   */
   drainTimeoutMs?: number | undefined;
 }
 
@@ -27,6 +30,8 @@ const ownOptions = { routes: true, drainTimeoutMs: true, prefix: true, logLevel:
 const pollMs = 50;
 /** After the last request, WebSockets have this long to finish their closing handshake. */
 const graceMs = 500;
+/** By default, `closeOnSignals` has the same timeout. A stalled download must leave time to close the store. */
+const downloadShare = 0.8;
 
 async function plugin(app: FastifyInstance, options: FastifyCoterieOptions): Promise<void> {
   const { routes = false, drainTimeoutMs = 10_000 } = options;
@@ -37,17 +42,11 @@ async function plugin(app: FastifyInstance, options: FastifyCoterieOptions): Pro
   if (app.hasDecorator('coterie')) throw invalid('options', 'cannot be used: the plugin is already registered');
   // Fastify's default logger discards everything, and has no level.
   const opening = openKv(options, app.log.level ? app.log.child({ module: 'coterie' }) : undefined, ownOptions);
-  const drain = drainOnClose(app, drainTimeoutMs);
+  const drained = drainOnClose(app, drainTimeoutMs);
   // Fastify runs these hooks in reverse order, so later plugins can still use the store in theirs.
   app.addHook('onClose', async () => {
-    await drain.answered();
-    try {
-      await (await opening.catch(() => undefined))?.close();
-    } finally {
-      const sent = drain.sent();
-      // An application that calls `app.close()` itself may exit right after it.
-      if (!SocketTracker.exitAwaitsDownloads) await sent;
-    }
+    await drained();
+    await (await opening.catch(() => undefined))?.close();
   });
   const opened = await opening;
   app.decorate('coterie', opened.kv);
@@ -60,9 +59,9 @@ async function plugin(app: FastifyInstance, options: FastifyCoterieOptions): Pro
  * Fastify reaches `onClose` only when all connections of its main server have ended, including WebSockets and streams.
  * It does not wait for its second server, which `localhost` gets with IPv4 and IPv6.
  *
- * @returns functions that wait for the remaining requests, and then for the downloads
+ * @returns a function that waits for the remaining requests
  */
-function drainOnClose(app: FastifyInstance, timeoutMs: number): { answered(): Promise<void>; sent(): Promise<void> } {
+function drainOnClose(app: FastifyInstance, timeoutMs: number): () => Promise<void> {
   const tracker = new SocketTracker(app.server);
   const responses = new OpenResponses();
   const otherServers = new Set<Partial<Server>>();
@@ -78,7 +77,9 @@ function drainOnClose(app: FastifyInstance, timeoutMs: number): { answered(): Pr
     done();
   });
   let timer: NodeJS.Timeout | undefined;
+  let hadRequests = false;
   app.addHook('preClose', async () => {
+    hadRequests = !responses.isEmpty;
     tracker.spareSending();
     for (const server of otherServers) responses.spareSending(server);
     let startedMs = monotonicNow();
@@ -90,25 +91,19 @@ function drainOnClose(app: FastifyInstance, timeoutMs: number): { answered(): Pr
       tracker.endIdle();
       endOtherIdle();
       if (!tracker.quiet) busyAtMs = nowMs;
+      if (!app.server.listening && nowMs - startedMs >= timeoutMs * downloadShare) responses.destroySending();
       const late = !app.server.listening && nowMs - startedMs >= timeoutMs;
       if (late || nowMs - busyAtMs >= graceMs) tracker.destroySockets();
-      if (!late) return;
-      tracker.destroyDownloads();
-      responses.destroy();
+      if (late) responses.destroy();
     }, pollMs).unref();
   });
-  return {
-    async answered() {
-      while (timer !== undefined && !responses.areAnswered) await pause(pollMs);
-      endOtherIdle();
-      // The `onResponse` hooks of downloads have only just started, and Fastify does not wait for them.
-      if (timer !== undefined && !responses.isEmpty) await pause(pollMs);
-    },
-    async sent() {
-      while (timer !== undefined && (tracker.hasDownloads || !responses.isEmpty)) await pause(pollMs);
-      clearInterval(timer);
-      tracker.stop();
-    },
+  return async () => {
+    while (timer !== undefined && !responses.isEmpty) await pause(pollMs);
+    clearInterval(timer);
+    endOtherIdle();
+    tracker.stop();
+    // The `onResponse` hooks of the last request have only just started, and Fastify does not wait for them.
+    if (hadRequests) await pause(pollMs);
   };
 }
 

@@ -1,6 +1,5 @@
 import type { Logger } from '@coterie/kv';
 import { closeThing, wholeOf, type Closing } from './close-thing.js';
-import { downloads } from './downloads.js';
 import type { KeepAliveDrain } from './keep-alive-drain.js';
 import { serverOf, SocketTracker } from './socket-tracker.js';
 
@@ -70,8 +69,8 @@ export class CloseInOrder implements Neighbor {
 
   /**
    * Starts closing each resource when the previous one has closed. A server counts as closed once it has answered all
-   * requests, because its remaining sockets may belong to a peer later in the list. Resolves when all are closed,
-   * and all downloads have ended. A resource other than a server also waits for its barrier.
+   * requests, because its remaining sockets may belong to a peer later in the list. Resolves when all are closed.
+   * A resource other than a server also waits for its barrier.
    *
    * @param drains of all lists that close side by side
    */
@@ -79,21 +78,6 @@ export class CloseInOrder implements Neighbor {
     barriers: ReadonlyMap<Closing, Promise<unknown>>,
     drains: readonly KeepAliveDrain[] = CloseInOrder.startDrains([this]),
   ): Promise<void> {
-    const untilMs = performance.now() + this.timeoutMs;
-    downloads.closingLists++;
-    try {
-      await this.#closeAll(barriers, drains);
-      while (downloads.tcpSockets.size > 0) {
-        // Otherwise a list with a longer timeout would go on waiting for them.
-        if (performance.now() >= untilMs) for (const { tracker } of this.#things) tracker?.destroyDownloads();
-        await nextPoll();
-      }
-    } finally {
-      downloads.closingLists--;
-    }
-  }
-
-  async #closeAll(barriers: ReadonlyMap<Closing, Promise<unknown>>, drains: readonly KeepAliveDrain[]): Promise<void> {
     const open = new Set<string>();
     const closing: Promise<void>[] = [];
     const alone: Promise<void>[] = [];
@@ -140,7 +124,7 @@ export class CloseInOrder implements Neighbor {
     }
   }
 
-  /** Waits until `done` resolves, the server is idle, or `hurry` is called. */
+  /** Waits until `done` resolves, the server is idle, or `hurry` is called, which also cuts off its downloads. */
   async #until(done: Promise<unknown>, tracker?: SocketTracker): Promise<void> {
     await new Promise<void>((resolve) => {
       const poll = (): void => {
@@ -154,6 +138,11 @@ export class CloseInOrder implements Neighbor {
       };
       void done.then(settle);
     });
+    const downloads = this.#late ? (tracker?.destroySending() ?? 0) : 0;
+    if (downloads === 0) return;
+    this.#logger.warn({ downloads }, 'closing is taking too long: downloads were cut off');
+    // Their listeners may use the later items.
+    await nextPoll();
   }
 }
 

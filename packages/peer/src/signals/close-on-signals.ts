@@ -4,7 +4,6 @@ import { guardedLogger, loggerFor, nearestName, shown, type Logger, type OrSilen
 import { warnOfIgnored } from '../options/ignored-options.js';
 import { CloseInOrder, defaultDrainMs } from './close-in-order.js';
 import type { Closing } from './close-thing.js';
-import { downloads } from './downloads.js';
 import { endBySignal } from './end-process.js';
 import os from 'node:os';
 
@@ -57,7 +56,7 @@ const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder
  * kept-alive connection remains that had a request in the last second. So do the other items, except for queue workers
  * that no server precedes in their list. Prefer one list: servers, workers, store.
  *
- * A response that has ended is sent whole, up to the timeout. It delays only the exit, and not the next item.
+ * A request counts as answered when its whole response has been sent, so a slow download delays the next item.
  *
  * Calls with the same signals close their lists side by side, each with its own timeout. An item of several lists,
  * other than a server, is closed when all of them have reached it. The process ends when each list is closed or has
@@ -92,11 +91,7 @@ export function closeOnSignals(things: readonly Closing[], opts: OrSilent<CloseO
   const end = (signal: NodeJS.Signals): void => {
     if (ending) return;
     ending = true;
-    void endBySignal(signal, () => {
-      remove(group.lists);
-      // If the application handles the signal too, they would keep its process alive.
-      for (const socket of downloads.tcpSockets) socket.destroy();
-    });
+    void endBySignal(signal, () => remove(group.lists));
   };
   const onSignal = (signal: NodeJS.Signals): void => {
     if (firstAtMs !== undefined) {

@@ -1,5 +1,3 @@
-import { detachDownload, isDownload } from './downloads.js';
-
 /** A socket or a response. */
 interface Closable {
   readonly destroyed: boolean;
@@ -21,6 +19,8 @@ interface IdleCloser {
 export class OpenResponses {
   readonly #bySocket = new Map<Closable, Set<OpenResponse>>();
   readonly #watched = new WeakSet<Closable>();
+  /** The sockets to close after their last response. */
+  readonly #closing = new WeakSet<Closable>();
   readonly #onClosed: ((socket: object) => void) | undefined;
 
   /** @param onClosed receives each socket that closes. It saves a listener, of which Node warns beyond ten. */
@@ -32,33 +32,29 @@ export class OpenResponses {
     return this.#bySocket.size === 0;
   }
 
-  /** Whether nothing but downloads remains. */
-  get areAnswered(): boolean {
-    for (const socket of this.#bySocket.keys()) if (!isDownload(socket)) return false;
-    return true;
-  }
-
   /**
-   * From now on, the server's `closeIdleConnections`, which its `close` also calls, turns the connections that are
-   * sending into downloads. Node counts a connection as idle from `response.end()` on, and destroys it with its unsent
-   * bytes. Node must still choose them, because only its parser knows whether a request has begun to arrive.
+   * From now on, the server's `closeIdleConnections`, which its `close` also calls, lets the connections that are
+   * sending finish first. Node counts a connection as idle from `response.end()` on, and destroys it with its unsent
+   * bytes. Node must still choose the others, because only its parser knows whether a request has begun to arrive.
    */
   spareSending(server: IdleCloser): void {
     const closeIdle = server.closeIdleConnections?.bind(server);
     if (closeIdle === undefined) return;
     server.closeIdleConnections = () => {
-      const originals = new Map<Closable, unknown>();
-      for (const [socket, [first]] of this.#bySocket) {
-        if (!first?.writableEnded || first.req?.httpVersionMajor !== 1) continue;
-        originals.set(socket, Reflect.get(socket, 'destroy'));
-        socket.destroy = () => this.#detachIfAnswered(socket);
-      }
+      const restores = this.#sending().map((socket) => this.#deferDestroy(socket));
       try {
         closeIdle();
       } finally {
-        for (const [socket, destroy] of originals) Object.assign(socket, { destroy });
+        for (const restore of restores) restore();
       }
     };
+  }
+
+  /** Cuts off the responses that have ended, but are still being sent. @returns their number */
+  destroySending(): number {
+    const sockets = this.#sending();
+    for (const socket of sockets) socket.destroy();
+    return sockets.length;
   }
 
   lastOf(socket: Closable): Closable | undefined {
@@ -71,23 +67,30 @@ export class OpenResponses {
     const responses = this.#bySocket.get(socket) ?? new Set();
     this.#bySocket.set(socket, responses.add(response));
     response.once('close', () => {
-      // A download must be spared until its socket closes.
-      if (isDownload(socket)) return;
-      if (responses.delete(response) && responses.size === 0) this.#bySocket.delete(socket);
+      if (!responses.delete(response) || responses.size > 0) return;
+      this.#bySocket.delete(socket);
+      if (this.#closing.has(socket)) socket.destroy();
     });
   }
 
   destroy(): void {
     for (const responses of this.#bySocket.values()) for (const response of responses) response.destroy();
-    for (const socket of this.#bySocket.keys()) if (isDownload(socket)) socket.destroy();
     this.#bySocket.clear();
   }
 
-  /** The handler of a pipelined request may still be running. A later poll then comes back to this socket. */
-  #detachIfAnswered(socket: Closable): void {
-    const responses = [...(this.#bySocket.get(socket) ?? [])];
-    if (isDownload(socket) || !responses.every((response) => response.writableEnded)) return;
-    detachDownload(socket, responses);
+  /** The HTTP/1 connections with a response that has ended, but has not been written to the kernel in full. */
+  #sending(): Closable[] {
+    const sockets: Closable[] = [];
+    for (const [socket, [first]] of this.#bySocket)
+      if (!socket.destroyed && first?.writableEnded && first.req?.httpVersionMajor === 1) sockets.push(socket);
+    return sockets;
+  }
+
+  /** Makes `socket.destroy()` take effect after the last response. @returns a function that restores the method */
+  #deferDestroy(socket: Closable): () => void {
+    const destroy: unknown = Reflect.get(socket, 'destroy');
+    socket.destroy = () => this.#closing.add(socket);
+    return () => void Object.assign(socket, { destroy });
   }
 
   /** A method of its own, so that the listener does not retain the socket's first response. */

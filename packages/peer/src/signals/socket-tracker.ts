@@ -1,6 +1,5 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Server, Socket } from 'node:net';
-import { downloads, isDownload } from './downloads.js';
 import { KeepAliveDrain } from './keep-alive-drain.js';
 import { OpenResponses } from './open-responses.js';
 
@@ -46,11 +45,6 @@ export class SocketTracker {
     server.on('session', this.#onSession);
   }
 
-  /** Whether `closeOnSignals` is closing, and will wait for all downloads. */
-  static get exitAwaitsDownloads(): boolean {
-    return downloads.closingLists > 0;
-  }
-
   stop(): void {
     this.#server.off('connection', this.#onSocket);
     this.#server.off('request', this.#onRequest);
@@ -59,10 +53,10 @@ export class SocketTracker {
 
   /**
    * Whether the server has stopped listening and answered all requests. Always false for a server that does not use
-   * HTTP. Downloads may remain.
+   * HTTP.
    */
   get quiet(): boolean {
-    return !this.#server.listening && this.#responses.areAnswered && this.#server.closeIdleConnections !== undefined;
+    return !this.#server.listening && this.#responses.isEmpty && this.#server.closeIdleConnections !== undefined;
   }
 
   /**
@@ -76,17 +70,14 @@ export class SocketTracker {
     return () => void Object.assign(this.#server, { closeIdleConnections });
   }
 
-  get hasDownloads(): boolean {
-    return [...this.#sockets].some(isDownload);
-  }
-
   /** From now on, closing the server or its idle connections does not cut a response that has ended. */
   spareSending(): void {
     this.#responses.spareSending(this.#server);
   }
 
-  destroyDownloads(): void {
-    for (const socket of this.#sockets) if (isDownload(socket)) socket.destroy();
+  /** Cuts off the responses that have ended, but are still being sent. @returns their number */
+  destroySending(): number {
+    return this.#responses.destroySending();
   }
 
   /** Closes idle connections once the server has stopped listening. */
@@ -98,18 +89,17 @@ export class SocketTracker {
     this.#sessions.clear();
   }
 
-  /** Destroys the remaining sockets after their pending writes. Downloads continue. */
+  /** Destroys the remaining sockets after their pending writes. */
   endSockets(): void {
     for (const socket of this.#sockets) {
-      if (isDownload(socket)) continue;
       if (socket.writableLength === 0) socket.destroy();
       else socket.destroySoon();
     }
   }
 
-  /** Destroys the remaining sockets, even if their clients have stopped reading. Downloads continue. */
+  /** Destroys the remaining sockets, even if their clients have stopped reading. */
   destroySockets(): void {
-    for (const socket of this.#sockets) if (!isDownload(socket)) socket.destroy();
+    for (const socket of this.#sockets) socket.destroy();
   }
 
   readonly #onSocket = (socket: Socket): void => {
