@@ -91,6 +91,23 @@ test('a short scan reserves few native slots, even after a long one, and needs o
   expect(seek).not.toHaveBeenCalled();
 });
 
+test.each([20, 100, 900])('after many short scans, one of %i records needs two native reads', async (length) => {
+  const store = await open(1_000, 10);
+  for (let at = 0; at < 50; at++) await pagesOf(store, { start: keyOf(at), end: keyOf(at + 3) });
+  const read = vi.spyOn(binding, 'iterator_nextv');
+  await pagesOf(store, { start: keyOf(0), end: keyOf(length) });
+  const reads = read.mock.calls.filter(([, size]) => size > 1);
+  expect(reads).toHaveLength(2);
+});
+
+test('scans that often exceed the estimate reserve few native slots on average', async () => {
+  const store = await open(100, 10);
+  const iterators = trackIterators();
+  for (let at = 0; at < 500; at++) await pagesOf(store, { start: keyOf(0), end: keyOf(at % 10 === 0 ? 12 : 0) });
+  const slots = [...iterators.values()].reduce((sum, { capacity }) => sum + capacity, 0);
+  expect(slots / iterators.size).toBeLessThan(32);
+});
+
 test('a scan skips the seek that frees native memory if the store may have only one block', async () => {
   const seek = vi.spyOn(binding, 'iterator_seek');
   const store = await open(80, 40);
@@ -107,7 +124,7 @@ test('a finished iterator is cleared by an aborted read, and closing the store w
   expect(read.mock.settledResults).toMatchObject([{ type: 'fulfilled' }, { value: { code: 'LEVEL_ABORTED' } }]);
 });
 
-test.each([1, 2, 3, 4])(
+test.each([1, 2, 3])(
   'damage in native read number %i of a page gives ERR_CORRUPT, and no seek follows',
   async (failing) => {
     const store = await open(300, 300);

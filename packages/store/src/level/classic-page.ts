@@ -11,7 +11,7 @@ export type LevelSnapshot = ReturnType<Level['snapshot']>;
 /** Records in one page; the byte limit is the one that counts for large values. */
 const pageRecords = 1_000;
 const spareRecords = 8;
-/** After a full read, the next one asks for this many times the records so far. */
+/** After a full read, the next one asks for at least this many times the records so far. */
 const readGrowth = 8;
 /** LevelDB ends a block of a table at this size. */
 const blockBytes = 4096;
@@ -26,10 +26,21 @@ const recordOverheadBytes = 11;
  * a mix of short and long ranges seldom needs a second read.
  */
 export class PageEstimate {
+  /** Earned by the records found, so that it keeps that proportion. */
+  #credit = pageRecords;
+
   constructor(public records = spareRecords) {}
+
+  /** How many records a second read may ask for. Each read waits for the thread pool, so a third should be rare. */
+  takeCredit(): number {
+    const credit = this.#credit;
+    this.#credit = 0;
+    return credit;
+  }
 
   update(found: number): void {
     this.records = Math.max(found + spareRecords, Math.floor(this.records * (7 / 8)));
+    this.#credit = Math.min(pageRecords, this.#credit + found + spareRecords);
   }
 }
 
@@ -108,14 +119,16 @@ export class ClassicPage implements PageReader {
     let page: readonly OrderedEntry[] = [];
     let asked = Math.min(recordsMax, this.#estimate.records);
     try {
-      do {
+      for (;;) {
         this.#lastRead = await this.#iterator.nextv(asked);
         page = page.concat(this.#lastRead);
         if (this.#lastRead.length < asked) break;
         // The library applies the byte limit to each read, not to their sum.
         const fitting = Math.ceil((page.length * this.#range.pageBytes) / Math.max(1, bytesOf(page)));
-        asked = Math.min(readGrowth * page.length, Math.min(recordsMax, fitting) - page.length);
-      } while (asked > 0);
+        const left = Math.min(recordsMax, fitting) - page.length;
+        if (left <= 0) break;
+        asked = Math.min(left, Math.max(readGrowth * page.length, this.#estimate.takeCredit()));
+      }
     } catch (error) {
       throw levelReadError(error);
     }
