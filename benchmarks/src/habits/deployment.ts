@@ -15,8 +15,8 @@ type Ask = <T extends keyof Orders>(type: T, round?: Round) => Promise<Awaited<R
 const program = new URL('./application-process.js', import.meta.url);
 /** 2 Mbit/s. The member still hears from its leader. */
 const slowBytesPerMs = 250;
-/** The first values are twelve seconds of lag. The next ones arrive a little faster than the link takes them. */
-const imported = { firstValues: 30, valueBytes: 100_000, intervalMs: 350 };
+/** Once the member lags, values arrive a little faster than the link takes them. */
+const imported = { valueBytes: 100_000, intervalMs: 350 };
 
 /** The processes of one cell. They are new for each, so that a finding belongs to one call. */
 export class Deployment {
@@ -67,8 +67,8 @@ export class Deployment {
     await this.#start({ ...optionsOf('c', c), limits: { openOperations } });
   }
 
-  /** Slows the follower's link, and imports data at the speed of the others. */
-  async beginLag(): Promise<void> {
+  /** Slows the follower's link, and imports data at the speed of the others until it lags by `lagMs`. */
+  async beginLag(lagMs: number): Promise<void> {
     const importer = this.#otherMembers[0]!;
     await importer.ready();
     if (importer.status().leader !== 'a') await importer.transferLeadership({ to: 'a' });
@@ -76,7 +76,7 @@ export class Deployment {
     // With one key, a small snapshot would end the lag.
     let keys = 0;
     const put = (): Promise<unknown> => importer.put(`import/${keys++}`, 'v'.repeat(imported.valueBytes));
-    await inTurn(imported.firstValues, put);
+    await inTurn(Math.ceil((lagMs * slowBytesPerMs) / imported.valueBytes), put);
     // The habit checks that the member still lags, which covers a failed put.
     this.#importing = setInterval(() => void put().catch(() => undefined), imported.intervalMs).unref();
   }

@@ -20,6 +20,8 @@ const keptBytesMax = 250;
 const lingerSeconds = 7;
 /** Compiled code adds to the heap in the first rounds, but a leak does in every round. */
 const growingRoundsMax = 4;
+/** A member frees the calls that it has caught up with, which would hide a leak. So its lag must outlast all rounds. */
+const lagMs = { full: 60_000, quick: 12_000 };
 const manual = new URL('../../../docs/reference/kv-semantics.md', import.meta.url);
 
 function expectOnly({ fail }: Cell, outcomes: Outcomes, allowed: readonly (string | undefined)[]): void {
@@ -116,7 +118,7 @@ async function abandon(cell: Cell): Promise<string> {
   await deployment.startFollower(count);
   await deployment.member('seed', round);
   await deployment.caller('lock');
-  await deployment.beginLag();
+  await deployment.beginLag(quick ? lagMs.quick : lagMs.full);
   await giveUp();
   let figures = '';
   if (!quick) {
