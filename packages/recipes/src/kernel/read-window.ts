@@ -2,8 +2,11 @@ import { onceAborted, type AnyKv } from '@coterie/kv';
 import { placeIn } from './unfenced.js';
 import { aborted } from './waiting.js';
 
-/** A quarter of the calls that a client may have open, so that the application's own calls are not refused. */
-const readingMax = 4_096;
+/**
+ * Leaves the application 1,024 of the calls that a client may have open. It is no lower, because a wait that reads late
+ * can miss a state that lasts only briefly.
+ */
+const readingMax = 15_360;
 
 /** Limits how many followers of keys read their state at once. The others take turns, in order. */
 class ReadWindow {

@@ -205,7 +205,7 @@ describe('waits that share a watch', () => {
   });
 });
 
-it('at most 4,096 waits read at once, and one that is aborted before its turn leaves the queue', async () => {
+it('at most 15,360 waits read at once, and one that is aborted before its turn leaves the queue', async () => {
   const { world, a, ended, track } = await setUp();
   let answer = (): void => undefined;
   const answered = new Promise<void>((resolve) => (answer = resolve));
@@ -213,15 +213,15 @@ it('at most 4,096 waits read at once, and one that is aborted before its turn le
   const reads = vi.spyOn(world.engine, 'range').mockImplementation((...args) => answered.then(() => range(...args)));
   const open = createBarriers(a.kv).barrier('open');
   const abort = new AbortController();
-  const first = Promise.all(Array.from({ length: 4_096 }, () => open.wait()));
+  const first = Promise.all(Array.from({ length: 15_360 }, () => open.wait()));
   track('aborted', open.wait({ signal: abort.signal }));
   const last = open.wait();
-  await vi.waitUntil(() => world.settle().then(() => reads.mock.calls.length >= 4_096), 30_000);
+  await vi.waitUntil(() => world.settle().then(() => reads.mock.calls.length >= 15_360), 30_000);
   await world.settle();
   abort.abort();
   await world.settle();
-  expect([reads.mock.calls.length, ended]).toEqual([4_096, all(['aborted'], 'ERR_ABORTED')]);
+  expect([reads.mock.calls.length, ended]).toEqual([15_360, all(['aborted'], 'ERR_ABORTED')]);
   answer();
   await Promise.all([first, last]);
-  expect(reads.mock.calls.length).toBe(4_097);
+  expect(reads.mock.calls.length).toBe(15_361);
 });
