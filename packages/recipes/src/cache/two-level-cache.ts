@@ -60,8 +60,12 @@ export class TwoLevelCache {
   readonly #flights = new Map<string, Flight>();
   /** Each key's running flights, including outdated ones. `ended` wakes the calls that are queued behind them. */
   readonly #active = new Map<string, { count: number; ended?: Wakeup | undefined }>();
-  /** Each key's calls of `set` that have yet to write. An invalidation that overtakes them removes the entry. */
-  readonly #unsent = new Map<string, { count: number }>();
+  /**
+   * Each key's calls of `set` that have yet to write, and the turn of the latest one that has gone on. An invalidation
+   * that overtakes them removes the entry.
+   */
+  readonly #unsent = new Map<string, { count: number; sentTurn: number }>();
+  #setTurns = 0;
   readonly #scope = new TaskScope(() => this.#release());
   #uncount: (() => void) | undefined;
   #running: Promise<void> | undefined;
@@ -130,7 +134,8 @@ export class TwoLevelCache {
     const id = idOfKey(key);
     const cached = this.#fresh(jsonText(value, 'value'));
     const call = this.#call(opts);
-    const unsent = this.#unsent.get(id) ?? { count: 0 };
+    const unsent = this.#unsent.get(id) ?? { count: 0, sentTurn: 0 };
+    const turn = ++this.#setTurns;
     unsent.count++;
     this.#unsent.set(id, unsent);
     let epoch: Awaited<ReturnType<LevelTwo['epoch']>>;
@@ -144,7 +149,8 @@ export class TwoLevelCache {
       if (!isOvertaken && --unsent.count === 0) this.#unsent.delete(id);
     }
     // Storing the value would undo the later call's invalidation.
-    if (isOvertaken) return { revision: await this.#invalidate(id, call) };
+    if (isOvertaken || turn < unsent.sentTurn) return { revision: await this.#invalidate(id, call) };
+    unsent.sentTurn = turn;
     const fill = this.#l1.beginFill(id);
     let revision: number;
     try {
