@@ -12,7 +12,7 @@ import { trim } from './trim.js';
 
 /** A topic that has new messages since it was last trimmed. */
 interface Untrimmed {
-  readonly place: TopicPlace;
+  place: TopicPlace;
   readonly timer: unknown;
   readonly scope: TaskScope;
   messages: number;
@@ -77,7 +77,9 @@ export class Publisher {
   #count(place: TopicPlace): void {
     // Messages in the caller's own transactions never reach `keepUp`.
     if (this.#isDue(place)) void this.#trim(place.prefix);
-    this.#scheduleTrim(place).messages++;
+    const topic = this.#scheduleTrim(place);
+    // `keepUp` may have scheduled this trim, with the retention of another handle.
+    if (topic.messages++ === 0) topic.place = place;
   }
 
   #isDue(place: TopicPlace): boolean {

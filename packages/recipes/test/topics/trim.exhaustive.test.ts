@@ -103,7 +103,7 @@ it('a publisher trims after another has replaced all messages that it knew', asy
   expect(await stored()).toHaveLength(count);
 });
 
-it('a raised count applies to the next trim of a busy topic', async () => {
+it.each([1, step])('a raised count applies to the next trim, after batches of %i messages', async (batch) => {
   const { world, stored, processes } = publishers();
   const topics = createTopics(processes[0]!.kv, { clock: processes[0]!.clock });
   for (const [retained, total] of [
@@ -111,8 +111,8 @@ it('a raised count applies to the next trim of a busy topic', async () => {
     [2 * count, 4 * step],
   ] as const) {
     const topic = topics.topic('orders', { retention: { count: retained } });
-    for (let n = 0; n < total; n++) {
-      await topic.publish(n);
+    for (let n = 0; n < total; n += batch) {
+      await Promise.all(Array.from({ length: batch }, () => topic.publish(n)));
       await world.settle();
     }
   }
