@@ -19,7 +19,8 @@ const isObject = (value: unknown): value is Fields => typeof value === 'object' 
  * The text for any value that the application's code throws, with its code and its causes, in at most 16,000
  * characters. It never throws, as `String` does for an object without a prototype.
  *
- * An error's other properties are left out. Those of HTTP clients, for example, contain credentials.
+ * An error's other properties are left out, unless its own `toString` shows them. Those of HTTP clients, for example,
+ * contain credentials.
  *
  * @param depth how many levels of causes to include
  */
@@ -52,7 +53,7 @@ function describeError(error: Fields, message: string): string {
   // The `toString` of Node's errors only adds the code, which follows anyway. Another realm's adds nothing.
   const addsOnlyCode = typeof code === 'string' && text?.replace(` [${code}]`, '') === standard;
   if (text === undefined || text === name || addsOnlyCode) return standard;
-  return text.includes(message) ? text : `${truncate(text, ownLengthMax / 2)}: ${message}`;
+  return text.includes(message) ? text : `${truncate(text, ownLengthMax / 4)}: ${message}`;
 }
 
 /** A cause is often the input that failed. So one without a message is never asked for its own text. */

@@ -115,6 +115,7 @@ test('any value in any place has a bounded text without credentials', () => {
   }
 });
 
-test("a long toString does not displace an error's message", () => {
-  expect(describeThrown(errorWith({ message: 'refused', toString: () => 'x'.repeat(5_000) }))).toMatch(/x: refused$/);
+test("a long toString leaves an error's message within the 2,000 characters that a job stores", () => {
+  const text = describeThrown(errorWith({ message: 'refused', toString: () => 'x'.repeat(5_000) }));
+  expect(text.slice(0, 2_000)).toMatch(/x: refused$/);
 });
