@@ -199,7 +199,7 @@ describe('a snapshot transfer', () => {
     },
   );
 
-  it("fails, and does not block the receiver's close(), if the sink hangs", async () => {
+  it('fails when the receiver closes, and a hanging sink does not block that close()', async () => {
     const { a, b, store } = await pairWithStore();
     store.onWrite = () => new Promise(() => undefined);
     const transfer = ship(a);

@@ -80,7 +80,7 @@ describe('discovery through DNS', () => {
     },
   );
 
-  test('one slow answer that omits a silent address does not unblock the bootstrap', async () => {
+  test('slow answers do not unblock the bootstrap if only every second one omits a silent address', async () => {
     const world = new Replicas();
     let answers = 0;
     const hosts = (): Promise<string> =>
