@@ -98,6 +98,7 @@ try {
   const workers = { close: () => Promise.all(queueWorkers.map((worker) => worker.close())) };
   started = true;
   // One list, in this order: the last requests may wait for a job, and both use the member.
+  // The workers keep taking jobs while a response is open, so end your event streams in an item before the servers.
   closeOnSignals([...servers, metrics, workers, kv]);
 } catch (error) {
   console.error(error);

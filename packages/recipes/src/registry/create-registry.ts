@@ -74,10 +74,11 @@ const byStore = new WeakMap<object, Map<string, Shared>>();
  * ```ts
  * import { createRegistry, type Kv } from 'coterie';
  *
- * export async function pay(kv: Kv, order: string): Promise<Response> {
- *   await using payments = createRegistry(kv).service('payments');
+ * export async function connectPayments(kv: Kv): Promise<(order: string) => Promise<Response>> {
+ *   const payments = createRegistry(kv).service('payments'); // one handle for all requests
  *   await payments.ready();
- *   return payments.call(({ url }, { signal }) => fetch(`${url}/orders/${order}`, { signal }), { idempotent: true });
+ *   return (order) =>
+ *     payments.call(({ url }, { signal }) => fetch(`${url}/orders/${order}`, { signal }), { idempotent: true });
  * }
  * ```
  */
