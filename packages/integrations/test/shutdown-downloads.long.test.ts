@@ -101,7 +101,7 @@ function connect(server: net.Server, secure: boolean) {
   };
 }
 
-async function scene(kind: Kind, drainTimeoutMs = Infinity) {
+async function scene(kind: Kind, drainTimeoutMs = Infinity, timeoutMs = Infinity) {
   const responses: http.ServerResponse[] = [];
   const hooks: string[] = [];
   const { thing, server } = await listen(kind, (_request, response) => responses.push(response), drainTimeoutMs, hooks);
@@ -115,11 +115,9 @@ async function scene(kind: Kind, drainTimeoutMs = Infinity) {
   }));
   const things = [kind.wrapped ? { close: () => thing.close() } : thing, ...later];
   const list =
-    kind.drainMs === undefined ? undefined : new CloseInOrder(things, loggerFor(false), Infinity, kind.drainMs);
+    kind.drainMs === undefined ? undefined : new CloseInOrder(things, loggerFor(false), timeoutMs, kind.drainMs);
   const exit = vi.fn();
   return {
-    list,
-    responses,
     hooks,
     steps,
     exit,
@@ -202,16 +200,15 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
     expect(events).toEqual(['callback request', 'close request']);
   });
 
-  if (kind.drainMs !== undefined && !kind.wrapped && !kind.second) {
-    test('cuts a stalled download when the list runs out of time, and runs its listener before the rest', async () => {
-      const { visit, stop, list, steps, hooks } = await scene(kind);
+  if (kind.drainMs !== undefined && !kind.wrapped) {
+    test.each([0, 400])('cuts a stalled download that starts after %i ms, and keeps the order', async (startMs) => {
+      const { visit, stop, steps, hooks } = await scene(kind, Infinity, 400);
       const download = await visit();
-      download.response.on('close', () => steps.push('download closed')).end(body);
       const { closed } = await stop();
-      list?.hurry();
+      await sleep(startMs);
+      download.response.end(body);
       await closed;
-      expect(steps[0]).toBe('download closed');
-      expect(steps).toContain('store closing');
+      expect(steps).toEqual(['worker closing', 'worker closed', 'store closing', 'store closed']);
       if (kind.framework) expect(hooks).toEqual(['before the store', 'after the store']);
     });
   }

@@ -20,7 +20,7 @@ export interface FastifyCoterieOptions extends KvSource {
   routes?: boolean | string | undefined;
   /**
    * How long `app.close()` waits for requests before it ends their connections, in ms. Default 10,000. A response that
-   * has ended but is still being sent gets 80 % of it.
+   * has ended but is still being sent gets 70 % of it.
    */
   drainTimeoutMs?: number | undefined;
 }
@@ -31,7 +31,7 @@ const pollMs = 50;
 /** After the last request, WebSockets have this long to finish their closing handshake. */
 const graceMs = 500;
 /** By default, `closeOnSignals` has the same timeout. A stalled download must leave time to close the store. */
-const downloadShare = 0.8;
+const downloadShare = 0.7;
 
 async function plugin(app: FastifyInstance, options: FastifyCoterieOptions): Promise<void> {
   const { routes = false, drainTimeoutMs = 10_000 } = options;
@@ -65,6 +65,8 @@ function drainOnClose(app: FastifyInstance, timeoutMs: number): () => Promise<vo
   const tracker = new SocketTracker(app.server);
   const responses = new OpenResponses();
   const otherServers = new Set<Partial<Server>>();
+  // `closeOnSignals` may have a shorter timeout, and sees only the main server.
+  tracker.onCutDownloads(() => responses.destroySending());
   const endOtherIdle = (): void => {
     if (app.server.listening) return;
     for (const server of otherServers) server.closeIdleConnections?.();
@@ -91,7 +93,7 @@ function drainOnClose(app: FastifyInstance, timeoutMs: number): () => Promise<vo
       tracker.endIdle();
       endOtherIdle();
       if (!tracker.quiet) busyAtMs = nowMs;
-      if (!app.server.listening && nowMs - startedMs >= timeoutMs * downloadShare) responses.destroySending();
+      if (nowMs - startedMs >= timeoutMs * downloadShare) tracker.cutDownloads();
       const late = !app.server.listening && nowMs - startedMs >= timeoutMs;
       if (late || nowMs - busyAtMs >= graceMs) tracker.destroySockets();
       if (late) responses.destroy();

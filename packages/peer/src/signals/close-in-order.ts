@@ -9,6 +9,8 @@ const pollMs = 20;
 export const defaultDrainMs = 500;
 /** Most of a short timeout is needed for closing. */
 const drainShareMax = 0.25;
+/** Downloads are cut off before `hurry` is called, so that a stalled client does not cost the list its order. */
+const downloadShare = 0.7;
 
 /** What lists read of each other. It is public, because one may come from another copy of this package, or release. */
 interface Neighbor {
@@ -78,12 +80,31 @@ export class CloseInOrder implements Neighbor {
     barriers: ReadonlyMap<Closing, Promise<unknown>>,
     drains: readonly KeepAliveDrain[] = CloseInOrder.startDrains([this]),
   ): Promise<void> {
+    const cutAtMs = performance.now() + this.timeoutMs * downloadShare;
+    const timer = setInterval(() => {
+      if (performance.now() >= cutAtMs) this.#cutDownloads();
+    }, pollMs).unref();
+    for (const { tracker } of this.#things) tracker?.spareSending();
+    try {
+      await this.#closeAll(barriers, drains);
+    } finally {
+      clearInterval(timer);
+    }
+  }
+
+  #cutDownloads(): void {
+    for (const { name, tracker } of this.#things) {
+      const downloads = tracker?.cutDownloads() ?? 0;
+      if (downloads > 0) this.#logger.warn({ thing: name, downloads }, 'downloads took too long, and were cut off');
+    }
+  }
+
+  async #closeAll(barriers: ReadonlyMap<Closing, Promise<unknown>>, drains: readonly KeepAliveDrain[]): Promise<void> {
     const open = new Set<string>();
     const closing: Promise<void>[] = [];
     const alone: Promise<void>[] = [];
     const drainUntilMs = performance.now() + this.#drainMs;
     const isDraining = (): boolean => performance.now() < drainUntilMs && drains.some((drain) => !drain.isDone);
-    for (const { tracker } of this.#things) tracker?.spareSending();
     let followsServer = false;
     for (const { thing, name, tracker } of this.#things) {
       followsServer ||= tracker !== undefined;
@@ -124,7 +145,7 @@ export class CloseInOrder implements Neighbor {
     }
   }
 
-  /** Waits until `done` resolves, the server is idle, or `hurry` is called, which also cuts off its downloads. */
+  /** Waits until `done` resolves, the server is idle, or `hurry` is called. */
   async #until(done: Promise<unknown>, tracker?: SocketTracker): Promise<void> {
     await new Promise<void>((resolve) => {
       const poll = (): void => {
@@ -138,11 +159,6 @@ export class CloseInOrder implements Neighbor {
       };
       void done.then(settle);
     });
-    const downloads = this.#late ? (tracker?.destroySending() ?? 0) : 0;
-    if (downloads === 0) return;
-    this.#logger.warn({ downloads }, 'closing is taking too long: downloads were cut off');
-    // Their listeners may use the later items.
-    await nextPoll();
   }
 }
 

@@ -6,6 +6,9 @@ import { OpenResponses } from './open-responses.js';
 /** A server of node:http, https, http2, net or tls. Only the first two have `closeIdleConnections`. */
 type AnyServer = Server & { closeIdleConnections?(): void };
 
+/** An event of the server, because a list and a framework's plugin may come from different copies of this package. */
+const cutEvent = 'coterie.cut-downloads';
+
 function isServer(value: unknown): value is AnyServer {
   if (typeof value !== 'object' || value === null) return false;
   const { listening, getConnections } = value as Partial<AnyServer>;
@@ -75,9 +78,16 @@ export class SocketTracker {
     this.#responses.spareSending(this.#server);
   }
 
-  /** Cuts off the responses that have ended, but are still being sent. @returns their number */
-  destroySending(): number {
+  /** Once the server has stopped listening, cuts off the ended responses that it still sends. @returns their number */
+  cutDownloads(): number {
+    if (this.#server.listening) return 0;
+    this.#server.emit(cutEvent);
     return this.#responses.destroySending();
+  }
+
+  /** Calls `listener` when any tracker of this server cuts off its downloads. */
+  onCutDownloads(listener: () => void): void {
+    this.#server.on(cutEvent, listener);
   }
 
   /** Closes idle connections once the server has stopped listening. */
