@@ -1,5 +1,6 @@
 // What classic-level keeps outside the heap, and the assumptions about it that ADR 0001 lists.
 import { createRequire } from 'node:module';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { SeededRandom } from '@coterie/raft/testing';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { ClassicLevel } from 'classic-level';
@@ -7,6 +8,7 @@ import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { completion } from '../src/completion.js';
 import { isAbsent, nextPage, Spill } from '../src/images/spill.js';
 import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
+import * as nativeGarbage from '../src/level/native-garbage.js';
 import type { OrderedEntry, OrderedRange, OrderedStore } from '../src/ordered/ordered-store.js';
 import { SyncedBatches } from '../src/ordered/synced-batches.js';
 
@@ -102,10 +104,44 @@ test.each([20, 100, 900])('after many short scans, one of %i records needs two n
 
 test('scans that often exceed the estimate reserve few native slots on average', async () => {
   const store = await open(100, 10);
+  const scan = async () => {
+    for (let at = 0; at < 300; at++) await pagesOf(store, { start: keyOf(0), end: keyOf(at % 10 === 0 ? 12 : 0) });
+  };
+  // The first ones use up the initial credit.
+  await scan();
   const iterators = trackIterators();
-  for (let at = 0; at < 500; at++) await pagesOf(store, { start: keyOf(0), end: keyOf(at % 10 === 0 ? 12 : 0) });
+  await scan();
   const slots = [...iterators.values()].reduce((sum, { capacity }) => sum + capacity, 0);
   expect(slots / iterators.size).toBeLessThan(32);
+});
+
+test('two long scans that start together after short ones need two native reads each', async () => {
+  const store = await open(1_000, 10);
+  for (let at = 0; at < 50; at++) await pagesOf(store, { start: keyOf(at), end: keyOf(at + 3) });
+  const read = vi.spyOn(binding, 'iterator_nextv');
+  await Promise.all([0, 1].map((first) => pagesOf(store, { start: keyOf(first), end: keyOf(900) })));
+  expect(read.mock.calls.filter(([, size]) => size > 1)).toHaveLength(4);
+});
+
+test('a finished scan reports at least its native slots as garbage', async () => {
+  const store = await open(500, 10);
+  const iterators = trackIterators();
+  const report = vi.spyOn(nativeGarbage, 'reportNativeGarbage');
+  await pagesOf(store);
+  const [iterator] = iterators.values();
+  expect(report.mock.calls[0]![0]).toBeGreaterThan(64 * iterator!.capacity);
+});
+
+test('reported native garbage makes V8 start a full collection', async () => {
+  const collected = vi.fn();
+  const registry = new FinalizationRegistry(collected);
+  registry.register({}, 'garbage', registry);
+  for (let reports = 0; reports < 500 && collected.mock.calls.length === 0; reports++) {
+    nativeGarbage.reportNativeGarbage(2 ** 30);
+    await sleep(5);
+  }
+  registry.unregister(registry);
+  expect(collected).toHaveBeenCalled();
 });
 
 test('a scan skips the seek that frees native memory if the store may have only one block', async () => {

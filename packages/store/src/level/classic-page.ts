@@ -1,6 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { ClassicLevel } from 'classic-level';
 import { levelReadError } from './classic-error.js';
+import { reportNativeGarbage } from './native-garbage.js';
 import type { OrderedEntry, OrderedRange } from '../ordered/ordered-store.js';
 import type { SnapshotFence } from '../ordered/snapshot-fence.js';
 import type { PageReader } from '../ordered/checked-cursor.js';
@@ -13,6 +14,12 @@ const pageRecords = 1_000;
 const spareRecords = 8;
 /** After a full read, the next one asks for at least this many times the records so far. */
 const readGrowth = 8;
+/** Enough for several long ranges that start together. */
+const creditMax = 16 * pageRecords;
+/** What classic-level reserves for each record that a read asks for. */
+const slotBytes = 64;
+/** The rest of a closed native iterator, roughly. */
+const iteratorBytes = 1024;
 /** LevelDB ends a block of a table at this size. */
 const blockBytes = 4096;
 /** A record in a block has three lengths and a sequence number (LevelDB's table/block_builder.cc). */
@@ -27,20 +34,20 @@ const recordOverheadBytes = 11;
  */
 export class PageEstimate {
   /** Earned by the records found, so that it keeps that proportion. */
-  #credit = pageRecords;
+  #credit = creditMax;
 
   constructor(public records = spareRecords) {}
 
   /** How many records a second read may ask for. Each read waits for the thread pool, so a third should be rare. */
-  takeCredit(): number {
-    const credit = this.#credit;
-    this.#credit = 0;
-    return credit;
+  takeCredit(wanted: number): number {
+    const taken = Math.min(wanted, this.#credit);
+    this.#credit -= taken;
+    return taken;
   }
 
   update(found: number): void {
     this.records = Math.max(found + spareRecords, Math.floor(this.records * (7 / 8)));
-    this.#credit = Math.min(pageRecords, this.#credit + found + spareRecords);
+    this.#credit = Math.min(creditMax, this.#credit + found + spareRecords);
   }
 }
 
@@ -86,6 +93,7 @@ export class ClassicPage implements PageReader {
   /** The result of the last read, of which the native iterator has a copy. */
   #lastRead: readonly OrderedEntry[] = [];
   #endedWithoutError = false;
+  #slots = 0;
 
   /** @throws an error of classic-level when the store is closed */
   constructor(
@@ -120,6 +128,7 @@ export class ClassicPage implements PageReader {
     let asked = Math.min(recordsMax, this.#estimate.records);
     try {
       for (;;) {
+        this.#slots = Math.max(this.#slots, asked);
         this.#lastRead = await this.#iterator.nextv(asked);
         page = page.concat(this.#lastRead);
         if (this.#lastRead.length < asked) break;
@@ -127,7 +136,7 @@ export class ClassicPage implements PageReader {
         const fitting = Math.ceil((page.length * this.#range.pageBytes) / Math.max(1, bytesOf(page)));
         const left = Math.min(recordsMax, fitting) - page.length;
         if (left <= 0) break;
-        asked = Math.min(left, Math.max(readGrowth * page.length, this.#estimate.takeCredit()));
+        asked = Math.min(left, Math.max(readGrowth * page.length, this.#estimate.takeCredit(left)));
       }
     } catch (error) {
       throw levelReadError(error);
@@ -160,6 +169,8 @@ export class ClassicPage implements PageReader {
       // It rejects, as every aborted read does. The page is already checked, so no result depends on it.
       this.#freeLastRead().catch(() => undefined);
     }
+    const keptBytes = this.#endedWithoutError ? Math.min(blockBytes, bytesOf(this.#lastRead)) : 0;
+    reportNativeGarbage(iteratorBytes + this.#slots * slotBytes + keptBytes);
     // The library waits for a read in progress.
     this.#iterator.close().then(this.#released, this.#released);
   }
