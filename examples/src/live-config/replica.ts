@@ -18,7 +18,7 @@ const peer = await openPeer({
 });
 server.listen(Number(PORT), '127.0.0.1');
 await once(server, 'listening');
-closeOnSignals([peer, server]);
+closeOnSignals([server, peer]);
 
 const config = await settingsIn(peer).client({
   // A gray release selects instances by their id, so the id must survive a restart.

@@ -114,4 +114,4 @@ app.use(unavailable);
 
 server.listen(Number(PORT), '127.0.0.1');
 await once(server, 'listening');
-closeOnSignals([peer, server]);
+closeOnSignals([server, peer]);
