@@ -1,5 +1,5 @@
 import { getEventListeners } from 'node:events';
-import { hasCode, type CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { CallOptions, Kv } from '@coterie/kv';
 import { describe, expect, it, vi } from 'vitest';
 import { createBarriers, createQueue, type RecipeClock } from '../../src/index.js';
@@ -224,4 +224,23 @@ it('at most 15,360 waits read at once, and one that is aborted before its turn l
   answer();
   await Promise.all([first, last]);
   expect(reads.mock.calls.length).toBe(15_361);
+});
+
+it('a wait still gets its turn to read after 15,360 others were aborted during their reads', async () => {
+  const { world, a, ended, track } = await setUp();
+  let giveUp = (): void => undefined;
+  const error = new CoterieError('ERR_ABORTED', { message: 'the read was aborted' });
+  const unanswered = new Promise<never>((_, reject) => (giveUp = () => reject(error)));
+  const reads = vi.spyOn(world.engine, 'range').mockImplementation(() => unanswered);
+  const open = createBarriers(a.kv).barrier('open');
+  const abort = new AbortController();
+  const first = Promise.allSettled(Array.from({ length: 15_360 }, () => open.wait({ signal: abort.signal })));
+  await vi.waitUntil(() => world.settle().then(() => reads.mock.calls.length >= 15_360), 30_000);
+  reads.mockRestore();
+  abort.abort();
+  giveUp();
+  await first;
+  track('later', open.wait());
+  await gathered(world);
+  expect(ended).toEqual(all(['later'], 'done'));
 });
