@@ -49,14 +49,15 @@ const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder
  * again, so the process exits with the platform's usual code. A second signal ends the process immediately.
  *
  * If `close` takes a callback, as an HTTP server's does, the callback is awaited. A server that has only WebSockets
- * left does not delay the next item, so a peer and its server can be listed in either order. Remaining sockets are
+ * left does not delay the next item, so a peer can be listed after the server that it shares. Remaining sockets are
  * closed last. After 80 % of the timeout, everything still open is closed regardless of order.
  *
  * From the signal on, HTTP servers answer with `Connection: close`. They wait for up to `drainMs` in all, while a
  * kept-alive connection remains that had a request in the last second. So do the other items, except for queue workers
  * that no server precedes in their list. Prefer one list: servers, workers, store.
  *
- * A request counts as answered when its whole response has been sent, so a slow download delays the next item.
+ * A request counts as answered when its whole response has been sent, so a slow download delays the next item. It is
+ * cut off after 70 % of the timeout.
  *
  * Calls with the same signals close their lists side by side, each with its own timeout. An item of several lists,
  * other than a server, is closed when all of them have reached it. The process ends when each list is closed or has

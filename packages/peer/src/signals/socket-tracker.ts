@@ -81,8 +81,9 @@ export class SocketTracker {
   /** Once the server has stopped listening, cuts off the ended responses that it still sends. @returns their number */
   cutDownloads(): number {
     if (this.#server.listening) return 0;
+    const downloads = this.#responses.destroySending();
     this.#server.emit(cutEvent);
-    return this.#responses.destroySending();
+    return downloads;
   }
 
   /** Calls `listener` when any tracker of this server cuts off its downloads. */
