@@ -3,6 +3,7 @@ import { CoterieError, hasCode } from '@coterie/errors';
 import type { CallOptions, Kv } from '@coterie/kv';
 import { describe, expect, it, vi } from 'vitest';
 import { createBarriers, createQueue, type RecipeClock } from '../../src/index.js';
+import { readWindowOf } from '../../src/kernel/read-window.js';
 import { waitWatchesOf } from '../../src/kernel/wait-watches.js';
 import { threeProcesses } from '../world.js';
 
@@ -205,37 +206,46 @@ describe('waits that share a watch', () => {
   });
 });
 
+const free = 20;
+
+/** Takes all but `free` of the 15,360 turns to read, because so many real waits take seconds. */
+async function nearlyFullWindow() {
+  const scene = await setUp();
+  for (let n = free; n < 15_360; n++) readWindowOf(scene.a.kv).tryEnter();
+  return scene;
+}
+
 it('at most 15,360 waits read at once, and one that is aborted before its turn leaves the queue', async () => {
-  const { world, a, ended, track } = await setUp();
+  const { world, a, ended, track } = await nearlyFullWindow();
   let answer = (): void => undefined;
   const answered = new Promise<void>((resolve) => (answer = resolve));
   const range = world.engine.range.bind(world.engine);
   const reads = vi.spyOn(world.engine, 'range').mockImplementation((...args) => answered.then(() => range(...args)));
   const open = createBarriers(a.kv).barrier('open');
   const abort = new AbortController();
-  const first = Promise.all(Array.from({ length: 15_360 }, () => open.wait()));
+  const first = Promise.all(Array.from({ length: free }, () => open.wait()));
   track('aborted', open.wait({ signal: abort.signal }));
   const last = open.wait();
-  await vi.waitUntil(() => world.settle().then(() => reads.mock.calls.length >= 15_360), 30_000);
+  await vi.waitUntil(() => world.settle().then(() => reads.mock.calls.length >= free), 30_000);
   await world.settle();
   abort.abort();
   await world.settle();
-  expect([reads.mock.calls.length, ended]).toEqual([15_360, all(['aborted'], 'ERR_ABORTED')]);
+  expect([reads.mock.calls.length, ended]).toEqual([free, all(['aborted'], 'ERR_ABORTED')]);
   answer();
   await Promise.all([first, last]);
-  expect(reads.mock.calls.length).toBe(15_361);
+  expect(reads.mock.calls.length).toBe(free + 1);
 });
 
-it('a wait still gets its turn to read after 15,360 others were aborted during their reads', async () => {
-  const { world, a, ended, track } = await setUp();
+it('a wait still gets its turn to read after all others were aborted during their reads', async () => {
+  const { world, a, ended, track } = await nearlyFullWindow();
   let giveUp = (): void => undefined;
   const error = new CoterieError('ERR_ABORTED', { message: 'the read was aborted' });
   const unanswered = new Promise<never>((_, reject) => (giveUp = () => reject(error)));
   const reads = vi.spyOn(world.engine, 'range').mockImplementation(() => unanswered);
   const open = createBarriers(a.kv).barrier('open');
   const abort = new AbortController();
-  const first = Promise.allSettled(Array.from({ length: 15_360 }, () => open.wait({ signal: abort.signal })));
-  await vi.waitUntil(() => world.settle().then(() => reads.mock.calls.length >= 15_360), 30_000);
+  const first = Promise.allSettled(Array.from({ length: free }, () => open.wait({ signal: abort.signal })));
+  await vi.waitUntil(() => world.settle().then(() => reads.mock.calls.length >= free), 30_000);
   reads.mockRestore();
   abort.abort();
   giveUp();
