@@ -148,7 +148,7 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', { timeout: 180_000 }, () => {
     const files = spawnSync('git', ['ls-files', '*.long.test.ts'], options('')).stdout.trim().split('\n');
     expect(sharded).toEqual(expect.arrayContaining(files));
     expect(new Set(sharded).size).toBe(sharded.length);
-    expect(commands.filter((command) => command.startsWith('.ci/node24 '))).toHaveLength(3);
+    expect(commands.filter((command) => command.startsWith('.ci/node24 '))).toHaveLength(4);
     expect(commands.filter((command) => /--shard|--quick/.test(command))).toEqual([]);
   });
 
