@@ -1,6 +1,8 @@
 // What classic-level keeps outside the heap, and the assumptions about it that ADR 0001 lists.
 import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { SeededRandom } from '@coterie/raft/testing';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { ClassicLevel } from 'classic-level';
@@ -142,6 +144,22 @@ test('reported native garbage makes V8 start a full collection', async () => {
   }
   registry.unregister(registry);
   expect(collected).toHaveBeenCalled();
+});
+
+test('native garbage that V8 collects in time causes no further collection', async () => {
+  setFlagsFromString('--expose-gc');
+  const collect = runInNewContext('gc') as () => void;
+  const allocate = vi.spyOn(globalThis, 'ArrayBuffer');
+  for (let round = 0; round < 8; round++) {
+    collect();
+    // Finalizers run in later tasks, one for each registry.
+    for (let task = 0; task < 10; task++) await sleep(1);
+    nativeGarbage.reportNativeGarbage(20 * 2 ** 20);
+  }
+  expect(allocate).not.toHaveBeenCalled();
+  nativeGarbage.reportNativeGarbage(2 ** 30);
+  nativeGarbage.reportNativeGarbage(1);
+  expect(allocate).toHaveBeenCalledOnce();
 });
 
 test('a scan skips the seek that frees native memory if the store may have only one block', async () => {

@@ -1,30 +1,45 @@
 import { getHeapStatistics } from 'node:v8';
 
-/** Above glibc's largest threshold for `mmap`, so that a buffer's pages never become resident. */
-const bufferBytes = 33 * 2 ** 20;
-/** A collection takes time in proportion to the heap. So one buffer stands for at least this share of the heap. */
-const heapShare = 1 / 4;
-/** V8 starts a collection at the second buffer. */
-const buffersMax = 16;
+/** V8 starts a full collection when external memory has grown by 64 MiB. */
+const bufferBytes = 66 * 2 ** 20;
+/** A collection takes time in proportion to the heap. So the garbage may also grow to this share of the heap. */
+const heapShare = 1 / 2;
 
-let bytesUntilReport = bufferBytes;
-const buffers: WeakRef<ArrayBuffer>[] = [];
+/** Since the last full collection, or the last request for one. */
+let garbageBytes = 0;
+let allowedBytes = bufferBytes;
+let awaitsCollection = false;
+
+/** Only a full collection frees a registered object. */
+const fullCollections = new FinalizationRegistry<undefined>(() => {
+  awaitsCollection = false;
+  garbageBytes = 0;
+});
 
 /**
- * Tells V8 about native memory that only a full garbage collection frees, so that it schedules one in time. Node 24
- * otherwise lets hundreds of MiB pile up, because little else reaches its old generation.
- *
- * JavaScript cannot call `napi_adjust_external_memory`. But V8 counts the size of an `ArrayBuffer` in the same way, and
- * one that only a `WeakRef` holds also lasts until a full collection.
+ * Counts native memory that only a full garbage collection frees, and requests one if V8 has not run any in time.
+ * Node 24 otherwise lets hundreds of MiB pile up, because little else reaches its old generation.
  */
 export function reportNativeGarbage(bytes: number): void {
-  bytesUntilReport -= bytes;
-  if (bytesUntilReport > 0) return;
-  bytesUntilReport = Math.max(bufferBytes, getHeapStatistics().used_heap_size * heapShare);
+  if (!awaitsCollection) {
+    awaitsCollection = true;
+    fullCollections.register({}, undefined);
+    allowedBytes = Math.max(bufferBytes, getHeapStatistics().used_heap_size * heapShare);
+  }
+  garbageBytes += bytes;
+  if (garbageBytes < allowedBytes) return;
+  garbageBytes = 0;
+  requestCollection();
+}
+
+/**
+ * JavaScript cannot call `napi_adjust_external_memory`, but V8 counts an `ArrayBuffer` in the same way. Its pages never
+ * become resident, because it is untouched and above glibc's largest threshold for `mmap`.
+ */
+function requestCollection(): void {
   try {
-    buffers.push(new WeakRef(new ArrayBuffer(bufferBytes)));
+    void new ArrayBuffer(bufferBytes);
   } catch {
     // Without address space, V8 has already tried a full collection.
   }
-  if (buffers.length > buffersMax) buffers.shift();
 }
