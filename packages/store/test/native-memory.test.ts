@@ -1,7 +1,7 @@
 // What classic-level keeps outside the heap, and the assumptions about it that ADR 0001 lists.
-import { createRequire } from 'node:module';
+import { createRequire, syncBuiltinESMExports } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
+import v8 from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { SeededRandom } from '@coterie/raft/testing';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';
@@ -147,7 +147,7 @@ test('reported native garbage makes V8 start a full collection', async () => {
 });
 
 test('native garbage that V8 collects in time causes no further collection', async () => {
-  setFlagsFromString('--expose-gc');
+  v8.setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
   const allocate = vi.spyOn(globalThis, 'ArrayBuffer');
   for (let round = 0; round < 8; round++) {
@@ -160,6 +160,21 @@ test('native garbage that V8 collects in time causes no further collection', asy
   nativeGarbage.reportNativeGarbage(2 ** 30);
   nativeGarbage.reportNativeGarbage(1);
   expect(allocate).toHaveBeenCalledOnce();
+});
+
+test('on Bun, reported native garbage neither measures the heap nor requests a collection', () => {
+  const measure = vi.spyOn(v8, 'getHeapStatistics');
+  const allocate = vi.spyOn(globalThis, 'ArrayBuffer');
+  syncBuiltinESMExports();
+  onTestFinished(() => {
+    delete process.versions.bun;
+    measure.mockRestore();
+    syncBuiltinESMExports();
+  });
+  process.versions.bun = '1.5.0';
+  nativeGarbage.reportNativeGarbage(2 ** 30);
+  expect(allocate).not.toHaveBeenCalled();
+  expect(measure).not.toHaveBeenCalled();
 });
 
 test('a scan skips the seek that frees native memory if the store may have only one block', async () => {

@@ -7,7 +7,6 @@ const heapShare = 1 / 2;
 
 /** Since the last full collection, or the last request for one. */
 let garbageBytes = 0;
-let allowedBytes = bufferBytes;
 let awaitsCollection = false;
 
 /** Only a full collection frees a registered object. */
@@ -21,13 +20,14 @@ const fullCollections = new FinalizationRegistry<undefined>(() => {
  * Node 24 otherwise lets hundreds of MiB pile up, because little else reaches its old generation.
  */
 export function reportNativeGarbage(bytes: number): void {
+  // Bun has no V8, and it measures its heap by walking it, which can stall for seconds.
+  if ('bun' in process.versions) return;
   if (!awaitsCollection) {
     awaitsCollection = true;
     fullCollections.register({}, undefined);
-    allowedBytes = Math.max(bufferBytes, getHeapStatistics().used_heap_size * heapShare);
   }
   garbageBytes += bytes;
-  if (garbageBytes < allowedBytes) return;
+  if (garbageBytes < bufferBytes || garbageBytes < getHeapStatistics().used_heap_size * heapShare) return;
   garbageBytes = 0;
   requestCollection();
 }
