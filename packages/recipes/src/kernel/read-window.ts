@@ -7,16 +7,21 @@ import { aborted } from './waiting.js';
  * can miss a state that lasts only briefly.
  */
 const readingMax = 15_360;
+/** Timed-out reads count as open calls until the member answers them, so their retries must fit beside them. */
+const afterTimeoutMax = 512;
+
+export type ReadOutcome = 'answered' | 'timed out' | 'failed';
 
 /** Limits how many followers of keys read their state at once. The others take turns, in order. */
 class ReadWindow {
-  #free = readingMax;
+  #limit = readingMax;
+  #reading = 0;
   readonly #waiting = new Set<() => void>();
 
   /** Synchronous, so that a read which need not wait is sent before its caller's next write. */
   tryEnter(): boolean {
-    if (this.#free === 0) return false;
-    this.#free--;
+    if (this.#reading >= this.#limit) return false;
+    this.#reading++;
     return true;
   }
 
@@ -35,10 +40,15 @@ class ReadWindow {
     });
   }
 
-  leave(): void {
+  leave(outcome: ReadOutcome): void {
+    if (outcome === 'timed out') this.#limit = afterTimeoutMax;
+    this.#reading--;
     const [next] = this.#waiting;
-    if (next !== undefined && this.#waiting.delete(next)) next();
-    else this.#free++;
+    if (next !== undefined && this.tryEnter()) {
+      this.#waiting.delete(next);
+      next();
+    }
+    if (outcome === 'answered' && this.#reading === 0) this.#limit = readingMax;
   }
 }
 

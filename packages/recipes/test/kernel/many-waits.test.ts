@@ -254,3 +254,23 @@ it('a wait still gets its turn to read after all others were aborted during thei
   await gathered(world);
   expect(ended).toEqual(all(['later'], 'done'));
 });
+
+it('after a read has timed out, at most 512 waits read at once, until all have had their turn', async () => {
+  const { world, a, ended, track } = await setUp();
+  const window = readWindowOf(a.kv);
+  const takeTurns = (): number => {
+    let turns = 0;
+    while (window.tryEnter()) turns++;
+    return turns;
+  };
+  vi.spyOn(world.engine, 'range').mockRejectedValueOnce(new CoterieError('ERR_TIMEOUT', { message: 'no answer' }));
+  track('retried', createBarriers(a.kv, { clock }).barrier('open').wait());
+  await world.settle();
+  expect(takeTurns()).toBe(512);
+  await world.pass(5_000);
+  expect(ended).toEqual(new Map());
+  for (let n = 0; n < 512; n++) window.leave('failed');
+  await gathered(world);
+  expect(ended).toEqual(all(['retried'], 'done'));
+  expect(takeTurns()).toBe(15_360);
+});
