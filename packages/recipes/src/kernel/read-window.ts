@@ -7,8 +7,8 @@ import { aborted } from './waiting.js';
  * can miss a state that lasts only briefly.
  */
 const readingMax = 15_360;
-/** Timed-out reads count as open calls until the member answers them, so their retries must fit beside them. */
-const afterTimeoutMax = 512;
+/** So many may read even after all others have timed out. */
+const readingMin = 512;
 
 export type ReadOutcome = 'answered' | 'timed out' | 'failed';
 
@@ -40,13 +40,18 @@ class ReadWindow {
     });
   }
 
+  /**
+   * A read that has timed out counts as an open call until the member answers it. So it takes its turn away, and the
+   * answers to later reads give the turns back.
+   */
   leave(outcome: ReadOutcome): void {
-    if (outcome === 'timed out') this.#limit = afterTimeoutMax;
     this.#reading--;
-    const [next] = this.#waiting;
-    if (next !== undefined && this.tryEnter()) {
-      this.#waiting.delete(next);
-      next();
+    if (outcome === 'timed out') this.#limit = Math.max(readingMin, this.#limit - 1);
+    if (outcome === 'answered') this.#limit = Math.min(readingMax, this.#limit + 1);
+    for (const admit of this.#waiting) {
+      if (!this.tryEnter()) break;
+      this.#waiting.delete(admit);
+      admit();
     }
     if (outcome === 'answered' && this.#reading === 0) this.#limit = readingMax;
   }

@@ -255,22 +255,33 @@ it('a wait still gets its turn to read after all others were aborted during thei
   expect(ended).toEqual(all(['later'], 'done'));
 });
 
-it('after a read has timed out, at most 512 waits read at once, until all have had their turn', async () => {
+function takeTurns(kv: Kv): number {
+  let turns = 0;
+  while (readWindowOf(kv).tryEnter()) turns++;
+  return turns;
+}
+
+it('a read that times out takes one turn away, until a retry is answered', async () => {
   const { world, a, ended, track } = await setUp();
-  const window = readWindowOf(a.kv);
-  const takeTurns = (): number => {
-    let turns = 0;
-    while (window.tryEnter()) turns++;
-    return turns;
-  };
   vi.spyOn(world.engine, 'range').mockRejectedValueOnce(new CoterieError('ERR_TIMEOUT', { message: 'no answer' }));
   track('retried', createBarriers(a.kv, { clock }).barrier('open').wait());
   await world.settle();
-  expect(takeTurns()).toBe(512);
+  expect(takeTurns(a.kv)).toBe(15_359);
   await world.pass(5_000);
   expect(ended).toEqual(new Map());
-  for (let n = 0; n < 512; n++) window.leave('failed');
+  for (let n = 0; n < 15_359; n++) readWindowOf(a.kv).leave('failed');
   await gathered(world);
   expect(ended).toEqual(all(['retried'], 'done'));
-  expect(takeTurns()).toBe(15_360);
+  expect(takeTurns(a.kv)).toBe(15_360);
+});
+
+it('after all reads have timed out, 512 waits read at once, and each answer admits two more', async () => {
+  const { world, a, ended, track } = await setUp();
+  const window = readWindowOf(a.kv);
+  for (let turns = takeTurns(a.kv); turns > 0; turns--) window.leave('timed out');
+  expect(takeTurns(a.kv)).toBe(512);
+  for (const name of ['x', 'y', 'z']) track(name, window.enter(new AbortController().signal));
+  window.leave('answered');
+  await world.settle();
+  expect(ended).toEqual(all(['x', 'y'], 'done'));
 });
