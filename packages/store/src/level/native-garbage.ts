@@ -38,7 +38,7 @@ export function reportNativeGarbage(bytes: number): void {
  */
 function requestCollection(): void {
   try {
-    void new ArrayBuffer(bufferBytes);
+    new ArrayBuffer(bufferBytes);
   } catch {
     // Without address space, V8 has already tried a full collection.
   }
