@@ -1,7 +1,7 @@
 import { hasCode } from '@coterie/errors';
 import type { Kv, Range, WatchEvent } from '@coterie/kv';
 import { isPassing, revisionIsGone } from './errors.js';
-import { readWindowOf, type ReadOutcome } from './read-window.js';
+import { readWindowOf } from './read-window.js';
 import { readRange, type RangeState } from './read-range.js';
 import { Retries, type Loop } from './retry.js';
 
@@ -83,7 +83,6 @@ async function readAll<V>(
   const events: WatchEvent<string, V>[] = [];
   const window = readWindowOf(kv);
   if (!window.tryEnter()) await window.enter(signal);
-  let outcome: ReadOutcome = 'answered';
   try {
     for (const target of targets) {
       const range = typeof target === 'string' ? { gte: target, lte: target } : target;
@@ -91,11 +90,8 @@ async function readAll<V>(
       revision ??= read.revision;
       for (const entry of read.entries) events.push({ type: 'put', entry });
     }
-  } catch (error) {
-    outcome = hasCode(error, 'ERR_TIMEOUT') ? 'timed out' : 'failed';
-    throw error;
   } finally {
-    window.leave(outcome);
+    window.leave();
   }
   return { isWhole: true, revision: revision!, events };
 }

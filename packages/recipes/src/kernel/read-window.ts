@@ -7,21 +7,16 @@ import { aborted } from './waiting.js';
  * can miss a state that lasts only briefly.
  */
 const readingMax = 15_360;
-/** So many may read even after all others have timed out. */
-const readingMin = 512;
-
-export type ReadOutcome = 'answered' | 'timed out' | 'failed';
 
 /** Limits how many followers of keys read their state at once. The others take turns, in order. */
 class ReadWindow {
-  #limit = readingMax;
-  #reading = 0;
+  #free = readingMax;
   readonly #waiting = new Set<() => void>();
 
   /** Synchronous, so that a read which need not wait is sent before its caller's next write. */
   tryEnter(): boolean {
-    if (this.#reading >= this.#limit) return false;
-    this.#reading++;
+    if (this.#free === 0) return false;
+    this.#free--;
     return true;
   }
 
@@ -40,20 +35,10 @@ class ReadWindow {
     });
   }
 
-  /**
-   * A read that has timed out counts as an open call until the member answers it. So it takes its turn away, and the
-   * answers to later reads give the turns back.
-   */
-  leave(outcome: ReadOutcome): void {
-    this.#reading--;
-    if (outcome === 'timed out') this.#limit = Math.max(readingMin, this.#limit - 1);
-    if (outcome === 'answered') this.#limit = Math.min(readingMax, this.#limit + 1);
-    for (const admit of this.#waiting) {
-      if (!this.tryEnter()) break;
-      this.#waiting.delete(admit);
-      admit();
-    }
-    if (outcome === 'answered' && this.#reading === 0) this.#limit = readingMax;
+  leave(): void {
+    const [next] = this.#waiting;
+    if (next !== undefined && this.#waiting.delete(next)) next();
+    else this.#free++;
   }
 }
 

@@ -255,33 +255,21 @@ it('a wait still gets its turn to read after all others were aborted during thei
   expect(ended).toEqual(all(['later'], 'done'));
 });
 
-function takeTurns(kv: Kv): number {
-  let turns = 0;
-  while (readWindowOf(kv).tryEnter()) turns++;
-  return turns;
-}
-
-it('a read that times out takes one turn away, until a retry is answered', async () => {
-  const { world, a, ended, track } = await setUp();
-  vi.spyOn(world.engine, 'range').mockRejectedValueOnce(new CoterieError('ERR_TIMEOUT', { message: 'no answer' }));
-  track('retried', createBarriers(a.kv, { clock }).barrier('open').wait());
-  await world.settle();
-  expect(takeTurns(a.kv)).toBe(15_359);
+it('reads that timed out during an outage do not delay the waits that begin after it', async () => {
+  const { world, a, ended, track } = await nearlyFullWindow();
+  const timeout = new CoterieError('ERR_TIMEOUT', { message: 'no answer' });
+  const reads = vi.spyOn(world.engine, 'range').mockRejectedValue(timeout);
+  const open = createBarriers(a.kv, { clock }).barrier('open');
+  const abort = new AbortController();
+  track('given up', open.wait({ signal: abort.signal }));
   await world.pass(5_000);
-  expect(ended).toEqual(new Map());
-  for (let n = 0; n < 15_359; n++) readWindowOf(a.kv).leave('failed');
-  await gathered(world);
-  expect(ended).toEqual(all(['retried'], 'done'));
-  expect(takeTurns(a.kv)).toBe(15_360);
-});
-
-it('after all reads have timed out, 512 waits read at once, and each answer admits two more', async () => {
-  const { world, a, ended, track } = await setUp();
-  const window = readWindowOf(a.kv);
-  for (let turns = takeTurns(a.kv); turns > 0; turns--) window.leave('timed out');
-  expect(takeTurns(a.kv)).toBe(512);
-  for (const name of ['x', 'y', 'z']) track(name, window.enter(new AbortController().signal));
-  window.leave('answered');
+  abort.abort();
   await world.settle();
-  expect(ended).toEqual(all(['x', 'y'], 'done'));
+  expect(ended).toEqual(all(['given up'], 'ERR_ABORTED'));
+
+  // Without answers, only the reads that begin at once are counted.
+  reads.mockClear().mockImplementation(() => new Promise<never>(() => undefined));
+  for (let n = 0; n < free; n++) open.wait().catch(() => undefined);
+  await gathered(world);
+  expect(reads).toHaveBeenCalledTimes(free);
 });
