@@ -86,7 +86,7 @@ async function readAll<V>(
   try {
     for (const target of targets) {
       const range = typeof target === 'string' ? { gte: target, lte: target } : target;
-      const read: RangeState<V> = await readRange(kv, range, { signal, revision });
+      const read: RangeState<V> = await readRange(kv, range, { signal, revision, timeoutMs: window.timeoutMs });
       revision ??= read.revision;
       for (const entry of read.entries) events.push({ type: 'put', entry });
     }

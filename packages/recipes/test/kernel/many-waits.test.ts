@@ -5,6 +5,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { createBarriers, createQueue, type RecipeClock } from '../../src/index.js';
 import { readWindowOf } from '../../src/kernel/read-window.js';
 import { waitWatchesOf } from '../../src/kernel/wait-watches.js';
+import { sleep } from '../../src/kernel/waiting.js';
 import { threeProcesses } from '../world.js';
 
 interface Kind {
@@ -272,4 +273,26 @@ it('reads that timed out during an outage do not delay the waits that begin afte
   for (let n = 0; n < free; n++) open.wait().catch(() => undefined);
   await gathered(world);
   expect(reads).toHaveBeenCalledTimes(free);
+});
+
+it('a read behind thousands of others is not repeated while the member works through them', async () => {
+  const { world, a, ended, track } = await nearlyFullWindow();
+  const range = world.engine.range.bind(world.engine);
+  const backlogMs = 12_000;
+  const reads = vi.spyOn(world.engine, 'range').mockImplementation(async (request, control) => {
+    const { timeoutMs = 5_000 } = control ?? {};
+    await sleep(Math.min(timeoutMs, backlogMs), clock, new AbortController().signal);
+    if (timeoutMs < backlogMs) throw new CoterieError('ERR_TIMEOUT', { message: 'no answer' });
+    return range(request, control);
+  });
+  track('wait', createBarriers(a.kv, { clock }).barrier('open').wait());
+  await world.pass(backlogMs + 1_000);
+  expect([reads.mock.calls.length, ended]).toEqual([1, all(['wait'], 'done')]);
+});
+
+it("the reads of a few waits keep the store's own timeout", async () => {
+  const { world, a } = await setUp();
+  const reads = vi.spyOn(world.engine, 'range');
+  await Promise.all(names.map(() => createBarriers(a.kv, { clock }).barrier('open').wait()));
+  expect(reads.mock.calls.map(([, control]) => control?.timeoutMs)).toEqual(names.map(() => undefined));
 });
