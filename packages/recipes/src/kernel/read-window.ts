@@ -17,10 +17,11 @@ class ReadWindow {
   readonly #waiting = new Set<() => void>();
 
   /**
-   * The timeout for a read that begins now, or undefined for the store's default. A timed-out read counts as an open
+   * The timeout of a follower's first attempt, or undefined for the store's default. A timed-out read counts as an open
    * call until the member answers it, so thousands of retries would use up the calls that are left to the application.
+   * Retries keep the default, so that they report an outage soon.
    */
-  get timeoutMs(): number | undefined {
+  get firstTimeoutMs(): number | undefined {
     return readingMax - this.#free > crowdReads ? crowdTimeoutMs : undefined;
   }
 

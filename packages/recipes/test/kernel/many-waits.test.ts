@@ -3,6 +3,7 @@ import { CoterieError, hasCode } from '@coterie/errors';
 import type { CallOptions, Kv } from '@coterie/kv';
 import { describe, expect, it, vi } from 'vitest';
 import { createBarriers, createQueue, type RecipeClock } from '../../src/index.js';
+import { follow } from '../../src/kernel/follow.js';
 import { readWindowOf } from '../../src/kernel/read-window.js';
 import { waitWatchesOf } from '../../src/kernel/wait-watches.js';
 import { sleep } from '../../src/kernel/waiting.js';
@@ -295,4 +296,21 @@ it("the reads of a few waits keep the store's own timeout", async () => {
   const reads = vi.spyOn(world.engine, 'range');
   await Promise.all(names.map(() => createBarriers(a.kv, { clock }).barrier('open').wait()));
   expect(reads.mock.calls.map(([, control]) => control?.timeoutMs)).toEqual(names.map(() => undefined));
+});
+
+it('a wait behind thousands of others reports an outage once its first read has timed out', async () => {
+  const { world, a } = await nearlyFullWindow();
+  vi.spyOn(world.engine, 'range').mockImplementation(async (_, control) => {
+    await sleep(control?.timeoutMs ?? 10_000, clock, new AbortController().signal);
+    throw new CoterieError('ERR_TIMEOUT', { message: 'no answer' });
+  });
+  const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+  const abort = new AbortController();
+  const following = { clock, logger, signal: abort.signal, what: 'a wait', since: 'now' } as const;
+  const first = follow(a.kv, () => ['key'], following).next();
+  await world.pass(85_000, 500);
+  abort.abort();
+  await world.pass(60_000, 10_000);
+  await first;
+  expect(logger.warn.mock.calls.map(([, message]) => message as string)).toEqual(['a wait failed, and is retried']);
 });
