@@ -38,11 +38,11 @@ export async function* follow<V>(
   const { signal, since = 'replica' } = following;
   const retries = new Retries(following);
   const resumes = following.revision !== undefined || since === 'changes';
-  for (let at = following.revision, isFirst = true; !signal.aborted; isFirst = false) {
+  for (let at = following.revision; !signal.aborted;) {
     try {
       const anyOf = targets();
       if (since === 'now') {
-        const state = await readAll(kv, anyOf, at, signal, isFirst);
+        const state = await readAll(kv, anyOf, at, signal);
         at = state.revision;
         yield state;
         // A suspended generator retains its variables.
@@ -79,7 +79,6 @@ async function readAll<V>(
   targets: readonly (Range | string)[],
   revision: number | undefined,
   signal: AbortSignal,
-  isFirst: boolean,
 ): Promise<{ isWhole: true; revision: number; events: WatchEvent<string, V>[] }> {
   const events: WatchEvent<string, V>[] = [];
   const window = readWindowOf(kv);
@@ -87,8 +86,7 @@ async function readAll<V>(
   try {
     for (const target of targets) {
       const range = typeof target === 'string' ? { gte: target, lte: target } : target;
-      const timeoutMs = isFirst ? window.firstTimeoutMs : undefined;
-      const read: RangeState<V> = await readRange(kv, range, { signal, revision, timeoutMs });
+      const read: RangeState<V> = await readRange(kv, range, { signal, revision });
       revision ??= read.revision;
       for (const entry of read.entries) events.push({ type: 'put', entry });
     }

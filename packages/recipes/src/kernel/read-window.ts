@@ -7,23 +7,11 @@ import { aborted } from './waiting.js';
  * can miss a state that lasts only briefly.
  */
 const readingMax = 15_360;
-/** With more reads than this in progress, a slow member may need longer than the usual timeout to reach a new one. */
-const crowdReads = 1_024;
-const crowdTimeoutMs = 60_000;
 
 /** Limits how many followers of keys read their state at once. The others take turns, in order. */
 class ReadWindow {
   #free = readingMax;
   readonly #waiting = new Set<() => void>();
-
-  /**
-   * The timeout of a follower's first attempt, or undefined for the store's default. A timed-out read counts as an open
-   * call until the member answers it, so thousands of retries would use up the calls that are left to the application.
-   * Retries keep the default, so that they report an outage soon.
-   */
-  get firstTimeoutMs(): number | undefined {
-    return readingMax - this.#free > crowdReads ? crowdTimeoutMs : undefined;
-  }
 
   /** Synchronous, so that a read which need not wait is sent before its caller's next write. */
   tryEnter(): boolean {

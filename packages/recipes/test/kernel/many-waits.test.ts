@@ -3,10 +3,8 @@ import { CoterieError, hasCode } from '@coterie/errors';
 import type { CallOptions, Kv } from '@coterie/kv';
 import { describe, expect, it, vi } from 'vitest';
 import { createBarriers, createQueue, type RecipeClock } from '../../src/index.js';
-import { follow } from '../../src/kernel/follow.js';
 import { readWindowOf } from '../../src/kernel/read-window.js';
 import { waitWatchesOf } from '../../src/kernel/wait-watches.js';
-import { sleep } from '../../src/kernel/waiting.js';
 import { threeProcesses } from '../world.js';
 
 interface Kind {
@@ -276,41 +274,10 @@ it('reads that timed out during an outage do not delay the waits that begin afte
   expect(reads).toHaveBeenCalledTimes(free);
 });
 
-it('a read behind thousands of others is not repeated while the member works through them', async () => {
-  const { world, a, ended, track } = await nearlyFullWindow();
-  const range = world.engine.range.bind(world.engine);
-  const backlogMs = 12_000;
-  const reads = vi.spyOn(world.engine, 'range').mockImplementation(async (request, control) => {
-    const { timeoutMs = 5_000 } = control ?? {};
-    await sleep(Math.min(timeoutMs, backlogMs), clock, new AbortController().signal);
-    if (timeoutMs < backlogMs) throw new CoterieError('ERR_TIMEOUT', { message: 'no answer' });
-    return range(request, control);
-  });
-  track('wait', createBarriers(a.kv, { clock }).barrier('open').wait());
-  await world.pass(backlogMs + 1_000);
-  expect([reads.mock.calls.length, ended]).toEqual([1, all(['wait'], 'done')]);
-});
-
-it("the reads of a few waits keep the store's own timeout", async () => {
-  const { world, a } = await setUp();
-  const reads = vi.spyOn(world.engine, 'range');
-  await Promise.all(names.map(() => createBarriers(a.kv, { clock }).barrier('open').wait()));
-  expect(reads.mock.calls.map(([, control]) => control?.timeoutMs)).toEqual(names.map(() => undefined));
-});
-
-it('a wait behind thousands of others reports an outage once its first read has timed out', async () => {
+// Only its timeout moves a client's read from a member that lags to the leader.
+it("a wait behind thousands of others keeps the store's timeout for its read", async () => {
   const { world, a } = await nearlyFullWindow();
-  vi.spyOn(world.engine, 'range').mockImplementation(async (_, control) => {
-    await sleep(control?.timeoutMs ?? 10_000, clock, new AbortController().signal);
-    throw new CoterieError('ERR_TIMEOUT', { message: 'no answer' });
-  });
-  const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
-  const abort = new AbortController();
-  const following = { clock, logger, signal: abort.signal, what: 'a wait', since: 'now' } as const;
-  const first = follow(a.kv, () => ['key'], following).next();
-  await world.pass(85_000, 500);
-  abort.abort();
-  await world.pass(60_000, 10_000);
-  await first;
-  expect(logger.warn.mock.calls.map(([, message]) => message as string)).toEqual(['a wait failed, and is retried']);
+  const reads = vi.spyOn(world.engine, 'range');
+  await createBarriers(a.kv, { clock }).barrier('open').wait();
+  expect(reads.mock.calls.map(([, control]) => control?.timeoutMs)).toEqual([undefined]);
 });
