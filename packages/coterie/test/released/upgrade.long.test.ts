@@ -168,6 +168,8 @@ test.each(releases)(
     await ledger.stop();
     expect(reader.faults).toEqual([]);
     expect(reader.reads).toBeGreaterThan(writesBetween);
+    // Another member may have acknowledged the last writes before `a` has applied them.
+    await cluster.equalIndex();
     const { revision } = (await cluster.at('a').call<PeerDiagnostics>('diagnostics')).stateHash;
     for (const name of cluster.names) {
       const history = await cluster.at(name).call<Shown[]>('history', revision);
