@@ -83,6 +83,7 @@ async function readAll<V>(
   const events: WatchEvent<string, V>[] = [];
   const window = readWindowOf(kv);
   if (!window.tryEnter()) await window.enter(signal);
+  let timedOut = false;
   try {
     for (const target of targets) {
       const range = typeof target === 'string' ? { gte: target, lte: target } : target;
@@ -90,8 +91,11 @@ async function readAll<V>(
       revision ??= read.revision;
       for (const entry of read.entries) events.push({ type: 'put', entry });
     }
+  } catch (error) {
+    timedOut = hasCode(error, 'ERR_TIMEOUT');
+    throw error;
   } finally {
-    window.leave();
+    window.leave(timedOut);
   }
   return { isWhole: true, revision: revision!, events };
 }

@@ -7,10 +7,14 @@ import { aborted } from './waiting.js';
  * can miss a state that lasts only briefly.
  */
 const readingMax = 15_360;
+/** So many turns go on even if all reads time out. */
+const readingMin = 512;
 
 /** Limits how many followers of keys read their state at once. The others take turns, in order. */
 class ReadWindow {
   #free = readingMax;
+  /** The turns that timed-out reads keep while others are queued. */
+  #kept = 0;
   readonly #waiting = new Set<() => void>();
 
   /** Synchronous, so that a read which need not wait is sent before its caller's next write. */
@@ -29,16 +33,31 @@ class ReadWindow {
       };
       this.#waiting.add(admit);
       const unlisten = onceAborted(signal, () => {
-        this.#waiting.delete(admit);
+        this.#dequeue(admit);
         reject(aborted(signal));
       });
     });
   }
 
-  leave(): void {
+  /**
+   * A timed-out read counts as an open call until the member answers it, so its successor would take one of the
+   * application's calls. Its turn is kept only while there is a queue, so that a smaller burst never reads late.
+   */
+  leave(timedOut: boolean): void {
     const [next] = this.#waiting;
-    if (next !== undefined && this.#waiting.delete(next)) next();
-    else this.#free++;
+    if (next === undefined) this.#free++;
+    else if (timedOut && this.#kept < readingMax - readingMin) this.#kept++;
+    else {
+      this.#dequeue(next);
+      next();
+    }
+  }
+
+  #dequeue(admit: () => void): void {
+    this.#waiting.delete(admit);
+    if (this.#waiting.size > 0) return;
+    this.#free += this.#kept;
+    this.#kept = 0;
   }
 }
 

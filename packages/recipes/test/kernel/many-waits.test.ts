@@ -281,3 +281,53 @@ it("a wait behind thousands of others keeps the store's timeout for its read", a
   await createBarriers(a.kv, { clock }).barrier('open').wait();
   expect(reads.mock.calls.map(([, control]) => control?.timeoutMs)).toEqual([undefined]);
 });
+
+describe('while waits queue for a turn to read', () => {
+  async function timedOutBesideQueue() {
+    const scene = await nearlyFullWindow();
+    let timeOut = (): void => undefined;
+    const error = new CoterieError('ERR_TIMEOUT', { message: 'no answer' });
+    const unanswered = new Promise<never>((_, reject) => (timeOut = () => reject(error)));
+    const reads = vi.spyOn(scene.world.engine, 'range').mockImplementation(() => unanswered);
+    const open = createBarriers(scene.a.kv, { clock }).barrier('open');
+    const abort = new AbortController();
+    for (let n = 0; n < free + 5; n++) open.wait({ signal: abort.signal }).catch(() => undefined);
+    await gathered(scene.world);
+    reads.mockClear().mockImplementation(() => new Promise<never>(() => undefined));
+    timeOut();
+    await scene.world.pass(2_000);
+    return { ...scene, reads, open, abort };
+  }
+
+  it('a timed-out read keeps its turn, because it still counts as an open call', async () => {
+    const { reads } = await timedOutBesideQueue();
+    expect(reads).not.toHaveBeenCalled();
+  });
+
+  it('the kept turns return when the last queued wait is aborted', async () => {
+    const { world, reads, open, abort } = await timedOutBesideQueue();
+    abort.abort();
+    await world.settle();
+    for (let n = 0; n < free; n++) open.wait().catch(() => undefined);
+    await gathered(world);
+    expect(reads).toHaveBeenCalledTimes(free);
+  });
+
+  it('512 turns go on after all reads have timed out, and the others return when the queue is empty', async () => {
+    const window = readWindowOf((await setUp()).a.kv);
+    const takeAll = () => {
+      let turns = 0;
+      while (window.tryEnter()) turns++;
+      return turns;
+    };
+    const turns = takeAll();
+    let admitted = 0;
+    for (let n = 0; n < 513; n++) void window.enter(new AbortController().signal).then(() => admitted++);
+    for (let n = 0; n < turns; n++) window.leave(true);
+    await Promise.resolve();
+    expect([admitted, takeAll()]).toEqual([512, 0]);
+    window.leave(false);
+    await Promise.resolve();
+    expect([admitted, takeAll()]).toEqual([513, turns - 512]);
+  });
+});
