@@ -113,7 +113,7 @@ export const everydayCalls: Readonly<Record<string, EverydayCall>> = {
     factory: 'createCache',
   },
   'cache-set': { ...callKinds['cache-set'], factory: 'createCache' },
-  publish: callKinds.publish,
+  publish: { ...callKinds.publish, factory: 'createTopics' },
   'queue-add': callKinds['queue-add'],
   'queue-result': {
     seed: addJobs,

@@ -97,7 +97,7 @@ function topicAt<T>(place: TopicPlace, publisher: Publisher, random: () => numbe
 }
 
 /**
- * Creates topics on a store. Uses no resources until one is used.
+ * Creates topics on a store. Call it once, not in each request. Uses no resources until a topic is used.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example

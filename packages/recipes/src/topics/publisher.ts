@@ -3,6 +3,7 @@ import { op, type AnyOp } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { startIdleTimer } from '../kernel/background.js';
 import { storeIsClosed } from '../kernel/errors.js';
+import { countHandle, type HandleRule } from '../kernel/handle-count.js';
 import { sortable } from '../kernel/numbers.js';
 import { warn } from '../kernel/report.js';
 import { TaskScope } from '../kernel/task-scope.js';
@@ -15,6 +16,7 @@ interface Untrimmed {
   place: TopicPlace;
   readonly timer: unknown;
   readonly scope: TaskScope;
+  readonly uncount: () => void;
   messages: number;
 }
 
@@ -22,6 +24,18 @@ const messageBytesMax = 256 * 1024;
 /** A topic is trimmed this long after a message, or when it has grown by a tenth. */
 const trimDelayMs = 5_000;
 const trimMessagesMin = 16;
+/** More than a program's modules keep. One in each request reaches it at about three requests per second. */
+const publishersMax = 16;
+
+function manyPublishers(name: string): HandleRule {
+  return {
+    count: publishersMax,
+    message:
+      `${publishersMax} objects from createTopics() publish to '${name}', ` +
+      'and each reads the whole topic to trim it, which can overload this process and its member',
+    remedy: 'Call createTopics() once and reuse its result, instead of calling it in each request',
+  };
+}
 
 /** Builds the writes of messages, and enforces `retention.count` on the topics that it wrote to. */
 export class Publisher {
@@ -87,7 +101,7 @@ export class Publisher {
   }
 
   #scheduleTrim(place: TopicPlace): Untrimmed {
-    const { prefix, kv, clock } = place;
+    const { prefix, kv, clock, logger, name } = place;
     let topic = this.#untrimmed.get(prefix);
     if (topic === undefined) {
       // A short-lived process trims before it exits.
@@ -96,7 +110,8 @@ export class Publisher {
       );
       scope.closeWith(kv, 'resources');
       const timer = startIdleTimer(clock, () => void this.#trim(prefix), trimDelayMs);
-      this.#untrimmed.set(prefix, (topic = { place, timer, scope, messages: 0 }));
+      const uncount = countHandle(kv, logger, manyPublishers(name), prefix);
+      this.#untrimmed.set(prefix, (topic = { place, timer, scope, uncount, messages: 0 }));
     }
     return topic;
   }
@@ -104,8 +119,9 @@ export class Publisher {
   async #trim(prefix: string): Promise<void> {
     const topic = this.#untrimmed.get(prefix);
     if (topic === undefined || this.#trimming.has(prefix)) return;
-    const { place, timer, scope } = topic;
+    const { place, timer, scope, uncount } = topic;
     this.#untrimmed.delete(prefix);
+    uncount();
     place.clock.clearInterval(timer);
     const trimming = inRootContext(() => trim(place))
       .catch((error: unknown) => {

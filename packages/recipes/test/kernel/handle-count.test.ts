@@ -1,14 +1,16 @@
 import type { Kv } from '@coterie/kv';
 import { expect, it, vi } from 'vitest';
-import { createRateLimiter, createRegistry } from '../../src/index.js';
+import { createRateLimiter, createRegistry, createTopics } from '../../src/index.js';
 import { World } from '../world.js';
 
 function scene() {
-  const { kv, clock } = new World().process('a');
+  const world = new World();
+  const { kv, clock } = world.process('a');
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
   const limiter = (view: Kv = kv, name = 'api') => createRateLimiter(view, { name, rate: 1_000, clock, logger });
   const service = () => createRegistry(kv, { clock, logger }).service('billing');
-  return { kv, warn: logger.warn, limiter, service };
+  const topic = (view: Kv = kv, name = 'orders') => createTopics(view, { clock, logger }).topic(name);
+  return { world, kv, warn: logger.warn, limiter, service, topic };
 }
 
 const together = (call: (n: number) => unknown) => Promise.all(Array.from({ length: 20 }, (_, n) => call(n)));
@@ -28,6 +30,28 @@ it('does not warn of limiters with their own key, name or namespace, in sequence
   for (let n = 0; n < 20; n++) await limiter().take('ann');
   const kept = [limiter(), limiter(), limiter()];
   await together((n) => kept[n % kept.length]!.take('bob'));
+  expect(warn).not.toHaveBeenCalled();
+});
+
+it('warns once when many publishers are about to trim the same topic', async () => {
+  const { world, warn, topic } = scene();
+  for (let n = 0; n < 100; n++) {
+    await topic().publish(n);
+    await world.pass(100);
+  }
+  expect(warn).toHaveBeenCalledExactlyOnceWith(expect.anything(), expect.stringMatching(/createTopics.*'orders'/));
+});
+
+it('does not warn of publishers with their own topic or namespace, of rare ones, or of a few', async () => {
+  const { world, kv, warn, topic } = scene();
+  await together((n) => topic(kv, `customer-${n}`).publish(n));
+  await together((n) => topic(kv.namespace(`tenant-${n}/`)).publish(n));
+  const kept = [topic(), topic(), topic()];
+  for (let seconds = 0; seconds < 60; seconds++) {
+    await topic().publish(seconds);
+    await together((n) => kept[n % kept.length]!.publish(n));
+    await world.pass(1_000);
+  }
   expect(warn).not.toHaveBeenCalled();
 });
 
