@@ -20,6 +20,8 @@ const keptBytesMax = 250;
 const lingerSeconds = 7;
 /** Compiled code adds to the heap in the first rounds, but a leak does in every round. */
 const growingRoundsMax = 4;
+/** Compiled code moves the heap by up to 1 MB, so that fewer than 4,000 handles cannot show `keptBytesMax`. */
+const handleRounds = 5;
 /** A member frees the calls that it has caught up with, which would hide a leak. So its lag must outlast all rounds. */
 const lagMs = { full: 60_000, quick: 12_000 };
 const manual = new URL('../../../docs/reference/kv-semantics.md', import.meta.url);
@@ -144,28 +146,32 @@ async function handles(cell: Cell): Promise<string> {
   const { call, deployment, quick, fail } = cell;
   const { factory } = everydayCalls[call]!;
   const count = quick ? 150 : 1_000;
+  const rounds = quick ? 1 : handleRounds;
   const isWarned = async (): Promise<boolean> =>
     factory !== undefined && (await deployment.caller('warnings')).some((text) => text.includes(`${factory}()`));
   const run = (namespace: string, habit?: Round['habit']): Promise<Outcomes> =>
     complete(deployment, { call, count, keys: 1, namespace, ...(habit && { habit }) });
   await deployment.startSolo();
-  expectOnly(cell, await run('warm-up'), ['right']);
+  // Code that is compiled later would count as data, and hide a leak of its size.
+  for (let round = 0; round < rounds; round++) expectOnly(cell, await run(`warm-up-${round}`), ['right']);
   if (await isWarned()) fail('one handle caused a warning');
   const startBytes = await deployment.total('heapBytes');
-  await run('kept');
+  for (let round = 0; round < rounds; round++) await run(`kept-${round}`);
   // What the calls store takes memory with any handle.
   const keptHandleBytes = await deployment.total('heapBytes');
   const dataBytes = Math.max(0, keptHandleBytes - startBytes);
-  const running = run('new', 'new handles');
-  let outcomes: Outcomes | undefined;
-  // The waits of competing limiters can take minutes, so the warning must not depend on their end.
-  while (outcomes === undefined) {
-    outcomes = await Promise.race([running, sleep(200, undefined)]);
-    if (await isWarned()) return 'a warning names the mistake';
+  for (let round = 0; round < rounds; round++) {
+    const running = run(`new-${round}`, 'new handles');
+    let outcomes: Outcomes | undefined;
+    // The waits of competing limiters can take minutes, so the warning must not depend on their end.
+    while (outcomes === undefined) {
+      outcomes = await Promise.race([running, sleep(200, undefined)]);
+      if (await isWarned()) return 'a warning names the mistake';
+    }
+    expectOnly(cell, outcomes, ['right']);
   }
-  expectOnly(cell, outcomes, ['right']);
   if (quick) return '';
-  const bytes = await keptBytes(deployment, keptHandleBytes + dataBytes, count);
+  const bytes = await keptBytes(deployment, keptHandleBytes + dataBytes, rounds * count);
   if (bytes > keptBytesMax) fail('dropped handles keep memory, without a warning');
   return `${bytes} bytes kept per handle`;
 }
