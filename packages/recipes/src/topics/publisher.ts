@@ -26,16 +26,14 @@ const trimDelayMs = 5_000;
 const trimMessagesMin = 16;
 /** More than a program's modules keep. One in each request reaches it at about three requests per second. */
 const publishersMax = 16;
-
-function manyPublishers(name: string): HandleRule {
-  return {
-    count: publishersMax,
-    message:
-      `${publishersMax} objects from createTopics() publish to '${name}', ` +
-      'and each reads the whole topic to trim it, which can overload this process and its member',
-    remedy: 'Call createTopics() once and reuse its result, instead of calling it in each request',
-  };
-}
+/** It names no topic, because a warning for each of many topics would crowd out other warnings. */
+const manyPublishers: HandleRule = {
+  count: publishersMax,
+  message:
+    `${publishersMax} objects from createTopics() publish to one topic. ` +
+    'Once it is full, each reads all of it to trim it, which can overload this process and its member',
+  remedy: 'Call createTopics() once and reuse its result, instead of calling it in each request',
+};
 
 /** Builds the writes of messages, and enforces `retention.count` on the topics that it wrote to. */
 export class Publisher {
@@ -101,7 +99,7 @@ export class Publisher {
   }
 
   #scheduleTrim(place: TopicPlace): Untrimmed {
-    const { prefix, kv, clock, logger, name } = place;
+    const { prefix, kv, clock, logger } = place;
     let topic = this.#untrimmed.get(prefix);
     if (topic === undefined) {
       // A short-lived process trims before it exits.
@@ -110,7 +108,7 @@ export class Publisher {
       );
       scope.closeWith(kv, 'resources');
       const timer = startIdleTimer(clock, () => void this.#trim(prefix), trimDelayMs);
-      const uncount = countHandle(kv, logger, manyPublishers(name), prefix);
+      const uncount = countHandle(kv, logger, manyPublishers, prefix);
       this.#untrimmed.set(prefix, (topic = { place, timer, scope, uncount, messages: 0 }));
     }
     return topic;

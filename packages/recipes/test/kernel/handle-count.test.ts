@@ -33,13 +33,13 @@ it('does not warn of limiters with their own key, name or namespace, in sequence
   expect(warn).not.toHaveBeenCalled();
 });
 
-it('warns once when many publishers are about to trim the same topic', async () => {
-  const { world, warn, topic } = scene();
+it('warns once per store when many publishers are about to trim the same topic', async () => {
+  const { world, kv, warn, topic } = scene();
   for (let n = 0; n < 100; n++) {
-    await topic().publish(n);
+    await topic(kv, n % 2 === 0 ? 'orders' : 'refunds').publish(n);
     await world.pass(100);
   }
-  expect(warn).toHaveBeenCalledExactlyOnceWith(expect.anything(), expect.stringMatching(/createTopics.*'orders'/));
+  expect(warn).toHaveBeenCalledExactlyOnceWith(expect.anything(), expect.stringContaining('createTopics()'));
 });
 
 it('does not warn of publishers with their own topic or namespace, of rare ones, or of a few', async () => {
