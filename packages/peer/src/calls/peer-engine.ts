@@ -388,8 +388,9 @@ export class PeerEngine implements Engine {
   /** Returns the replica once it meets the read's consistency. */
   async fresh(what: string, request: Freshness, control: CallControl, next?: Promise<Replica>): Promise<Replica> {
     const begunMs = this.#parts.ports.clock.now();
+    let replica: Replica | undefined;
     try {
-      const replica = this.replica ?? (await (next ?? this.#awaitReplica(what, control)));
+      replica = this.replica ?? (await (next ?? this.#awaitReplica(what, control)));
       if (this.#refusal !== undefined) throw errorForCall(this.#refusal, undefined);
       try {
         await this.#reads.pass(what, replica, request, control);
@@ -402,7 +403,8 @@ export class PeerEngine implements Engine {
       if (this.#refusal !== undefined) throw errorForCall(this.#refusal, undefined);
       return replica;
     } catch (error) {
-      if (next === undefined && this.#isDueToRejoin(error)) {
+      // The member may be dropped again. If `next` itself has failed, the call's time is up.
+      if ((next === undefined || replica !== undefined) && this.#isDueToRejoin(error)) {
         const rest = this.#remaining(control, begunMs);
         return this.fresh(what, request, rest, this.#nextReplica(what, rest));
       }
