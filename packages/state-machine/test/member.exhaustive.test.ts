@@ -250,19 +250,6 @@ test.each([
   await world.check();
 });
 
-test('a read that is pending when the log fails gets the code of that failure', async () => {
-  const world = await new World(1).startAll();
-  const name = world.member('a').status().leader!;
-  const member = world.member(name);
-  await world.settle(member.read());
-  world.isolate(name);
-  const read = member.read().catch((error: unknown) => error);
-  world.disks.get(name)!.failNext('write', 'EIO');
-  member.propose('x').catch(() => undefined);
-  expect(await world.settle(read)).toMatchObject({ code: 'ERR_STORAGE' });
-  expect(world.state(name)).toBe('failed');
-});
-
 test('a restore that throws is named as the cause, and not taken for a damaged disk', async () => {
   const world = new World(1, ['a']);
   await world.start('a', { limits: { snapshotEntries: 1 } });

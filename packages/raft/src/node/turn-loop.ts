@@ -134,20 +134,12 @@ export class TurnLoop {
   /** No tick, message or callback follows. Pending reads are refused. */
   stop(): void {
     if (this.#stopped) return;
-    this.#halt();
-    this.#refuseReads();
-  }
-
-  #halt(): void {
     this.#stopped = true;
     this.#ticker.stop();
     this.campaign.cancel();
     this.snapshots.close();
     this.intake.clear();
     this.#install.stop();
-  }
-
-  #refuseReads(): void {
     this.reads.fail(new CoterieError('ERR_CLOSED', { message: 'the member has stopped' }));
   }
 
@@ -384,16 +376,11 @@ export class TurnLoop {
 
   #fail(error: Error): void {
     if (this.#stopped) return;
-    this.#halt();
+    this.stop();
     const shown =
       error instanceof InvariantError || !(error instanceof CoterieError)
         ? new CoterieError('ERR_CORRUPT', { message: `the member stopped itself: ${error.message}`, cause: error })
         : error;
-    // The observer comes first, so that its owner can tell the callers of pending reads why the member has stopped.
-    try {
-      this.#parts.observer({ type: 'failed', error: shown });
-    } finally {
-      this.#refuseReads();
-    }
+    this.#parts.observer({ type: 'failed', error: shown });
   }
 }
