@@ -64,6 +64,8 @@ export class SimMember implements ClientHost {
   gaveUpId = false;
   /** How many rebuilds of its store this process has completed. */
   rebuilds = 0;
+  /** Whether a shutdown has begun while clients are still calling. */
+  closing = false;
   readonly name: string;
   readonly machine: SimMachine;
   readonly engine: PeerEngine;
@@ -141,6 +143,10 @@ export class SimMember implements ClientHost {
   /** Whether it has learned of its removal and stopped itself. */
   get removed(): boolean {
     return this.engine.status.state === 'removed';
+  }
+
+  get stopped(): boolean {
+    return this.closing || ['failed', 'removed', 'closed'].includes(this.engine.status.state);
   }
 
   get dead(): boolean {

@@ -1,8 +1,9 @@
+import { CoterieError } from '@coterie/errors';
 import { MemoryDisk } from '@coterie/mvcc/testing';
 import { completeNodeOptions, MemoryNetwork } from '@coterie/raft';
 import { SeededRandom } from '@coterie/raft/testing';
 import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { PeerEngine } from '../../src/calls/peer-engine.js';
 import { memoryStorage, PortStorage } from '../../src/data-dir/port-storage.js';
 import type { PeerStorage } from '../../src/data-dir/storage.js';
@@ -55,4 +56,23 @@ test('an unreadable identity file is reported as ERR_STORAGE', () => {
   expect(storage.inspect()?.name).toBe('a');
   disk.failNext('readFile', 'EIO');
   expect(() => storage.inspect()).toThrow(expect.objectContaining({ code: 'ERR_STORAGE' }));
+});
+
+// With this code, a recipe ends its wait, and a shared peer repeats the call on its next host.
+test('a read that is pending when the log fails gets ERR_CLOSED, and a later one gets the cause', async () => {
+  const network = new MemoryNetwork();
+  const [a, b] = [newEngine('a', network, memoryStorage()), newEngine('b', network, memoryStorage())];
+  await Promise.all([a.start(), b.start()]);
+  await Promise.all([a.ready(null, {}), b.ready(null, {})]);
+  const append = vi.spyOn(a.replica!.log, 'append').mockImplementation(() => undefined);
+  const write = a.write({ kind: 'delete', range: { start: 'k' }, prev: false }, {}).catch(() => undefined);
+  await vi.waitFor(() => expect(append).toHaveBeenCalled());
+
+  const read = () => a.get({ key: 'k', consistency: 'linearizable' }, {});
+  const pending = read();
+  const [, done] = append.mock.calls[0]!;
+  done(new CoterieError('ERR_STORAGE', { message: 'the disk has failed' }));
+  await expect(pending).rejects.toMatchObject({ code: 'ERR_CLOSED' });
+  await expect(read()).rejects.toMatchObject({ code: 'ERR_STORAGE' });
+  await Promise.all([write, a.close(), b.close()]);
 });

@@ -29,8 +29,6 @@ export class MembershipWorld extends SimWorld {
   readonly membership: MembershipParameters;
   readonly confs = new ConfHistory();
   readonly changes = new EventEmitter<MembershipEvents>().setMaxListeners(0);
-  /** Processes that have begun a graceful shutdown. They serve until it ends. */
-  readonly closing = new WeakSet<SimMember>();
   /** The uid of the only cluster that may exist. */
   uid: number | undefined;
   /** The highest feature level that a member has applied. */
@@ -119,7 +117,7 @@ export class MembershipWorld extends SimWorld {
   }
 
   close(member: SimMember): void {
-    this.closing.add(member);
+    member.closing = true;
     void member.engine.close();
   }
 

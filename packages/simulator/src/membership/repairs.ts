@@ -51,7 +51,7 @@ export class Repairs {
     if (latest === undefined || world.leader === undefined) return 'a leader';
     if (latest.conf.votersOutgoing.length > 0 || proposed.length > 0) return 'the end of a change';
     if (this.#calls.hasOpenCall) return 'the end of a call';
-    if (world.alive.some((member) => world.closing.has(member))) return 'the end of a shutdown';
+    if (world.alive.some((member) => member.closing)) return 'the end of a shutdown';
     for (const { id, name, url, joining, leaving } of latest.members) {
       const host = world.holderOf(id);
       if (host === undefined) return `the removal of ${name} (${id})`;

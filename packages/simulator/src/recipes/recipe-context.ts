@@ -109,7 +109,7 @@ export class RecipeContext {
     }
   }
 
-  /** Like {@link withRandomTimeout}, for a call that outlasts outages. Only its options or closing may end it. */
+  /** Like {@link withRandomTimeout}, for a call that outlasts outages. Only its options, closing or its member's end may end it. */
   patiently<T>(
     app: RecipeProcess,
     random: SeededRandom,
@@ -121,7 +121,7 @@ export class RecipeContext {
         const isExpected =
           (hasCode(error, 'ERR_TIMEOUT') && opts.timeoutMs !== undefined) ||
           (hasCode(error, 'ERR_ABORTED') && opts.signal?.aborted === true) ||
-          (hasCode(error, 'ERR_CLOSED') && app.closing);
+          (hasCode(error, 'ERR_CLOSED') && (app.closing || app.member.stopped === true));
         if (!isExpected && !app.member.dead) this.report(`${check}: a wait ends with ${String(error)}`);
         throw error;
       }),
