@@ -1,4 +1,4 @@
-import { CoterieError } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import type { Consistency } from '@coterie/kv';
 import type { RawEntry, WriteRequest, WriteResult } from '@coterie/kv/commands';
 import { SeededRandom } from '@coterie/raft/testing';
@@ -107,6 +107,9 @@ export class SimClient {
       (what.consistency === 'linearizable' ? history.linearizableReads : history.otherReads).push(read);
     } catch (error) {
       assertOperational(error);
+      // Callers take this error as final, so a member that rebuilds or rejoins must not give it.
+      if (hasCode(error, 'ERR_CLOSED') && !member.dead && member.stopped !== true)
+        this.#world.report(`closed: a read at ${member.name} fails with ${String(error)}, although it runs`);
     }
   }
 
