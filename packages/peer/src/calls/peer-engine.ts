@@ -1,4 +1,4 @@
-import { CoterieError, hasCode, invariant } from '@coterie/errors';
+import { hasCode, invariant, type CoterieError } from '@coterie/errors';
 import type {
   CallControl,
   EngineStream,
@@ -31,6 +31,7 @@ import { inMemorySuffix } from '../data-dir/identity.js';
 import { errorForCall } from '../replica/peer-errors.js';
 import type { Replica } from '../replica/replica.js';
 import { deferredStream } from './deferred-stream.js';
+import { discardedError, explainDiscarded } from './discarded-replica.js';
 import { awaitFeatureLevel } from './feature-level-gate.js';
 import { withLeaseId } from './lease-ids.js';
 import { MembershipCalls } from './membership-calls.js';
@@ -178,8 +179,11 @@ export class PeerEngine implements Engine {
     const replica = await this.fresh('a get', request, control);
     if (request.handover === true) return handoverAnswer(replica, request.key);
     const read = () => replica.machine.get(request.key, request.revision);
-    // Returning the promise itself would take two more microtasks.
-    return await this.#readWithin('a get', control, begunMs, read, turn);
+    try {
+      return await this.#readWithin('a get', control, begunMs, read, turn);
+    } catch (error) {
+      throw explainDiscarded(error, this.#lifecycle);
+    }
   }
 
   async range(
@@ -193,13 +197,14 @@ export class PeerEngine implements Engine {
     let ended = false;
     const scan = Object.assign({}, request, { abandoned: () => ended });
     const read = this.#readWithin('a range', control, begunMs, () => replica.machine.range(scan), turn);
-    return read.finally(() => (ended = true));
+    return this.#explainDiscarded(read.finally(() => (ended = true)));
   }
 
   async versions(request: VersionsRequest, control: CallControl, turn?: ReadTurn): Promise<VersionsPage> {
     const begunMs = this.#begin(control);
     const replica = await this.fresh('a history read', request, control);
-    return this.#readWithin('a history read', control, begunMs, () => replica.machine.versions(request), turn);
+    const read = this.#readWithin('a history read', control, begunMs, () => replica.machine.versions(request), turn);
+    return this.#explainDiscarded(read);
   }
 
   /** The start of a read, if its caller has set a timeout or a signal. */
@@ -301,7 +306,7 @@ export class PeerEngine implements Engine {
     try {
       await this.#explainNoLeader(this.#reads.confirm('ready', replica, rest()), whole);
     } catch (error) {
-      if (lifecycle.stage.name !== 'resetting') throw error;
+      if (lifecycle.stage.name !== 'resetting') throw explainDiscarded(error, lifecycle);
       return this.ready(null, rest());
     }
     await this.#membership.untilSettled(rest());
@@ -370,15 +375,14 @@ export class PeerEngine implements Engine {
     const refusal = this.#refusal;
     // Closing the peer ends watches normally.
     if (refusal !== undefined) return refusal.code === 'ERR_CLOSED' ? undefined : refusal;
-    const message = "the peer's state was rebuilt during the read, or is being rebuilt: start the read again";
-    return this.replica === replica ? undefined : new CoterieError('ERR_CORRUPT', { message, retryable: true });
+    return this.replica === replica ? undefined : discardedError();
   }
 
   /** Whether a call failed only because the cluster has dropped this member, which is about to rejoin. */
   #isDueToRejoin(error: unknown): error is CoterieError {
     const { name, refusal } = this.#lifecycle.stage;
     const dropped = name === 'resetting' && refusal.code === 'ERR_NO_LEADER';
-    return dropped && hasCode(error, 'ERR_NO_LEADER');
+    return dropped && hasCode(error, 'ERR_NO_LEADER', 'ERR_CLOSED');
   }
 
   #remaining(control: CallControl, begunMs: number): CallControl {
@@ -408,8 +412,9 @@ export class PeerEngine implements Engine {
         const rest = this.#remaining(control, begunMs);
         return this.fresh(what, request, rest, this.#nextReplica(what, rest));
       }
-      this.calls?.countReadFailure(error);
-      throw error;
+      const shown = explainDiscarded(error, this.#lifecycle);
+      this.calls?.countReadFailure(shown);
+      throw shown;
     }
   }
 
@@ -425,6 +430,12 @@ export class PeerEngine implements Engine {
       control,
       outcome,
     );
+  }
+
+  #explainDiscarded<T>(read: Promise<T>): Promise<T> {
+    return read.catch((error: unknown) => {
+      throw explainDiscarded(error, this.#lifecycle);
+    });
   }
 
   /** @param outcome the outcome of a write that has not started if `work` fails */
