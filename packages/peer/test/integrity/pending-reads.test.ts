@@ -1,7 +1,7 @@
 import type { CoterieError } from '@coterie/errors';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { PeerEngine } from '../../src/calls/peer-engine.js';
-import { SmallCluster, until } from './small-cluster.js';
+import { codeOf, SmallCluster, until } from './small-cluster.js';
 
 const range = { start: '' };
 const whole = { range, limit: 0, reverse: false, keysOnly: false, countOnly: false };
@@ -26,15 +26,20 @@ const reads: Record<string, (engine: PeerEngine) => Promise<unknown>> = {
   'versions from the disk': (engine) => engine.versions({ key: 'key-5', limit: 1, ...serializable }, {}),
 };
 
-/** Starts the reads, and ends the replica beneath them. @returns the error of each read */
-async function interrupted(end: (cluster: SmallCluster, name: string) => Promise<unknown>) {
-  const cluster = new SmallCluster(['a', 'b']);
+/** A cluster with damage in `key-3` of one member. */
+async function damaged(names: string[]) {
+  const cluster = new SmallCluster(names);
   onTestFinished(() => cluster.close());
   await cluster.openAll();
-  const name = cluster.followers[0]!;
-  const engine = cluster.engine(name);
+  const name = cluster.followers[0] ?? cluster.leader;
   await cluster.fill(name, 40);
   await cluster.damage(name, 'key-3');
+  return { cluster, name, engine: cluster.engine(name) };
+}
+
+/** Starts the reads, and ends the replica beneath them. @returns the error of each read */
+async function interrupted(end: (cluster: SmallCluster, name: string) => Promise<unknown>) {
+  const { cluster, name, engine } = await damaged(['a', 'b']);
   await cluster.engine(cluster.leader).close();
   // A slow disk: these reads reach the store only when it has closed.
   const { machine } = engine.replica!;
@@ -66,4 +71,22 @@ test('reads that a rebuild interrupts fail with a retryable error', async () => 
 test('reads that close() interrupts fail with ERR_CLOSED', async () => {
   const errors = await interrupted((cluster, name) => cluster.engine(name).close());
   expect(errors).toEqual(each({ code: 'ERR_CLOSED' }));
+});
+
+test('a read that close() interrupts before the peer has a replica fails with ERR_CLOSED', async () => {
+  const cluster = new SmallCluster(['a', 'b']);
+  const engine = await cluster.open('a');
+  const code = codeOf(reads['get']!(engine));
+  await engine.close();
+  expect(await code).toBe('ERR_CLOSED');
+});
+
+test('a solo peer cannot rebuild, so a read that its damage interrupts is not retryable', async () => {
+  const { cluster, name, engine } = await damaged(['a']);
+  const readOn = async (): Promise<never> => {
+    for (;;) await reads['lease']!(engine);
+  };
+  const error = readOn().catch((thrown) => thrown);
+  await codeOf(cluster.get(name, 'key-3'));
+  expect(await error).toMatchObject({ retryable: false });
 });

@@ -75,6 +75,8 @@ export class SmallCluster {
       limits: {},
       history: { revisions: 1e6, ms: 1e9, bytes: 1e9 },
       featureLevel: 1,
+      // A background scrub could find damage before the read that a test makes for it.
+      integrity: { scrub: { periodMs: 0, bytesPerSecond: 1 } },
       requestTimeoutMs: 5000,
       closeTimeoutMs: 2000,
       logger: silent,
