@@ -382,7 +382,7 @@ export class PeerEngine implements Engine {
   #isDueToRejoin(error: unknown): error is CoterieError {
     const { name, refusal } = this.#lifecycle.stage;
     const dropped = name === 'resetting' && refusal.code === 'ERR_NO_LEADER';
-    return dropped && hasCode(error, 'ERR_NO_LEADER', 'ERR_CLOSED');
+    return dropped && hasCode(error, 'ERR_NO_LEADER');
   }
 
   #remaining(control: CallControl, begunMs: number): CallControl {

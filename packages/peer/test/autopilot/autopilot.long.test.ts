@@ -76,12 +76,13 @@ test('pending calls and watches continue while a member that autopilot removed r
   const watch = b.watch('key', { fromRevision: missed.revision });
   const unread = b.watch('key', { fromRevision: missed.revision });
   await Promise.all([watch.ready, unread.ready]);
-  const local = b.get('key', { consistency: 'serializable', minRevision: missed.revision });
+  const local = b.get('key', { consistency: 'serializable', minRevision: missed.revision }).catch((error) => error);
   const calls = Promise.all([watch.next(), b.get('key'), b.put('n', '1'), b.put('n', '2'), b.lease({ ttlMs: 60_000 })]);
   const [[first, read, one, two, lease], [restarted]] = await Promise.all([calls, cluster.found(['a'])]);
   expect(first.value).toMatchObject({ revision: missed.revision });
   expect(read?.value).toBe('missed');
-  expect((await local)?.value).toBe('missed');
+  // It does not wait for the rejoin, so that a client can repeat it on another member.
+  expect(await local).toMatchObject({ code: 'ERR_CORRUPT', retryable: true });
   expect(two.revision).toBe(one.revision + 1);
   expect(lease.held).toBe(true);
   const later = await restarted!.put('key', 'later');
