@@ -146,7 +146,10 @@ export class SimMember implements ClientHost {
   }
 
   get stopped(): boolean {
-    return this.closing || ['failed', 'removed', 'closed'].includes(this.engine.status.state);
+    const { status, network } = this.engine;
+    // A solo peer has no member to copy from. It fails as soon as it has closed its damaged store.
+    if (status.state === 'rebuilding' && network.view.directory.others.length === 0) return true;
+    return this.closing || ['failed', 'removed', 'closed'].includes(status.state);
   }
 
   get dead(): boolean {
