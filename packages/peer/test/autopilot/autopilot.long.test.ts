@@ -76,7 +76,9 @@ test('pending calls and watches continue while a member that autopilot removed r
   const watch = b.watch('key', { fromRevision: missed.revision });
   const unread = b.watch('key', { fromRevision: missed.revision });
   await Promise.all([watch.ready, unread.ready]);
-  const local = b.get('key', { consistency: 'serializable', minRevision: missed.revision }).catch((error) => error);
+  const local = b
+    .get('key', { consistency: 'serializable', minRevision: missed.revision })
+    .catch((error: unknown) => error);
   const calls = Promise.all([watch.next(), b.get('key'), b.put('n', '1'), b.put('n', '2'), b.lease({ ttlMs: 60_000 })]);
   const [[first, read, one, two, lease], [restarted]] = await Promise.all([calls, cluster.found(['a'])]);
   expect(first.value).toMatchObject({ revision: missed.revision });

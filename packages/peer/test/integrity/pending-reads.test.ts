@@ -52,7 +52,10 @@ async function interrupted(end: (cluster: SmallCluster, name: string) => Promise
     return vi.spyOn(machine, method).mockImplementation((...request: unknown[]) => closed.then(() => read(...request)));
   });
 
-  const errors = Object.entries(reads).map(async ([kind, read]) => [kind, await read(engine).catch((error) => error)]);
+  const errors = Object.entries(reads).map(async ([kind, read]) => [
+    kind,
+    await read(engine).catch((error: unknown) => error),
+  ]);
   await until('the reads wait for the disk', () => spies.every(({ mock }) => mock.calls.length > 0));
   for (const spy of spies) spy.mockRestore();
   await end(cluster, name);
@@ -86,7 +89,7 @@ test('a solo peer cannot rebuild, so a read that its damage interrupts is not re
   const readOn = async (): Promise<never> => {
     for (;;) await reads['lease']!(engine);
   };
-  const error = readOn().catch((thrown) => thrown);
+  const error = readOn().catch((thrown: unknown) => thrown);
   await codeOf(cluster.get(name, 'key-3'));
   expect(await error).toMatchObject({ retryable: false });
 });

@@ -109,7 +109,10 @@ export class RecipeContext {
     }
   }
 
-  /** Like {@link withRandomTimeout}, for a call that outlasts outages. Only its options, closing or its member's end may end it. */
+  /**
+   * Like {@link withRandomTimeout}, for a call that outlasts outages. It may end only through its options, through
+   * closing, or because its member has stopped for good.
+   */
   patiently<T>(
     app: RecipeProcess,
     random: SeededRandom,
