@@ -197,14 +197,21 @@ export class PeerEngine implements Engine {
     let ended = false;
     const scan = Object.assign({}, request, { abandoned: () => ended });
     const read = this.#readWithin('a range', control, begunMs, () => replica.machine.range(scan), turn);
-    return this.#explainDiscarded(read.finally(() => (ended = true)));
+    try {
+      return await read.finally(() => (ended = true));
+    } catch (error) {
+      throw explainDiscarded(error, this.#lifecycle);
+    }
   }
 
   async versions(request: VersionsRequest, control: CallControl, turn?: ReadTurn): Promise<VersionsPage> {
     const begunMs = this.#begin(control);
     const replica = await this.fresh('a history read', request, control);
-    const read = this.#readWithin('a history read', control, begunMs, () => replica.machine.versions(request), turn);
-    return this.#explainDiscarded(read);
+    try {
+      return await this.#readWithin('a history read', control, begunMs, () => replica.machine.versions(request), turn);
+    } catch (error) {
+      throw explainDiscarded(error, this.#lifecycle);
+    }
   }
 
   /** The start of a read, if its caller has set a timeout or a signal. */
@@ -430,12 +437,6 @@ export class PeerEngine implements Engine {
       control,
       outcome,
     );
-  }
-
-  #explainDiscarded<T>(read: Promise<T>): Promise<T> {
-    return read.catch((error: unknown) => {
-      throw explainDiscarded(error, this.#lifecycle);
-    });
   }
 
   /** @param outcome the outcome of a write that has not started if `work` fails */
