@@ -1,7 +1,7 @@
 import type { Difference } from './differences.js';
 
 /** The releases that the current build is compared with. Drop an old one together with its rows. */
-export const baselines: readonly string[] = ['0.4.0', '0.5.0', '0.6.0', '0.7.0'];
+export const baselines: readonly string[] = ['0.4.0', '0.5.0', '0.6.0', '0.7.0', '0.8.0'];
 
 interface Intended {
   /** From the line of the changelog that announces it. */
