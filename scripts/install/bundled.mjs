@@ -1,6 +1,7 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { rolldown } from './folder.mjs';
+import { recentVersion } from './versions.mjs';
 
 const guide = new URL('../../docs/operations/platforms.md', import.meta.url);
 
@@ -55,7 +56,7 @@ export function bundled(folder) {
   const rolldownFlags = /^npx rolldown app\.mjs (.*) --file bundle\.mjs$/m.exec(text)?.[1]?.split(' ');
   if (command === undefined || rolldownFlags === undefined) throw new Error('the guide does not say how to bundle');
   if (process.platform === 'win32') return 'not bundled: the command is one for other shells';
-  folder.npm('install', '--no-audit', '--no-fund', '--no-save', 'esbuild@0.28');
+  folder.npm('install', '--no-audit', '--no-fund', '--no-save', `esbuild@${recentVersion('esbuild')}`);
   const runsGateway = (/** @type {string} */ file) => folder.prints(file, '9000000000000000001\n');
   const runsConsole = (/** @type {string} */ file) => folder.prints(file, 'true greeting\n');
   folder.write('gateway.mjs', gatewayProgram);

@@ -1,21 +1,15 @@
 // The integrations of an installed `coterie` with their real libraries: as ESM, as CommonJS, and in jest.
-import fs from 'node:fs';
 import { compile, node10, selfContained } from './entry-points.mjs';
+import { compatible, latest, recentVersion } from './versions.mjs';
 
 /** @typedef {import('./folder.mjs').Folder} Folder */
 
-const { devDependencies } = JSON.parse(fs.readFileSync(new URL('../../package.json', import.meta.url), 'utf8'));
-
-/** Packages at the versions that this repository tests with. @param {string[]} names */
-export const pinned = (...names) => names.map((name) => `${name}@${devDependencies[name]}`);
-
-/** What the programs of this file need. */
+/** What the programs of this file need. Nest 12 has no CommonJS build for jest, so `nest.mjs` covers it. */
 export const libraries = [
-  ...pinned('fastify', '@fastify/rate-limit', 'socket.io', 'socket.io-client', 'express-rate-limit'),
-  ...pinned('@nestjs/common', '@nestjs/core', '@nestjs/platform-express', '@nestjs/throttler'),
-  ...pinned('reflect-metadata', 'rxjs'),
-  'express@5',
-  'jest@30.5.2',
+  ...latest('fastify', '@fastify/rate-limit', 'socket.io', 'socket.io-client', 'express', 'express-rate-limit'),
+  ...compatible('@nestjs/common', '@nestjs/core', '@nestjs/platform-express', '@nestjs/throttler'),
+  ...compatible('reflect-metadata', 'rxjs'),
+  `jest@${recentVersion('jest')}`,
 ];
 
 const imports = `import assert from 'node:assert/strict';

@@ -3,6 +3,7 @@
 // this Node and its npm and with the newest ones. Needs the registry. A git install builds for minutes, so `--quick`
 // does it only with the newest ones, and tries the integrations only with the tarball.
 // It also installs each stand-alone package alone (`--quick`: with the newest ones). `--packages` does only that.
+// "The newest" are fixed versions, unless `--newest` is given: see versions.mjs.
 import assert from 'node:assert/strict';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -14,11 +15,13 @@ import { customTransport } from './custom-transport.mjs';
 import { entryPoints, loadedCode } from './entry-points.mjs';
 import { Folder, root, thisRuntime, tsc } from './folder.mjs';
 import { inJest, inNode, libraries } from './integrations.mjs';
+import { nestApplication } from './nest.mjs';
 import { inNext, underYarn } from './other-tools.mjs';
 import { gitFlags, readmeFragments, readmeProgram, readmePrograms } from './readme.mjs';
 import { standAlone } from './stand-alone.mjs';
 import { testRunners } from './test-runners.mjs';
 import { threeProcesses } from './three-processes.mjs';
+import { compatible, latest, recentVersion, takesNewest } from './versions.mjs';
 import { standAlonePackages } from './workspace.mjs';
 
 /** Declarations stand on their own: strict, every declaration file checked, with nothing else installed. */
@@ -42,8 +45,9 @@ async function compile(/** @type {Folder} */ folder) {
 function newestRuntime(folder) {
   const platform = process.platform === 'win32' ? 'win' : process.platform;
   const name = `node-${platform}-${process.arch}`;
+  const specs = [`${name}@${recentVersion('node')}`, `npm@${recentVersion('npm')}`];
   try {
-    folder.npm('install', '--no-audit', '--no-fund', '--no-save', `${name}@latest`, 'npm@latest');
+    folder.npm('install', '--no-audit', '--no-fund', '--no-save', ...specs);
   } catch (error) {
     console.log(`NOTE: no newer Node for ${platform}-${process.arch}: ${String(error).split('\n')[0]}`);
     return undefined;
@@ -83,7 +87,7 @@ async function installAndCompile(how, folder, specs) {
   const say = reporter(how, folder);
   await folder.npmInBackground('install', '--no-audit', '--no-fund', ...specs);
   say(repack(folder));
-  for (const types of ['@types/node@latest', '@types/node@20']) {
+  for (const types of [`@types/node@${recentVersion('@types/node')}`, ...compatible('@types/node')]) {
     folder.npm('install', '--no-audit', '--no-fund', '--save-dev', types);
     await compile(folder);
     say(`its types compile with ${types}`);
@@ -115,6 +119,15 @@ function tryIntegrations(how, folder) {
   console.log(`${how}: ${entryPoints(folder)}`);
   folder.npm('install', '--no-audit', '--no-fund', '--no-save', ...libraries);
   for (const check of [loadedCode, inNode, inJest]) console.log(`${how}: ${check(folder)}`);
+}
+
+/** @param {Folder} folder an empty one @param {string} tarball */
+function inNewestNest(folder, tarball) {
+  const nest = ['common', 'core', 'platform-express', 'terminus', 'throttler'].map((name) => `@nestjs/${name}`);
+  const others = compatible('reflect-metadata', 'rxjs', 'typescript', '@types/node');
+  folder.npm('install', '--no-audit', '--no-fund', tarball, ...latest(...nest), ...others);
+  assert.equal(nestApplication(folder, 'module'), 'WithOptions\nWithFactory\n');
+  return 'an application on the newest Nest compiles and runs';
 }
 
 /** Whether `npm ci` takes what the lock file has from git, with a line in `.npmrc`. @param {Folder} folder */
@@ -177,11 +190,13 @@ async function tryCoterie(runtimes) {
     await runPrograms('tarball', fromTarball);
     if (runtime === runtimes.at(-1)) {
       tryIntegrations('tarball', fromTarball);
-      fromTarball.npm('install', '--no-audit', '--no-fund', '--save-dev', 'jest@30', 'vitest@4');
+      const runners = [`jest@${recentVersion('jest')}`, ...latest('vitest')];
+      fromTarball.npm('install', '--no-audit', '--no-fund', '--save-dev', ...runners);
       console.log(`tarball: ${testRunners(fromTarball, runtime.node)}`);
     }
     console.log(`tarball: ${bundled(fromTarball)}`);
   }
+  if (takesNewest) console.log(`tarball: ${inNewestNest(folderFor(runtimes.at(-1)), tarball)}`);
   for (const check of quick ? [] : [underYarn, inNext])
     console.log(`tarball: ${check(folderFor(thisRuntime), tarball)}`);
 }

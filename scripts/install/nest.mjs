@@ -1,7 +1,7 @@
 // A Nest application on an installed `coterie`, with the settings that `nest new` generates.
 import fs from 'node:fs';
 import path from 'node:path';
-import { pinned } from './integrations.mjs';
+import { pinned } from './versions.mjs';
 
 /** @typedef {import('./folder.mjs').Folder} Folder */
 

@@ -4,7 +4,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { root } from './folder.mjs';
 import { freePorts } from './free-ports.mjs';
-import { pinned } from './integrations.mjs';
+import { pinned } from './versions.mjs';
 import { installedByReadme, withDependencies } from './workspace.mjs';
 
 /** @typedef {import('./folder.mjs').Folder} Folder */

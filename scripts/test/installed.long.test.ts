@@ -3,8 +3,9 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { lacks } from '@coterie/test-support/requirements';
 import { entryPoints, loadedCode } from '../install/entry-points.mjs';
 import { Folder } from '../install/folder.mjs';
-import { inJest, inNode, libraries, pinned } from '../install/integrations.mjs';
+import { inJest, inNode, libraries } from '../install/integrations.mjs';
 import { nest11, nest12, nestApplication, nestTests } from '../install/nest.mjs';
+import { pinned } from '../install/versions.mjs';
 import { publicPackages } from '../install/workspace.mjs';
 import { releasePackages } from '../release/packages.mjs';
 

@@ -6,6 +6,7 @@ import path from 'node:path';
 import ts from 'typescript';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { publicPackages, standAlonePackages, withDependencies } from '../install/workspace.mjs';
+import { packageFolders } from '../run/build.mjs';
 import { root } from '../tidy/source-tree.js';
 
 const namesOf = (packages: { name: string }[]): string[] => packages.map(({ name }) => name);
@@ -28,6 +29,15 @@ describe('declared dependencies', () => {
   it.each(publicPackages())('$name declares exactly what its build imports', (each) => {
     const imported = [...importedBy(each.dir)].filter((name) => name !== each.name);
     expect([...each.dependencies, ...each.peerDependencies].sort()).toEqual(imported.sort());
+  });
+
+  // We rely on the internals of these, or members must agree on their results.
+  const exact = ['classic-level', 'croner', 'msgpackr', 'ws'];
+
+  it.each(['.', ...packageFolders(root)])('of %s have caret ranges, except four exact ones', (folder) => {
+    const manifest = JSON.parse(fs.readFileSync(path.join(root, folder, 'package.json'), 'utf8'));
+    for (const [name, range] of Object.entries({ ...manifest.dependencies, ...manifest.devDependencies }))
+      if (!/^@?coterie\b/.test(name)) expect(range, name).toMatch(exact.includes(name) ? /^\d/ : /^(npm:.+@)?\^\d/);
   });
 
   it('include no private package', () => {
