@@ -55,7 +55,9 @@ const takeovers = ['open-shared-peer', 'reopening', 'workers'].map((name) => `pa
 const standIn = `#!/bin/sh
 eval "case \\"\\$*\\" in $CASES esac"
 case "$*" in
-  --version) echo v24.0.0 ;;
+  view*) echo "$3.0.0" | sed 's/node@\\(.*\\)/"\\1"/' ;;
+  'install --prefix'*) mkdir -p "$3/node_modules/node/bin" && cp "$0" "$3/node_modules/node/bin/node" ;;
+  --version) echo "$0" | sed 's|.*/node-|v|; s|/.*||' ;;
   'vitest list'*) printf '[long] %s.long.test.ts\\n' chosen other ;;
   *--shard*) printf ' chosen.long.test.ts (3 tests)\\n  Tests  2 passed | 1 skipped (3)\\n' ;;
   *) echo '  Tests  1 passed (1)' ;;
@@ -122,6 +124,7 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', { timeout: 180_000 }, () => {
   it('counts every step, and lists what it skipped', () => {
     expect(usual.status).toBe(0);
     expect(usual.commands).toEqual(expect.arrayContaining(['npm test', 'npm run -s check']));
+    expect(usual.commands.filter((command) => /--newest|^\.ci\/node /.test(command))).toEqual([]);
     expect(usual.summary).toMatch(/^not run: other\.long\.test\.ts\nskipped: /);
     expect(usual.summary).toContain("skipped: 1 tests in the step 'long tests");
     expect(usual.summary).toMatch(new RegExp(`\n${usual.commands.length + 1} passed, 0 failed\n$`));
@@ -148,7 +151,8 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', { timeout: 180_000 }, () => {
     const files = spawnSync('git', ['ls-files', '*.long.test.ts'], options('')).stdout.trim().split('\n');
     expect(sharded).toEqual(expect.arrayContaining(files));
     expect(new Set(sharded).size).toBe(sharded.length);
-    expect(commands.filter((command) => command.startsWith('.ci/node24 '))).toHaveLength(4);
+    expect(commands).toEqual(expect.arrayContaining([22, 24, 26].map((major) => `.ci/node ${major} npm test`)));
+    expect(commands).toContain('npm run -s outside -- --newest');
     expect(commands.filter((command) => /--shard|--quick/.test(command))).toEqual([]);
   });
 
@@ -169,7 +173,7 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', { timeout: 180_000 }, () => {
   });
 
   it('repeats steps by name after a build, and lists the steps without running any', () => {
-    expect(ci('', '--all', 'docs', '*demo').commands).toHaveLength(3);
+    expect(ci('', '--all', 'docs', '*demo').commands).toHaveLength(5);
     expect(ci("*' build') exit 1 ;;", '--all', 'demo')).toMatchObject({ status: 1, commands: ['npm run -s demo'] });
     expect(ci('', '--all', 'demo', 'dmeo')).toMatchObject({ status: 2, commands: [] });
     const listed = ci('', '--all', '--list');
@@ -198,14 +202,15 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', { timeout: 180_000 }, () => {
     expect(ci('', '--all', '--list').stdout).toMatch(/s {2}demo +to do/);
   });
 
-  it('installs Node 24 if the current one is another, and fails if it cannot', () => {
-    const node20 = '--version) case $0 in */node24/*) ;; *) echo v20.19.0; exit ;; esac ;;';
-    const failed = ci(node20, '--all', 'node 24 demo');
+  it('installs the newest release of another Node, and fails if it cannot', () => {
+    const listed = (versions: string) => `view*) printf '"%s",' ${versions}; exit ;;`;
+    const failed = ci(`${listed('26.9.0')} install*) exit 1 ;;`, '--all', 'node 26 demo');
     expect(failed.status).toBe(1);
-    expect(failed.summary).toContain('node 24 demo | Node 24 is needed');
-    const install = `*nodejs=24) mkdir -p $5/bin; cp ${bin}/node ${bin}/npm $5/bin ;; *' demo') echo $0 ;;`;
-    const passed = ci(`${node20} ${install}`, '--all', 'node 24 demo');
-    expect(passed.stdout).toContain('cache/coterie-ci/node24/bin/npm');
-    expect(passed.summary).toMatch(/node 24 demo +passed/);
+    expect(failed.summary).toContain('node 26 demo | Node 26 cannot be installed');
+    for (const newest of ['26.10.0', '26.11.0']) {
+      const passed = ci(listed(`${newest} 26.9.0`), '--all', 'node 26 demo');
+      expect(passed.stdout).toContain(`\nNode v${newest}\n`);
+      expect(passed.summary).toMatch(/node 26 demo +passed/);
+    }
   });
 });
