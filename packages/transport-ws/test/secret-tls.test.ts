@@ -107,17 +107,27 @@ describe("tls: 'secret'", () => {
     await until('the warning', () => listener.journal.lines.some((line) => line.includes("needs tls: 'secret'")));
   });
 
-  // With a pre-shared key, Node reports the socket as authorized although no certificate was presented.
-  test.each<[string, object]>([
-    ['a listener', {}],
-    ['a listener that also accepts the pre-shared key', { pskCallback: () => Buffer.alloc(32) }],
-  ])('cannot connect to %s if that listener requires a client certificate', async (_, more) => {
+  const certificateMissing = { reason: 'not-admitted', detail: expect.stringContaining('certificate') };
+  const requiringCertificate = (more = {}) => {
     const served = { ...certificate('n2'), requestCert: true, ...more };
-    const listener = await open(2, { listen: { port: 0, tls: served }, secrets: [secret], checkNames: true });
-    expect(await faultOf(bySecret, listener)).toMatchObject({
-      reason: 'not-admitted',
-      detail: expect.stringContaining('certificate'),
-    });
+    return open(2, { listen: { port: 0, tls: served }, secrets: [secret], checkNames: true });
+  };
+
+  test('cannot connect to a listener that requires a client certificate', async () => {
+    expect(await faultOf(bySecret, await requiringCertificate())).toMatchObject(certificateMissing);
+  });
+
+  // Some releases of Node close such a socket. Others report it as authorized, and the transport must refuse it.
+  test('cannot use the pre-shared key in place of a client certificate', async () => {
+    const withKey = { pskCallback: () => Buffer.alloc(32) };
+    const server = tls.createServer({ ...certificate('n2'), requestCert: true, ...withKey }, (to) =>
+      to.end('accepted'),
+    );
+    const probe = tls.connect({ ...secretDialling, host: '127.0.0.1', port: await listen(server) });
+    const nodeAccepts = (await probe.toArray().catch(() => [])).length > 0;
+    expect(await faultOf(bySecret, await requiringCertificate(withKey))).toMatchObject(
+      nodeAccepts ? certificateMissing : { reason: 'tls', detail: expect.stringContaining('closed') },
+    );
   });
 
   test("works on an application's HTTPS server with any certificate", async () => {

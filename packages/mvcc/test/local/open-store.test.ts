@@ -70,11 +70,18 @@ function killedCopy(dir: string): string {
   return copy;
 }
 
+const value = 'v'.repeat(60_000);
+
+/** Writes seven log entries of just under 1 MiB. Concurrent puts would be batched by the machine's speed. */
+async function writeFullEntries(store: Awaited<ReturnType<typeof openStore>>): Promise<void> {
+  for (let entry = 0; entry < 7; entry++)
+    await store.txn({ success: Array.from({ length: 17 }, (_, i) => store.op.put(`k${entry}/${i}`, value)) });
+}
+
 it('a replay writes a checkpoint for every 2 MiB of log, however large the memory budget is', async () => {
   const dir = fresh();
   const store = await openStore({ dir, memoryBytes: 512 << 20 });
-  const value = 'v'.repeat(60_000);
-  await Promise.all(Array.from({ length: 120 }, (_, i) => store.put(`k${i}`, value)));
+  await writeFullEntries(store);
   const { stateHash, store: before } = await store.diagnostics();
   expect(before.checkpoints).toBe(0);
   const copy = killedCopy(dir);
@@ -83,9 +90,9 @@ it('a replay writes a checkpoint for every 2 MiB of log, however large the memor
   await using again = await openStore({ dir: copy, memoryBytes: 512 << 20 });
   const { stateHash: found, store: after } = await again.diagnostics();
   expect(found).toEqual(stateHash);
-  // The log has seven entries of just under 1 MiB, so every third one passes the threshold.
+  // Every third entry passes the threshold.
   expect(after.checkpoints).toBe(2);
-  expect((await again.range({ all: true })).entries.map((entry) => entry.value)).toEqual(Array(120).fill(value));
+  expect((await again.range({ all: true })).entries.map((entry) => entry.value)).toEqual(Array(7 * 17).fill(value));
   await using third = await openStore({ dir: killedCopy(copy) });
   expect((await third.diagnostics()).store.checkpoints, 'a process that does not close replays again').toBe(0);
 });
@@ -93,7 +100,7 @@ it('a replay writes a checkpoint for every 2 MiB of log, however large the memor
 it('a replay waits for each checkpoint that the store starts by itself', async () => {
   const dir = fresh();
   await using store = await openStore({ dir, memoryBytes: 512 << 20 });
-  await Promise.all(Array.from({ length: 120 }, (_, i) => store.put(`k${i}`, 'v'.repeat(60_000))));
+  await writeFullEntries(store);
   // Each of the seven full entries reaches this threshold, and none may be applied during a checkpoint.
   await using again = await openStore({ dir: killedCopy(dir), limits: { checkpointBytes: 1 << 20 } });
   expect((await again.diagnostics()).store.checkpoints).toBeGreaterThanOrEqual(7);
