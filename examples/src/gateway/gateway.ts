@@ -68,7 +68,10 @@ export function createGateway(
     );
   }
 
-  const server = http.createServer((req, res) => {
+  // Node 26 consumes the body of an upgrade request, so `stayWithHttp` could not put it back. Node 20 has no such
+  // option, and leaves the body on the socket.
+  const upgrades = { shouldUpgradeCallback: (req: IncomingMessage) => !hasBody(req) } as http.ServerOptions;
+  const server = http.createServer(upgrades, (req, res) => {
     answer(req, res).catch((error: unknown) => refuse(res, statusOf(error), String(error)));
   });
   server.on('upgrade', (req: IncomingMessage, client: Duplex, head: Buffer) => {

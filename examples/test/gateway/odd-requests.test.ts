@@ -7,12 +7,13 @@ import { ask, bodyOf, gateway, serve } from './scene.js';
 
 const times = 12;
 
-/** Says something as it stands, and gives all that is answered until the connection ends. */
-async function say(at: string, text: string): Promise<string> {
+/** Sends raw text, and `next` once a response has begun. Returns all that is received until the connection ends. */
+async function say(at: string, text: string, next?: string): Promise<string> {
   const [host, port] = at.split(':');
   const socket = connect(Number(port), host);
   socket.on('error', () => undefined);
   socket.write(text);
+  if (next !== undefined) socket.once('data', () => socket.write(next));
   let answer = '';
   socket.on('data', (part) => (answer += String(part)));
   await once(socket, 'close');
@@ -78,7 +79,13 @@ test.each(['h2c', 'TLS/1.0'])('who would rather speak %s is answered by HTTP, bo
   const asking = `host: a\r\nconnection: upgrade\r\nupgrade: ${protocol}\r\n`;
   const post = `POST /a HTTP/1.1\r\n${asking}content-length: 5\r\n\r\nhello`;
   const last = `GET /b HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n`;
-  expect(await say(at, post + last)).toMatch(/ 200 OK\r\n.*POST \/a plain: hello.* 200 OK\r\n.*GET \/b plain: /s);
+  // Not pipelined: when Node itself declines an upgrade, it drops what came in the same read.
+  expect(await say(at, post, last)).toMatch(/ 200 OK\r\n.*POST \/a plain: hello.* 200 OK\r\n.*GET \/b plain: /s);
+  const get = `GET /a HTTP/1.1\r\n${asking}\r\n`;
+  expect(await say(at, get + last)).toMatch(/ 200 OK\r\n.*GET \/a plain: .* 200 OK\r\n.*GET \/b plain: /s);
+  const upload = 'x'.repeat(300_000);
+  const headers = { connection: 'upgrade', upgrade: protocol };
+  expect(await bodyOf(await ask(at, { method: 'POST', headers }, upload))).toBe(`POST / plain: ${upload}`);
 });
 
 test.each(['h2c', 'websocket'])('a POST that asks for %s is made once, as any other', async (protocol) => {
