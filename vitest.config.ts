@@ -39,6 +39,7 @@ const released = [
 const drill = 'packages/backups/test/drill.long.test.ts';
 const slow = [long, exhaustive, ...tidy];
 const installed = ['**/node_modules/**', '**/dist/**', 'build/**'];
+const setupFiles = ['packages/test-support/log-warnings.ts'];
 const afterOthers = { maxWorkers: 2, sequence: { groupOrder: 1 } };
 
 const slowest = [
@@ -66,11 +67,17 @@ export default defineConfig({
       // module is evaluated once per process, so a hook at its top level would apply to the first file only.
       {
         extends: true,
-        test: { name: 'shared', include: shared, exclude: [...slow, ...installed, generatedApply], isolate: false },
+        test: {
+          name: 'shared',
+          include: shared,
+          exclude: [...slow, ...installed, generatedApply],
+          isolate: false,
+          setupFiles,
+        },
       },
       { extends: true, test: { name: 'apply', include: [generatedApply] } },
       // These kill processes, mock modules and use worker threads: one process a file.
-      { extends: true, test: { name: 'alone', include: all, exclude: [...slow, ...installed, ...shared] } },
+      { extends: true, test: { name: 'alone', include: all, exclude: [...slow, ...installed, ...shared], setupFiles } },
       // Searches, and tests at the limits. `npm test` has no time for them, but CI runs all of them.
       { extends: true, test: { name: 'exhaustive', include: [exhaustive], exclude: installed, isolate: false } },
       // Part of `npm run check`, where they compete with the linter.

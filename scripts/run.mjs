@@ -29,12 +29,13 @@ const program =
   };
 
 const vitest = program('node_modules/vitest/vitest.mjs', 'run');
+const quiet = '--reporter=./scripts/run/quiet-reporter.mjs';
 const exhaustive = ['--project=exhaustive', '--project=apply'];
 
 /** @type {Record<string, (args: string[]) => Promise<number>>} */
 const tasks = {
   build: async () => 0,
-  test: async (args) => vitest(await testArguments(root, args)),
+  test: async (args) => vitest(args.length === 0 ? [...quick, quiet] : await testArguments(root, args)),
   'test:long': (args) => vitest(['--project=long', '--project=released', '--project=drill', ...exhaustive, ...args]),
   coverage: async (args) => {
     const code = await vitest([...quick, ...exhaustive, '--coverage', '--testTimeout=300000', ...args]);
