@@ -52,7 +52,8 @@ function describeError(error: Fields, message: string): string {
   const text = ownTextOf(error);
   // The `toString` of Node's errors only adds the code, which follows anyway. Another realm's adds nothing.
   const addsOnlyCode = typeof code === 'string' && text?.replace(` [${code}]`, '') === standard;
-  if (text === undefined || text === name || addsOnlyCode) return standard;
+  // That of a ZodError is only its message.
+  if (text === undefined || text === name || text === message || addsOnlyCode) return standard;
   return text.includes(message) ? text : `${truncate(text, ownLengthMax / 4)}: ${message}`;
 }
 
@@ -62,11 +63,19 @@ function describeCause(cause: unknown, depth: number): string | undefined {
     if (cause === undefined || typeof cause === 'function') return undefined;
     if (!isObject(cause)) return truncate(describeThrown(cause), detailLengthMax);
     if (typeof cause['message'] === 'string') return describeThrown(cause, depth);
-    const data = plainDataOf(cause);
-    return hasFields(data) ? truncate(JSON.stringify(data), ownLengthMax) : undefined;
+    const list = primitivesOf(cause);
+    const data = plainDataOf(list ?? cause);
+    return list !== undefined || hasFields(data) ? truncate(JSON.stringify(data), ownLengthMax) : undefined;
   } catch {
     return unreadable;
   }
+}
+
+/** The items of a list that has only primitives, such as a validator's messages. Each is cut like a single cause. */
+function primitivesOf(cause: object): unknown[] | undefined {
+  const items: unknown[] = Array.isArray(cause) ? cause.slice(0, valuesMax) : [];
+  if (items.length === 0 || items.some(isObject)) return undefined;
+  return items.map((item) => (typeof item === 'string' ? truncate(item, detailLengthMax) : item));
 }
 
 function describeData(thrown: Fields): string {

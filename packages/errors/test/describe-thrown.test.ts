@@ -1,5 +1,6 @@
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
+import { z } from 'zod';
 import { describeThrown } from '../src/index.js';
 
 const revoked = Proxy.revocable({}, {});
@@ -36,6 +37,7 @@ class HttpError extends Error {
 
 const url = new URL('postgres://app:secret@db.example/shop');
 const bytes = Buffer.alloc(3_000_000, 'x');
+const zodError = z.string().safeParse(1).error!;
 const causedBy = (cause: unknown): Error => new Error('bad', { cause });
 const errorWith = (fields: object): Error => Object.assign(new Error('bad'), fields);
 
@@ -59,6 +61,8 @@ test.each<[string, unknown, string]>([
     errorWith({ toString: () => 'own', code: 'E', cause: 1 }),
     'own: bad (E); caused by 1',
   ],
+  ['only the message in its toString', zodError, `ZodError: ${zodError.message}`],
+  ['such an error as its cause', causedBy(zodError), `Error: bad; caused by ZodError: ${zodError.message}`],
   ['a toString that throws', errorWith({ toString: fail }), 'Error: bad'],
   ['a toString without a text', errorWith({ toString: () => 1 }), 'Error: bad'],
   ['an empty toString', errorWith({ toString: () => '' }), 'Error: bad'],
@@ -69,7 +73,11 @@ test.each<[string, unknown, string]>([
   ['a Buffer as its cause', causedBy(bytes), 'Error: bad'],
   ['a form as its cause', causedBy(new URLSearchParams('password=secret')), 'Error: bad'],
   ['a function as its cause', causedBy(() => 'secret'), 'Error: bad'],
-  ['a list of parameters as its cause', causedBy(['ann', 'secret']), 'Error: bad'],
+  ['a list of strings as its cause', causedBy(['no name', 'no age']), 'Error: bad; caused by ["no name","no age"]'],
+  ['a list of primitives as its cause', causedBy(['age', 3, null]), 'Error: bad; caused by ["age",3,null]'],
+  ['a long string in a list', causedBy(['x'.repeat(1e6), 'y']), `Error: bad; caused by ["${'x'.repeat(200)}","y"]`],
+  ['a list of printable data as its cause', causedBy([url, { toJSON: () => 'secret' }]), 'Error: bad'],
+  ['an empty list as its cause', causedBy([]), 'Error: bad'],
   ['printable data as its cause', causedBy({ toString: () => 'secret', toJSON: () => 'secret' }), 'Error: bad'],
   ['a status as its cause', causedBy({ status: 401, reason: url }), 'Error: bad; caused by {"status":401}'],
   ['a list of errors as its cause', causedBy([{ message: 'm' }]), 'Error: bad; caused by [{"message":"m"}]'],
