@@ -2,9 +2,9 @@
 // and start the new one only afterwards.
 // It is safe to interrupt, and to run again: REDIS_URL=redis://127.0.0.1:6379 node migrate.mjs [QUEUE...]
 /** @import { Job } from 'bullmq' */
-/** @import { AnyOp, ExtendedQueue } from 'coterie' */
+/** @import { AnyOp, ExtendedQueue, QueueJobOptions } from 'coterie' */
 import { Queue } from 'bullmq';
-import { cmp, createQueue, op, openSharedPeer } from 'coterie';
+import { cmp, CoterieError, createQueue, op, openSharedPeer } from 'coterie';
 import { Redis } from 'ioredis';
 
 if (!process.env.REDIS_URL) throw new Error('set REDIS_URL');
@@ -67,7 +67,8 @@ async function moveJob(job, from, to) {
   if (Buffer.byteLength(id) > idBytesMax) return 'its id is too long';
   // Only the score has the due time after a retry or `changeDelay`. Its low 12 bits are a counter.
   const dueAt = Math.floor(Number(await redis.zscore(from.toKey('delayed'), String(job.id))) / 4096);
-  const add = to.addOp(data, {
+  /** @type {QueueJobOptions} */
+  const options = {
     id,
     // Older versions of BullMQ have no `job.priority`, and `job.opts` misses a `changePriority`.
     priority: Number(await redis.hget(from.toKey(String(job.id)), 'priority')),
@@ -75,7 +76,15 @@ async function moveJob(job, from, to) {
     // Coterie counts attempts from 1 again, so the job gets those that remain, and its next backoff.
     attempts: Math.max(1, (job.opts.attempts ?? 1) - job.attemptsMade),
     backoff: type === 'fixed' ? delay : { type, delayMs: delay * 2 ** job.attemptsMade, maxDelayMs: 3650 * dayMs },
-  });
+  };
+  let add;
+  try {
+    add = to.addOp(data, options);
+  } catch (error) {
+    // BullMQ allows longer delays and backoffs than Coterie, and version 5 has one more priority.
+    if (error instanceof CoterieError && error.code === 'ERR_INVALID_ARGUMENT') return `its ${error.message}`;
+    throw error;
+  }
   const marker = `jobs/${from.name}:${job.id}:${job.timestamp}`;
   // The add would do nothing, and its marker would make a rerun remove the job.
   const isTaken = await isUnfinished(id, to);

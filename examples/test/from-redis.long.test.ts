@@ -274,6 +274,37 @@ describe.skipIf(skip)('moving jobs from BullMQ', { timeout: 120_000 }, () => {
     expect(await drain(kv, 'emails')).toMatchObject([{ name: 'taken' }]);
   });
 
+  it("reports the jobs beyond Coterie's limits, and moves everything else", async () => {
+    const scene = await Scene.start();
+    const emails = scene.bullQueue('emails');
+    const tooLongMs = 11 * 365 * 24 * hourMs;
+    await emails.add('lowest', 0, { jobId: 'lowest', priority: 1 });
+    // BullMQ 5 accepts this priority.
+    await scene.redis.hset('bull:emails:lowest', 'priority', 2 ** 21);
+    await emails.add('low', 0, { priority: 2 ** 21 - 1 });
+    await emails.add('distant', 0, { jobId: 'distant', delay: tooLongMs });
+    await emails.add('at the limit', 0, { delay: 3650 * 24 * hourMs });
+    for (const type of ['fixed', 'exponential'])
+      await emails.add(type, 0, { jobId: type, attempts: 2, backoff: { type, delay: tooLongMs } });
+    await emails.add('endless', 0, { jobId: 'endless', attempts: Number.MAX_VALUE });
+    await emails.add('ordinary', 0);
+    await scene.bullQueue('reports').add('report', 0);
+    await (await serve(await scene.sessionStore())).logIn('ada', hourMs);
+
+    const output = await scene.migrate('emails', 'reports');
+    const reports = [...output.matchAll(/^emails: job (\S+) stays in Redis: its (\S+) must /gm)];
+    expect(reports.map(([, id, option]) => `${id} ${option}`)).toEqual([
+      'fixed backoff',
+      'exponential backoff.delayMs',
+      'endless attempts',
+      'lowest priority',
+      'distant delayMs',
+    ]);
+    expect(output).toMatch(/emails: moved 3 jobs.*\nreports: moved 1 jobs.*\ncopied 1 sessions\n$/);
+    expect(await emails.count()).toBe(5);
+    expect(await drain(await scene.openPeer(), 'emails')).toMatchObject([{ name: 'ordinary' }, { name: 'low' }]);
+  });
+
   it('refuses to start while a BullMQ worker could take the same jobs', async () => {
     const scene = await Scene.start();
     const emails = scene.bullQueue('emails');
