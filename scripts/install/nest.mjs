@@ -14,7 +14,7 @@ export const nest11 = [
 ];
 
 export const nest12 = [
-  ...['common', 'core', 'platform-express'].map((name) => `@nestjs/${name}@12.6.3`),
+  ...['common', 'core', 'platform-express'].map((name) => `@nestjs/${name}@12.8.0`),
   '@nestjs/terminus@12.2.0',
   ...pinned('@nestjs/throttler', 'reflect-metadata', 'rxjs', 'typescript', '@types/node'),
 ];
@@ -44,7 +44,7 @@ const jest = {
 };
 
 const application = `import assert from 'node:assert/strict';
-import { Controller, Get, Injectable, Module, type INestApplication } from '@nestjs/common';
+import { Controller, Get, Global, Injectable, Module, type INestApplication } from '@nestjs/common';
 import { APP_GUARD } from '@nestjs/core';
 import { HealthCheck, HealthCheckService, TerminusModule } from '@nestjs/terminus';
 import { ThrottlerGuard, ThrottlerModule } from '@nestjs/throttler';
@@ -53,10 +53,27 @@ import { COTERIE, CoterieCron, CoterieHealthIndicator, CoterieModule, InjectCote
 import type { CoterieModuleOptions } from 'coterie/nestjs';
 import { CoterieThrottlerStorage } from 'coterie/rate-limit';
 
+// It uses the store without injecting it, so Nest sees no dependency.
+@Injectable()
+class Cleanup {
+  readonly tasks: (() => Promise<unknown>)[] = [];
+
+  async onApplicationShutdown() {
+    for (const task of this.tasks) await task();
+  }
+}
+
+@Global()
+@Module({ providers: [Cleanup], exports: [Cleanup] })
+class Housekeeping {}
+
 @Injectable()
 class Reports {
   savedAtShutdown = false;
-  constructor(@InjectCoterie() readonly kv: CoterieKv) {}
+  savedByGlobalModule = false;
+  constructor(@InjectCoterie() readonly kv: CoterieKv, cleanup: Cleanup) {
+    cleanup.tasks.push(async () => (this.savedByGlobalModule = (await kv.put('cleaned', 'yes')).ok));
+  }
 
   @CoterieCron('* * * * * *')
   async report(run: CronRun<CoterieKv>) {
@@ -109,10 +126,10 @@ class Settings {}
 })
 class Shop {}
 
-@Module({ imports: [CoterieModule.forRoot(options('data/' + Math.random())), Shop] })
+@Module({ imports: [Housekeeping, CoterieModule.forRoot(options('data/' + Math.random())), Shop] })
 export class WithOptions {}
 
-@Module({ imports: [CoterieModule.forRootAsync({ imports: [Settings], inject: ['dataDir'], useFactory: options }), Shop] })
+@Module({ imports: [CoterieModule.forRootAsync({ imports: [Settings], inject: ['dataDir'], useFactory: options }), Housekeeping, Shop] })
 export class WithFactory {}
 
 export async function exercise(app: INestApplication): Promise<void> {
@@ -129,6 +146,7 @@ export async function exercise(app: INestApplication): Promise<void> {
     await app.close();
   }
   assert.ok(reports.savedAtShutdown);
+  assert.ok(reports.savedByGlobalModule);
   await assert.rejects(reports.kv.get('report'), { code: 'ERR_CLOSED' });
 }
 `;

@@ -16,9 +16,16 @@ export function checkModules(modules: ModulesContainer): void {
 /**
  * Nest starts modules by descending distance from the root, and stops them in reverse. Global modules all have the same
  * distance, so their order would otherwise depend on the order of imports.
+ *
+ * Nest 12.8 first sorts by `hooksPriority`. It assigns that before the first hook, so the setter ignores it.
  */
 export function setDistance(modules: ModulesContainer, module: object, distance: number): void {
-  for (const each of modules.values()) if (each.metatype === module) each.distance = distance;
+  for (const each of modules.values()) {
+    if (each.metatype !== module) continue;
+    each.distance = distance;
+    if ('hooksPriority' in each)
+      Object.defineProperty(each, 'hooksPriority', { get: () => distance, set: () => undefined, configurable: true });
+  }
 }
 
 export function hasGateway(modules: ModulesContainer): boolean {
