@@ -6,10 +6,15 @@ import type { ServiceFault, ServiceStatus } from './service-contract.js';
 /** A value beyond this is refused while it is still being read. The peer has its own limit as well. */
 const bodyBytesMax = 1 << 20;
 
-/** Answers one request; whatever goes wrong is an answer too. */
-export async function answer(peer: Peer, req: IncomingMessage, res: ServerResponse): Promise<void> {
+/** Answers one request; whatever goes wrong is an answer too. A watch ends when `stopping` aborts. */
+export async function answer(
+  peer: Peer,
+  req: IncomingMessage,
+  res: ServerResponse,
+  stopping: AbortSignal,
+): Promise<void> {
   try {
-    await route(peer, req, res);
+    await route(peer, req, res, stopping);
   } catch (error) {
     // A stream that has begun cannot change its status any more: cutting it tells the reader that it is not complete.
     if (res.headersSent) res.destroy();
@@ -17,13 +22,13 @@ export async function answer(peer: Peer, req: IncomingMessage, res: ServerRespon
   }
 }
 
-async function route(peer: Peer, req: IncomingMessage, res: ServerResponse): Promise<void> {
+async function route(peer: Peer, req: IncomingMessage, res: ServerResponse, stopping: AbortSignal): Promise<void> {
   // Not `new URL`: it would fold '/./' and '/../', which may stand in a key.
   const [path = '/', query = ''] = (req.url ?? '/').split('?', 2);
   const params = new URLSearchParams(query);
   if (path.startsWith('/kv/')) await keyRoute(peer, decodeURIComponent(path.slice('/kv/'.length)), req, res);
   else if (path === '/range' && req.method === 'GET') await range(peer, params, res);
-  else if (path === '/watch' && req.method === 'GET') await watch(peer, params, res);
+  else if (path === '/watch' && req.method === 'GET') await watch(peer, params, res, stopping);
   else if (path === '/status' && req.method === 'GET') send(res, 200, await status(peer));
   else if (path === '/transfer' && req.method === 'POST') {
     await peer.transferLeadership({ to: params.get('to') ?? undefined });
@@ -52,19 +57,20 @@ async function range(peer: Peer, params: URLSearchParams, res: ServerResponse): 
 }
 
 /** One line of JSON a revision, for as long as the reader stays. A slow reader holds the watch back, not the memory. */
-async function watch(peer: Peer, params: URLSearchParams, res: ServerResponse): Promise<void> {
+async function watch(peer: Peer, params: URLSearchParams, res: ServerResponse, stopping: AbortSignal): Promise<void> {
   const gone = new AbortController();
   res.once('close', () => gone.abort());
+  const signal = AbortSignal.any([gone.signal, stopping]);
   const prefix = params.get('prefix') ?? '';
   const fromRevision = numberOf(params, 'fromRevision');
-  const batches = peer.watch(prefix === '' ? { all: true } : { prefix }, { fromRevision, signal: gone.signal });
+  const batches = peer.watch(prefix === '' ? { all: true } : { prefix }, { fromRevision, signal });
   await batches.ready;
   res.writeHead(200, { 'content-type': 'application/x-ndjson' });
   res.flushHeaders();
   for await (const batch of batches) {
-    if (res.write(`${JSON.stringify(batch)}\n`) || gone.signal.aborted) continue;
-    await once(res, 'drain', { signal: gone.signal }).catch((error: unknown) => {
-      if (!gone.signal.aborted) throw error;
+    if (res.write(`${JSON.stringify(batch)}\n`) || signal.aborted) continue;
+    await once(res, 'drain', { signal }).catch((error: unknown) => {
+      if (!signal.aborted) throw error;
     });
   }
   res.end();

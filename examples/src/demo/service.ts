@@ -15,12 +15,13 @@ const peer = await openPeer({
   advertise: peers[name],
   cluster: { id: cluster, peers },
 });
-server.on('request', (req, res) => void answer(peer, req, res));
+const stopping = new AbortController();
+server.on('request', (req, res) => void answer(peer, req, res, stopping.signal));
 server.listen(port, '127.0.0.1');
 await once(server, 'listening');
 
-// The peer first: watches end with it, and its sockets would hold the server open.
-closeOnSignals([peer, server]);
+// Watches end first, because the server would wait for them.
+closeOnSignals([{ close: () => stopping.abort() }, server, peer]);
 void peer.closed.then(({ reason, error }) => {
   if (error !== undefined) process.stderr.write(`${name} ${reason}: ${error.code} ${error.message}\n`);
 });

@@ -53,8 +53,8 @@ server.on('request', (_req, res) => {
 });
 server.listen(Number(PORT), '127.0.0.1');
 await once(server, 'listening');
-// The peer first: it tells a run that goes on to stop, and another replica takes it over.
-closeOnSignals([peer, server]);
+// The last requests still use the peer. Closing it then aborts a run in progress, which another replica takes over.
+closeOnSignals([server, peer]);
 
 const options: JobOptions = {
   tz: 'UTC',
