@@ -26,7 +26,8 @@ describe('Fastify', () => {
   test('refuses bad options', async () => {
     await using peer = await openPeer(solo);
     const bad = [{}, { kv: peer, client: {} }, { kv: {} }, { sharedPeer: peer }, { kv: peer, routes: 'ops' }];
-    for (const options of [...bad, { kv: peer, route: true }, { kv: peer, drainTimeoutMs: -1 }])
+    const badTimes = [{ drainTimeoutMs: -1 }, { downloadMs: -1 }, { downloadMs: '5' }, { downloadMs: Number.NaN }];
+    for (const options of [...bad, { kv: peer, route: true }, ...badTimes.map((time) => ({ kv: peer, ...time }))])
       await expect(fastify().register(coterie, options as never)).rejects.toMatchObject({
         code: 'ERR_INVALID_ARGUMENT',
       });

@@ -1,6 +1,6 @@
 import { loggerFor } from '@coterie/kv';
 import { openPeer, type Peer } from 'coterie';
-import coterie from 'coterie/fastify';
+import coterie, { type FastifyCoterieOptions } from 'coterie/fastify';
 import fastify, { type FastifyInstance } from 'fastify';
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { once } from 'node:events';
@@ -59,7 +59,7 @@ async function passPolls(): Promise<void> {
   for (let poll = 0; poll < 6; poll++) await sleep(20);
 }
 
-async function listen(kind: Kind, handler: http.RequestListener, drainTimeoutMs: number, hooks: string[]) {
+async function listen(kind: Kind, handler: http.RequestListener, options: FastifyCoterieOptions, hooks: string[]) {
   if (!kind.framework) {
     const server = kind.secure ? https.createServer(serverTls, handler) : http.createServer(handler);
     await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -67,7 +67,7 @@ async function listen(kind: Kind, handler: http.RequestListener, drainTimeoutMs:
   }
   const app = (kind.secure ? fastify({ https: serverTls }) : fastify()) as FastifyInstance;
   app.addHook('onClose', async () => void hooks.push('after the store'));
-  if (kind.plugin) await app.register(coterie, { kv, drainTimeoutMs });
+  if (kind.plugin) await app.register(coterie, options);
   app.addHook('onClose', async () => void hooks.push('before the store'));
   app.get('/*', (request, reply) => handler(request.raw, reply.hijack().raw));
   await app.listen({ port: 0, host: '127.0.0.1' });
@@ -101,10 +101,19 @@ function connect(server: net.Server, secure: boolean) {
   };
 }
 
-async function scene(kind: Kind, drainTimeoutMs = Infinity, timeoutMs = Infinity) {
+/** The `downloadMs` of the plugin and of the list. */
+interface DownloadLimits {
+  readonly plugin?: number;
+  readonly list?: number;
+}
+
+const unlimited: DownloadLimits = { plugin: Infinity, list: Infinity };
+
+async function scene(kind: Kind, drainTimeoutMs = Infinity, timeoutMs = Infinity, downloadMs = unlimited) {
   const responses: http.ServerResponse[] = [];
   const hooks: string[] = [];
-  const { thing, server } = await listen(kind, (_request, response) => responses.push(response), drainTimeoutMs, hooks);
+  const options = { kv, drainTimeoutMs, downloadMs: downloadMs.plugin };
+  const { thing, server } = await listen(kind, (_request, response) => responses.push(response), options, hooks);
   const steps: string[] = [];
   const later = ['worker', 'store'].map((name) => ({
     async close() {
@@ -115,9 +124,12 @@ async function scene(kind: Kind, drainTimeoutMs = Infinity, timeoutMs = Infinity
   }));
   const things = [kind.wrapped ? { close: () => thing.close() } : thing, ...later];
   const list =
-    kind.drainMs === undefined ? undefined : new CloseInOrder(things, loggerFor(false), timeoutMs, kind.drainMs);
+    kind.drainMs === undefined
+      ? undefined
+      : new CloseInOrder(things, loggerFor(false), timeoutMs, kind.drainMs, downloadMs.list);
   const exit = vi.fn();
   return {
+    thing,
     hooks,
     steps,
     exit,
@@ -200,7 +212,40 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
     expect(events).toEqual(['callback request', 'close request']);
   });
 
-  if (kind.drainMs !== undefined && !kind.wrapped) {
+  const listSeesServer = kind.drainMs !== undefined && !kind.wrapped;
+  const limits: DownloadLimits[] = [
+    ...(listSeesServer ? [{ plugin: Infinity, list: 200 }] : []),
+    ...(kind.plugin ? [{ plugin: 200, list: Infinity }] : []),
+  ];
+
+  test.each(limits)('gives each stalled download its own downloadMs: %o', async (downloadMs) => {
+    const { visit, stop } = await scene(kind, Infinity, Infinity, downloadMs);
+    const early = await visit();
+    const late = await visit();
+    early.response.end(body);
+    const { closed } = await stop();
+    await vi.waitUntil(() => early.response.req.socket.destroyed, patience);
+    expect(late.response.req.socket.destroyed).toBe(false);
+    const endedMs = performance.now();
+    await once(late.response.end(body), 'close');
+    expect(performance.now() - endedMs).toBeGreaterThanOrEqual(200);
+    await closed;
+  });
+
+  if (!kind.secure && kind.drainMs !== 50) {
+    test('cuts a stalled download after a second by default, even without a timeout', async () => {
+      const { visit, stop } = await scene(kind, Infinity, Infinity, {});
+      const download = await visit();
+      const endedMs = performance.now();
+      download.response.end(body);
+      const { closed } = await stop();
+      await vi.waitUntil(() => download.response.req.socket.destroyed, patience);
+      expect(performance.now() - endedMs).toBeGreaterThanOrEqual(1_000);
+      await closed;
+    });
+  }
+
+  if (listSeesServer) {
     test.each([0, 400])('cuts a stalled download that starts after %i ms, and keeps the order', async (startMs) => {
       const { visit, stop, steps, hooks } = await scene(kind, Infinity, 400);
       const download = await visit();
@@ -234,6 +279,22 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
     await closed;
     expect(download.response.req.socket.destroyed).toBe(true);
   });
+
+  if (kind.second && kind.drainMs === undefined) {
+    test('cuts its downloads at the event of 0.8.0, and never emits that for a mere limit', async () => {
+      const { visit, stop, thing } = await scene(kind, Infinity, Infinity, { plugin: 3_600_000 });
+      const { server } = thing as FastifyInstance;
+      const cutAll = vi.fn();
+      server.on('coterie.cut-downloads', cutAll);
+      const download = await visit();
+      download.response.end(body);
+      const { closed } = await stop();
+      expect(cutAll).not.toHaveBeenCalled();
+      server.emit('coterie.cut-downloads');
+      expect(download.response.req.socket.destroyed).toBe(true);
+      await closed;
+    });
+  }
 
   if (kind.wrapped) {
     test('cuts a stalled download before a stuck request, which leaves time to close the store', async () => {

@@ -18,15 +18,24 @@ declare module 'fastify' {
 export interface FastifyCoterieOptions extends KvSource {
   /** Adds `/livez`, `/readyz` and `/metrics`, at the root or below this path, such as `'/ops'`. Default: false. */
   routes?: boolean | string | undefined;
-  /**
-   * How long `app.close()` waits for requests before it ends their connections, in ms. Default 10,000. A response that
-   * has ended but is still being sent gets 70 % of it.
-   */
+  /** How long `app.close()` waits for requests before it ends their connections, in ms. Default 10,000. */
   drainTimeoutMs?: number | undefined;
+  /**
+   * How long `app.close()` keeps sending each response that has ended, in ms. Default 1,000. Even with `Infinity`, such
+   * downloads are cut off after 70 % of `drainTimeoutMs`. The option of `closeOnSignals` applies too, so raise both.
+   */
+  downloadMs?: number | undefined;
 }
 
 /** Those of the plugin, and those that Fastify takes for any plugin. */
-const ownOptions = { routes: true, drainTimeoutMs: true, prefix: true, logLevel: true, logSerializers: true } as const;
+const ownOptions = {
+  routes: true,
+  drainTimeoutMs: true,
+  downloadMs: true,
+  prefix: true,
+  logLevel: true,
+  logSerializers: true,
+} as const;
 const pollMs = 50;
 /** After the last request, WebSockets have this long to finish their closing handshake. */
 const graceMs = 500;
@@ -34,15 +43,15 @@ const graceMs = 500;
 const downloadShare = 0.7;
 
 async function plugin(app: FastifyInstance, options: FastifyCoterieOptions): Promise<void> {
-  const { routes = false, drainTimeoutMs = 10_000 } = options;
+  const { routes = false, drainTimeoutMs = 10_000, downloadMs = 1_000 } = options;
   if (typeof routes !== 'boolean' && !(typeof routes === 'string' && /^(\/[\w.~-]*)+$/.test(routes)))
     throw invalid('routes', "must be a boolean, or a path such as '/ops'");
-  if (typeof drainTimeoutMs !== 'number' || !(drainTimeoutMs >= 0))
-    throw invalid('drainTimeoutMs', 'must be a non-negative number of ms, or Infinity');
+  for (const [name, ms] of Object.entries({ drainTimeoutMs, downloadMs }))
+    if (typeof ms !== 'number' || !(ms >= 0)) throw invalid(name, 'must be a non-negative number of ms, or Infinity');
   if (app.hasDecorator('coterie')) throw invalid('options', 'cannot be used: the plugin is already registered');
   // Fastify's default logger discards everything, and has no level.
   const opening = openKv(options, app.log.level ? app.log.child({ module: 'coterie' }) : undefined, ownOptions);
-  const drained = drainOnClose(app, drainTimeoutMs);
+  const drained = drainOnClose(app, drainTimeoutMs, downloadMs);
   // Fastify runs these hooks in reverse order, so later plugins can still use the store in theirs.
   app.addHook('onClose', async () => {
     await drained();
@@ -61,12 +70,13 @@ async function plugin(app: FastifyInstance, options: FastifyCoterieOptions): Pro
  *
  * @returns a function that waits for the remaining requests
  */
-function drainOnClose(app: FastifyInstance, timeoutMs: number): () => Promise<void> {
+function drainOnClose(app: FastifyInstance, timeoutMs: number, downloadMs: number): () => Promise<void> {
   const tracker = new SocketTracker(app.server);
   const responses = new OpenResponses();
   const otherServers = new Set<Partial<Server>>();
-  // `closeOnSignals` may have a shorter timeout, and sees only the main server.
+  // `closeOnSignals` may have shorter limits, and sees only the main server.
   tracker.onCutDownloads(() => responses.destroySending());
+  tracker.onLimitDownloads((limitMs) => responses.destroySending(limitMs));
   const endOtherIdle = (): void => {
     if (app.server.listening) return;
     for (const server of otherServers) server.closeIdleConnections?.();
@@ -94,6 +104,7 @@ function drainOnClose(app: FastifyInstance, timeoutMs: number): () => Promise<vo
       endOtherIdle();
       if (!tracker.quiet) busyAtMs = nowMs;
       if (nowMs - startedMs >= timeoutMs * downloadShare) tracker.cutDownloads();
+      else tracker.limitDownloads(downloadMs);
       const late = !app.server.listening && nowMs - startedMs >= timeoutMs;
       if (late || nowMs - busyAtMs >= graceMs) tracker.destroySockets();
       if (late) responses.destroy();

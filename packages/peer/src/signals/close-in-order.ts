@@ -9,7 +9,9 @@ const pollMs = 20;
 export const defaultDrainMs = 500;
 /** Most of a short timeout is needed for closing. */
 const drainShareMax = 0.25;
-/** Downloads are cut off before `hurry` is called, so that a stalled client does not cost the list its order. */
+/** How long a closing server keeps sending each response that has ended. Later items wait meanwhile. */
+export const defaultDownloadMs = 1_000;
+/** All downloads are cut off before `hurry` is called, so that a stalled client does not cost the list its order. */
 const downloadShare = 0.7;
 
 /** What lists read of each other. It is public, because one may come from another copy of this package, or release. */
@@ -27,12 +29,20 @@ export class CloseInOrder implements Neighbor {
   readonly drains: readonly KeepAliveDrain[];
   readonly #reach = new Map<Closing, () => void>();
   readonly #drainMs: number;
+  readonly #downloadMs: number;
   #late = false;
   readonly timeoutMs: number;
 
-  constructor(things: readonly Closing[], logger: Logger, timeoutMs: number, drainMs: number = defaultDrainMs) {
+  constructor(
+    things: readonly Closing[],
+    logger: Logger,
+    timeoutMs: number,
+    drainMs: number = defaultDrainMs,
+    downloadMs: number = defaultDownloadMs,
+  ) {
     this.timeoutMs = timeoutMs;
     this.#drainMs = Math.min(drainMs, timeoutMs * drainShareMax);
+    this.#downloadMs = downloadMs;
     this.#logger = logger;
     this.#things = things.map((thing, i) => {
       const server = serverOf(thing);
@@ -81,9 +91,7 @@ export class CloseInOrder implements Neighbor {
     drains: readonly KeepAliveDrain[] = CloseInOrder.startDrains([this]),
   ): Promise<void> {
     const cutAtMs = performance.now() + this.timeoutMs * downloadShare;
-    const timer = setInterval(() => {
-      if (performance.now() >= cutAtMs) this.#cutDownloads();
-    }, pollMs).unref();
+    const timer = setInterval(() => this.#cutDownloads(performance.now() >= cutAtMs), pollMs).unref();
     for (const { tracker } of this.#things) tracker?.spareSending();
     try {
       await this.#closeAll(barriers, drains);
@@ -92,9 +100,9 @@ export class CloseInOrder implements Neighbor {
     }
   }
 
-  #cutDownloads(): void {
+  #cutDownloads(all: boolean): void {
     for (const { name, tracker } of this.#things) {
-      const downloads = tracker?.cutDownloads() ?? 0;
+      const downloads = (all ? tracker?.cutDownloads() : tracker?.limitDownloads(this.#downloadMs)) ?? 0;
       if (downloads > 0) this.#logger.warn({ thing: name, downloads }, 'downloads took too long, and were cut off');
     }
   }

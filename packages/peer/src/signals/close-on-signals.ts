@@ -2,7 +2,7 @@ import { onStopRequest, stopSignals, timerMsMax } from '@coterie/system';
 import { invalid } from '@coterie/errors';
 import { guardedLogger, loggerFor, nearestName, shown, type Logger, type OrSilent } from '@coterie/kv';
 import { warnOfIgnored } from '../options/ignored-options.js';
-import { CloseInOrder, defaultDrainMs } from './close-in-order.js';
+import { CloseInOrder, defaultDownloadMs, defaultDrainMs } from './close-in-order.js';
 import type { Closing } from './close-thing.js';
 import { endBySignal } from './end-process.js';
 import os from 'node:os';
@@ -22,6 +22,11 @@ export interface CloseOnSignalsOptions {
    * their turn. A request that is on its way then may be reset.
    */
   drainMs?: number | undefined;
+  /**
+   * How long a server that has stopped listening keeps sending each response that has ended, in ms. Default 1,000.
+   * Later items wait meanwhile. Even with `Infinity`, such downloads are cut off after 70 % of `timeoutMs`.
+   */
+  downloadMs?: number | undefined;
   /** Without a logger, problems that need an operator become process warnings. `false` turns those off. */
   logger?: Logger | undefined;
 }
@@ -30,6 +35,7 @@ const known: Readonly<Record<keyof CloseOnSignalsOptions, true>> = {
   signals: true,
   timeoutMs: true,
   drainMs: true,
+  downloadMs: true,
   logger: true,
 };
 const defaultTimeoutMs = 10_000;
@@ -57,7 +63,7 @@ const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder
  * that no server precedes in their list. Prefer one list: servers, workers, store.
  *
  * A request counts as answered when its whole response has been sent, so a slow download delays the next item. It is
- * cut off after 70 % of the timeout.
+ * cut off after `downloadMs`, and at the latest after 70 % of the timeout.
  *
  * Calls with the same signals close their lists side by side, each with its own timeout. An item of several lists,
  * other than a server, is closed when all of them have reached it. The process ends when each list is closed or has
@@ -77,10 +83,11 @@ export function closeOnSignals(things: readonly Closing[], opts: OrSilent<CloseO
   const signals = opts.signals ?? stopSignals;
   const timeoutMs = opts.timeoutMs ?? defaultTimeoutMs;
   const drainMs = opts.drainMs ?? defaultDrainMs;
-  check(things, signals, timeoutMs, drainMs);
+  const downloadMs = opts.downloadMs ?? defaultDownloadMs;
+  check(things, signals, timeoutMs, drainMs, downloadMs);
   const logger = opts.logger ? guardedLogger(opts.logger) : loggerFor(opts.logger === false ? false : undefined);
   warnOfUnknown(opts, logger);
-  const closing = new CloseInOrder(things, logger, timeoutMs, drainMs);
+  const closing = new CloseInOrder(things, logger, timeoutMs, drainMs, downloadMs);
   const group = (groups[Symbol.for(`coterie.close-on ${[...signals].sort().join()}`)] ??= { lists: new Set() });
   group.lists.add(closing);
   let firstAtMs: number | undefined;
@@ -154,6 +161,7 @@ function check(
   signals: readonly NodeJS.Signals[],
   timeoutMs: number,
   drainMs: number,
+  downloadMs: number,
 ): void {
   if (!Array.isArray(things)) throw invalid('things', 'must be a list of the things to close, in order');
   for (const [i, thing] of things.entries()) {
@@ -168,6 +176,8 @@ function check(
   }
   if (typeof drainMs !== 'number' || !(drainMs >= 0))
     throw invalid('drainMs', `must be a non-negative number of ms, or 0 for no drain, not ${shown(drainMs)}`);
+  if (typeof downloadMs !== 'number' || !(downloadMs >= 0))
+    throw invalid('downloadMs', `must be a non-negative number of ms, or Infinity, not ${shown(downloadMs)}`);
   if (!Array.isArray(signals)) throw invalid('signals', 'must be a list of signal names');
   for (const signal of signals as readonly NodeJS.Signals[]) {
     // Windows has fewer signals than a cross-platform program may list.

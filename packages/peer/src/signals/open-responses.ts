@@ -21,6 +21,8 @@ export class OpenResponses {
   readonly #watched = new WeakSet<Closable>();
   /** The sockets to close after their last response. */
   readonly #closing = new WeakSet<Closable>();
+  /** When `destroySending` first found each response being sent. */
+  readonly #sendingSinceMs = new WeakMap<OpenResponse, number>();
   readonly #onClosed: ((socket: object) => void) | undefined;
 
   /** @param onClosed receives each socket that closes. It saves a listener, of which Node warns beyond ten. */
@@ -41,7 +43,7 @@ export class OpenResponses {
     const closeIdle = server.closeIdleConnections?.bind(server);
     if (closeIdle === undefined) return;
     server.closeIdleConnections = () => {
-      const restores = this.#sending().map((socket) => this.#deferDestroy(socket));
+      const restores = this.#sending().map(([socket]) => this.#deferDestroy(socket));
       try {
         closeIdle();
       } finally {
@@ -50,11 +52,23 @@ export class OpenResponses {
     };
   }
 
-  /** Cuts off the responses that have ended, but are still being sent. @returns their number */
-  destroySending(): number {
-    const sockets = this.#sending();
-    for (const socket of sockets) socket.destroy();
-    return sockets.length;
+  /**
+   * Cuts off the responses that have ended, but are still being sent.
+   *
+   * @param afterMs spares each response for this long after the first call that found it, so the caller must poll
+   * @returns their number
+   */
+  destroySending(afterMs = 0): number {
+    const nowMs = performance.now();
+    let count = 0;
+    for (const [socket, response] of this.#sending()) {
+      const sinceMs = this.#sendingSinceMs.get(response) ?? nowMs;
+      this.#sendingSinceMs.set(response, sinceMs);
+      if (nowMs - sinceMs < afterMs) continue;
+      socket.destroy();
+      count++;
+    }
+    return count;
   }
 
   lastOf(socket: Closable): Closable | undefined {
@@ -79,11 +93,11 @@ export class OpenResponses {
   }
 
   /** The HTTP/1 connections with a response that has ended, but has not been written to the kernel in full. */
-  #sending(): Closable[] {
-    const sockets: Closable[] = [];
+  #sending(): [socket: Closable, response: OpenResponse][] {
+    const sending: [Closable, OpenResponse][] = [];
     for (const [socket, [first]] of this.#bySocket)
-      if (!socket.destroyed && first?.writableEnded && first.req?.httpVersionMajor === 1) sockets.push(socket);
-    return sockets;
+      if (!socket.destroyed && first?.writableEnded && first.req?.httpVersionMajor === 1) sending.push([socket, first]);
+    return sending;
   }
 
   /** Makes `socket.destroy()` take effect after the last response. @returns a function that restores the method */

@@ -8,6 +8,8 @@ type AnyServer = Server & { closeIdleConnections?(): void };
 
 /** An event of the server, because a list and a framework's plugin may come from different copies of this package. */
 const cutEvent = 'coterie.cut-downloads';
+/** Not an argument of `cutEvent`, at which a copy of 0.8.0 cuts off every download at once. */
+const limitEvent = 'coterie.limit-downloads';
 
 function isServer(value: unknown): value is AnyServer {
   if (typeof value !== 'object' || value === null) return false;
@@ -89,6 +91,22 @@ export class SocketTracker {
   /** Calls `listener` when any tracker of this server cuts off its downloads. */
   onCutDownloads(listener: () => void): void {
     this.#server.on(cutEvent, listener);
+  }
+
+  /**
+   * As `cutDownloads`, but only for the responses that have been sent for `downloadMs`, counted from the first call
+   * that found each. @returns their number
+   */
+  limitDownloads(downloadMs: number): number {
+    if (this.#server.listening) return 0;
+    const downloads = this.#responses.destroySending(downloadMs);
+    this.#server.emit(limitEvent, downloadMs);
+    return downloads;
+  }
+
+  /** Calls `listener` when any tracker of this server limits its downloads. */
+  onLimitDownloads(listener: (downloadMs: number) => void): void {
+    this.#server.on(limitEvent, listener);
   }
 
   /** Closes idle connections once the server has stopped listening. */

@@ -268,6 +268,9 @@ describe('the arguments of closeOnSignals', () => {
     ['timeoutMs', 'NaN', () => closeOnSignals([], { timeoutMs: Number.NaN })],
     ['timeoutMs', 'negative', () => closeOnSignals([], { timeoutMs: -1 })],
     ['timeoutMs', 'a string', () => closeOnSignals([], { timeoutMs: '5' as never })],
+    ['downloadMs', 'NaN', () => closeOnSignals([], { downloadMs: Number.NaN })],
+    ['downloadMs', 'negative', () => closeOnSignals([], { downloadMs: -1 })],
+    ['downloadMs', 'a string', () => closeOnSignals([], { downloadMs: '5' as never })],
     ['drainMs', 'NaN', () => closeOnSignals([], { drainMs: Number.NaN })],
     ['drainMs', 'negative', () => closeOnSignals([], { drainMs: -1 })],
     ['drainMs', 'a string', () => closeOnSignals([], { drainMs: '5' as never })],
@@ -285,7 +288,10 @@ describe('the arguments of closeOnSignals', () => {
 
   it.each<[unknown, string]>([
     [{ timeout: 5 }, 'closeOnSignals: the option timeout has no effect: did you mean timeoutMs?'],
-    [{ order: 'any' }, 'closeOnSignals: the option order has no effect: there are signals, timeoutMs, drainMs, logger'],
+    [
+      { order: 'any' },
+      'closeOnSignals: the option order has no effect: there are signals, timeoutMs, drainMs, downloadMs, logger',
+    ],
     [5000, 'closeOnSignals: opts has no effect: it must be an object such as { timeoutMs: 5000 }, not 5000'],
   ])('the unusable options %o cause one warning instead of an error', (opts, text) => {
     const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
