@@ -73,16 +73,53 @@ test('the remaining time of a lease counts from when a renewal was sent, not fro
   expect(lease.remainingMs()).toBe(first!.atMs + 900 - 810);
 });
 
-test('a lease survives renewals that each take half of its TTL', async () => {
+test.each([
+  [1, 22],
+  [101, 7],
+])('%i leases survive renewals that each take half of their TTL, with %i commands', async (length, commands) => {
   const { clock, kv, engine, pass } = setUp();
   engine.renewing = (apply, { timeoutMs }) =>
     new Promise((resolve, reject) => {
       clock.setInterval(resolve.bind(undefined, apply()), 5_000);
       clock.setInterval(() => reject(new CoterieError('ERR_TIMEOUT', { message: 'late' })), timeoutMs!);
     });
-  const lease = await kv.lease({ ttlMs: 10_000 });
+  const leases = await Promise.all(Array.from({ length }, () => kv.lease({ ttlMs: 10_000 })));
   await pass(25_000);
-  expect([lease.held, engine.renewals.length]).toEqual([true, 7]);
+  expect([leases.every(({ held }) => held), engine.renewals.length]).toEqual([true, commands]);
+});
+
+test.each([
+  { kept: 1, revoked: 0, observed: 0, ttlMs: 9_000, answered: false, gapMs: 900 },
+  { kept: 100, revoked: 0, observed: 0, ttlMs: 9_000, answered: false, gapMs: 900 },
+  { kept: 101, revoked: 0, observed: 0, ttlMs: 9_000, answered: false, gapMs: 3_000 },
+  { kept: 101, revoked: 1, observed: 0, ttlMs: 9_000, answered: false, gapMs: 900 },
+  { kept: 1, revoked: 0, observed: 200, ttlMs: 9_000, answered: false, gapMs: 900 },
+  { kept: 1, revoked: 0, observed: 0, ttlMs: 1_500, answered: false, gapMs: 300 },
+  { kept: 1, revoked: 0, observed: 0, ttlMs: 9_000, answered: true, gapMs: 3_000 },
+  { kept: 101, revoked: 0, observed: 0, ttlMs: 9_000, answered: true, gapMs: 3_000 },
+])('the time between two renewals: %o', async ({ kept, revoked, observed, ttlMs, answered, gapMs }) => {
+  const { kv, engine, pass } = setUp();
+  if (!answered) engine.renewing = () => new Promise(() => undefined);
+  const leases = await Promise.all(Array.from({ length: kept }, () => kv.lease({ ttlMs })));
+  for (const lease of leases.slice(0, revoked)) await lease.revoke();
+  for (let i = 0; i < observed; i++) expect((await kv.lease({ ttlMs, keepAlive: false })).signal.aborted).toBe(false);
+  await pass(ttlMs);
+  const [first, second] = engine.renewals;
+  expect(second!.atMs - first!.atMs).toBe(gapMs);
+});
+
+test('10,000 leases with a TTL of 3 s survive answers that take 400 ms', async () => {
+  const { clock, kv, engine, pass } = setUp();
+  // The model needs many seconds for this many leases, so two of its answers are reused.
+  const granted = await engine.write({ kind: 'grantLease', id: 1, ttlMs: 3_000 }, {});
+  const renewed = await engine.write({ kind: 'renewLeases', leases: [] }, {});
+  engine.write = ({ kind }) =>
+    kind === 'grantLease'
+      ? Promise.resolve(granted)
+      : new Promise((resolve) => clock.setInterval(() => resolve(renewed), 400));
+  const leases = await Promise.all(Array.from({ length: 10_000 }, () => kv.lease({ ttlMs: 3_000 })));
+  await pass(12_000);
+  expect(leases.filter(({ held }) => !held).length).toBe(0);
 });
 
 test('a renewal that is answered after the deadline does not revive the lease', async () => {

@@ -13,8 +13,13 @@ const batchMs = 100;
 /** Deadlines are checked every tenth of the shortest TTL, within these bounds. */
 const tickMsMin = 10;
 const tickMsMax = 100;
-/** An unanswered renewal is followed by another after a third of the TTL, but no sooner than this. */
+/** An unanswered renewal is followed by another no sooner than this. */
 const retryMsMin = 300;
+/**
+ * With at most this many kept leases, an unanswered renewal is repeated after a tenth of the TTL instead of a third.
+ * With many leases and slow answers, the repeats of the oldest would fill each command, and the others would expire.
+ */
+const earlyRetryLeasesMax = 100;
 /** Concurrent revocations when a store closes. */
 const revocationsAtOnce = 256;
 
@@ -39,6 +44,8 @@ export class LeaseKeeper implements LeaseOwner {
    * state on demand, and is garbage once the application drops it.
    */
   readonly handles = new Set<KvLease>();
+  /** How many of `handles` are kept alive. */
+  #kept = 0;
   #timer: unknown;
   #timerMs = 0;
   #sentMs = -Infinity;
@@ -104,7 +111,7 @@ export class LeaseKeeper implements LeaseOwner {
 
   forget(lease: KvLease): void {
     if (!lease.keepAlive && --this.#passive.count === 0) this.#passive.untilMs = -Infinity;
-    this.handles.delete(lease);
+    if (this.handles.delete(lease) && lease.keepAlive) this.#kept--;
     if (this.handles.size === 0) this.#setTimer(0);
   }
 
@@ -123,6 +130,7 @@ export class LeaseKeeper implements LeaseOwner {
       this.#lifecycle.enter(this);
       this.#lifecycle.lastly(this.#revokeKept);
     }
+    if (lease.keepAlive && !this.handles.has(lease)) this.#kept++;
     this.handles.add(lease);
     const tickMs = Math.max(tickMsMin, Math.min(tickMsMax, Math.floor(lease.ttlMs / 10)));
     if (this.#timerMs === 0 || tickMs < this.#timerMs) this.#setTimer(tickMs);
@@ -181,7 +189,9 @@ export class LeaseKeeper implements LeaseOwner {
 
   async renew(leases: readonly KvLease[], control: BackgroundControl): Promise<void> {
     const sent = this.now();
-    for (const lease of leases) lease.renewAt = sent.ms + Math.max(retryMsMin, lease.ttlMs / 3);
+    const retriesPerTtl = this.#kept <= earlyRetryLeasesMax ? 10 : 3;
+    const retryAt = (lease: KvLease): number => sent.ms + Math.max(retryMsMin, lease.ttlMs / retriesPerTtl);
+    for (const lease of leases) lease.renewAt = retryAt(lease);
     const handles = leases.map(({ id, generation }) => ({ id, generation }));
     let result: WriteResult;
     try {
@@ -192,7 +202,7 @@ export class LeaseKeeper implements LeaseOwner {
     }
     invariant(result.kind === 'renewLeases', 'the engine answers what it was asked', { got: result.kind });
     // A later renewal may be in flight, and has set the time of the next.
-    for (const lease of leases) if (lease.renewAt <= sent.ms + retryMsMin) lease.renewAt = sent.ms + lease.ttlMs / 3;
+    for (const lease of leases) if (lease.renewAt <= retryAt(lease)) lease.renewAt = sent.ms + lease.ttlMs / 3;
     const lost = new Set(result.lost);
     leases.forEach((lease, position) => {
       if (lost.has(position)) lease.lose('it no longer exists for this process');
