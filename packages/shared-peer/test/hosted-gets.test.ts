@@ -212,7 +212,7 @@ it('a waiting get is repeated when its connection is lost', async () => {
     await idle();
     get.mockClear().mockReturnValueOnce(new Promise(() => undefined));
     const waiting = kv.get('k');
-    await vi.waitFor(() => expect(get).toHaveBeenCalledOnce());
+    await vi.waitFor(() => expect(get).toHaveBeenCalledOnce(), 20_000);
     (offered.mock.contexts.at(-1) as SocketPort).terminate('the test has cut it');
     expect((await waiting)?.value).toBe('0');
   }

@@ -151,8 +151,8 @@ describe('a snapshot transfer', () => {
   });
 
   it("succeeds although the sink's commit takes longer than snapshotStallMs", async () => {
-    const { a, store } = await pairWithStore({ snapshotStallMs: 200 });
-    store.onCommit = () => pause(600);
+    const { a, store } = await pairWithStore({ snapshotStallMs: 2_000, pingIntervalMs: 60_000 });
+    store.onCommit = () => pause(3_000);
     expect(await ship(a)).toBe('ok');
     expect(store.ends).toEqual(['commit']);
   });

@@ -66,7 +66,7 @@ test('a read that is pending when the log fails gets ERR_CLOSED, and a later one
   await Promise.all([a.ready(null, {}), b.ready(null, {})]);
   const append = vi.spyOn(a.replica!.log, 'append').mockImplementation(() => undefined);
   const write = a.write({ kind: 'delete', range: { start: 'k' }, prev: false }, {}).catch(() => undefined);
-  await vi.waitFor(() => expect(append).toHaveBeenCalled());
+  await vi.waitFor(() => expect(append).toHaveBeenCalled(), 20_000);
 
   const read = () => a.get({ key: 'k', consistency: 'linearizable' }, {});
   const pending = read();

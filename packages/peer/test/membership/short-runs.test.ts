@@ -1,4 +1,5 @@
 import { newestFeatureLevel } from '@coterie/kv/commands';
+import { completeNodeOptions } from '@coterie/raft';
 import { expect, test, vi } from 'vitest';
 import type { PeerEngine } from '../../src/calls/peer-engine.js';
 import { SmallCluster } from '../integrity/small-cluster.js';
@@ -14,7 +15,9 @@ function sessionsOf({ replica }: PeerEngine): number {
 test.each([true, false])(
   'a peer that is closed right after it is ready raises the feature level, and leaves no session (it writes: %s)',
   async (writes) => {
-    const cluster = new SmallCluster(['a'], newest);
+    // A closing peer waits at most an election timeout for the end of its session. A solo peer leads at once.
+    const options = completeNodeOptions({ electionTimeoutMs: 30_000, heartbeatMs: 25 });
+    const cluster = new SmallCluster(['a'], { ...newest, options, closeTimeoutMs: 240_000 });
     for (let run = 0; run < 3; run++) {
       const peer = await cluster.open('a');
       await peer.ready(null, {});

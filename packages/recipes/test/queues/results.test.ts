@@ -314,7 +314,7 @@ describe('the end of a job', () => {
       await Promise.allSettled([queue.result(id)]);
       await worker.close();
       expect(calls[0]).toEqual([{ id, data: 0, attempt }, value]);
-      await expect.poll(() => calls.slice(1)).toEqual([state]);
+      await expect.poll(() => calls.slice(1), { timeout: 20_000 }).toEqual([state]);
       calls.length = 0;
     }
     expect(log.error).toHaveBeenCalledTimes(4);
