@@ -40,7 +40,8 @@ async function damaged(names: string[]) {
 /** Starts the reads, and ends the replica beneath them. @returns the error of each read */
 async function interrupted(end: (cluster: SmallCluster, name: string) => Promise<unknown>) {
   const { cluster, name, engine } = await damaged(['a', 'b']);
-  await cluster.engine(cluster.leader).close();
+  // Not `cluster.leader`: after a pause of the process, the damaged member may have been elected.
+  await cluster.engine(name === 'a' ? 'b' : 'a').close();
   // A slow disk: these reads reach the store only when it has closed.
   const { machine } = engine.replica!;
   const close = machine.close.bind(machine);
