@@ -196,7 +196,7 @@ async function tryCoterie(runtimes) {
     }
     console.log(`tarball: ${bundled(fromTarball)}`);
   }
-  if (takesNewest) console.log(`tarball: ${inNewestNest(folderFor(runtimes.at(-1)), tarball)}`);
+  if (takesNewest) console.log(`tarball: ${inNewestNest(folderFor(runtimes.at(-1) ?? thisRuntime), tarball)}`);
   for (const check of quick ? [] : [underYarn, inNext])
     console.log(`tarball: ${check(folderFor(thisRuntime), tarball)}`);
 }
