@@ -1,4 +1,4 @@
-import { hasCode, invariant, type CoterieError } from '@coterie/errors';
+import { invariant, type CoterieError } from '@coterie/errors';
 import type {
   CallControl,
   EngineStream,
@@ -14,10 +14,10 @@ import type {
   VersionsRequest,
   WatchRequest,
 } from '@coterie/kv';
-import { levelOf, type RawEntry, type RawRange, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
-import { awaitPhysicalCompaction, failIfCutShort, type BackupChunk, type BackupRequest } from '@coterie/mvcc';
+import type { RawEntry, RawRange, WriteRequest, WriteResult } from '@coterie/kv/commands';
+import { failIfCutShort, type BackupChunk, type BackupRequest } from '@coterie/mvcc';
 import type { Random } from '@coterie/raft';
-import { Deadlines, remaining, type HistoryInfo, type MemberChange } from '@coterie/session';
+import { Deadlines, type HistoryInfo, type MemberChange } from '@coterie/session';
 import type { Engine, MemberInfo, PeerDiagnostics, PeerStatus, QuotaInfo, StopReason } from '../api/engine.js';
 import type { PeerMetrics } from '../api/metrics.js';
 import { PeerLifecycle } from '../lifecycle/peer-lifecycle.js';
@@ -32,12 +32,12 @@ import { errorForCall } from '../replica/peer-errors.js';
 import type { Replica } from '../replica/replica.js';
 import { deferredStream } from './deferred-stream.js';
 import { discardedError, explainDiscarded } from './discarded-replica.js';
-import { awaitFeatureLevel } from './feature-level-gate.js';
-import { withLeaseId } from './lease-ids.js';
 import { MembershipCalls } from './membership-calls.js';
 import { explainNoLeader } from './no-leader.js';
+import { PeerWrites } from './peer-writes.js';
 import { ReadGate, type Freshness } from './read-gate.js';
 import { resumingWatch } from './rejoin.js';
+import { ReplicaWaits } from './replica-waits.js';
 import { handoverAnswer } from './trace-calls.js';
 
 /** Runs a read of the store, which must not throw, in its turn. If it waits, returns a function that withdraws it. */
@@ -58,6 +58,8 @@ export class PeerEngine implements Engine {
   readonly #parts: PeerParts;
   readonly #deadlines: Deadlines;
   readonly #lifecycle: PeerLifecycle;
+  readonly #waits: ReplicaWaits;
+  readonly #writes: PeerWrites;
   readonly #reads: ReadGate;
   readonly #membership: MembershipCalls;
 
@@ -68,6 +70,8 @@ export class PeerEngine implements Engine {
     this.#parts = parts;
     this.#deadlines = deadlines;
     this.#lifecycle = lifecycle;
+    this.#waits = new ReplicaWaits(parts, lifecycle);
+    this.#writes = new PeerWrites(parts, lifecycle, deadlines, this.#waits);
     this.#reads = new ReadGate(lifecycle, deadlines, parts.ports.clock, parts.requestTimeoutMs);
     this.#membership = new MembershipCalls(parts, lifecycle, deadlines, (what, control) =>
       this.fresh(what, { consistency: 'linearizable' }, control),
@@ -120,53 +124,8 @@ export class PeerEngine implements Engine {
   }
 
   write(request: WriteRequest, control: CallControl): Promise<WriteResult> {
-    const leaderless = this.replica?.node.leader === 0;
-    const written = leaderless ? this.#writeAcrossRejoin(request, control) : this.#write(request, control);
     // This microtask also lets the watches of this process receive the change first.
-    return written.then(this.calls?.countApplied, this.calls?.countFailed);
-  }
-
-  /** Repeats an unsent write after a rejoin. New writes are refused during the reset, so they cannot overtake it. */
-  async #writeAcrossRejoin(request: WriteRequest, control: CallControl): Promise<WriteResult> {
-    const begunMs = this.#parts.ports.clock.now();
-    try {
-      return await this.#write(request, control);
-    } catch (error) {
-      if (!this.#isDueToRejoin(error) || error.outcome !== 'not-applied') throw error;
-      const rest = this.#remaining(control, begunMs);
-      return this.#write(request, rest, this.#nextReplica('a write', rest, 'not-applied'));
-    }
-  }
-
-  /** Not `async`, because most writes wait for nothing here. */
-  #write(request: WriteRequest, control: CallControl, next?: Promise<Replica>): Promise<WriteResult> {
-    const { replica } = this;
-    if (replica !== undefined) return this.#writeOn(replica, request, control);
-    const member = next ?? this.#awaitReplica('a write', control, 'not-applied');
-    return member.then((awaited) => this.#writeOn(awaited, request, control));
-  }
-
-  #writeOn(replica: Replica, request: WriteRequest, control: CallControl): Promise<WriteResult> {
-    const { stage } = this.#lifecycle;
-    const running = stage.name === 'running' ? stage : undefined;
-    const refusal = stage.refusal ?? running?.divergence;
-    if (refusal !== undefined) return Promise.reject(errorForCall(refusal, 'not-applied'));
-    const level = levelOf(request);
-    // Writes of keys wait for their level in the queue, so they keep the order of their calls.
-    if (replica.machine.featureLevel >= level || request.kind === 'add' || request.kind === 'txn')
-      return this.#enqueue(replica, request, control);
-    const { requestTimeoutMs } = this.#parts;
-    const reached = awaitFeatureLevel(level, replica, running?.levels, this.#deadlines, control, requestTimeoutMs);
-    return this.#explainNoLeader(reached, control, 'not-applied').then(() => this.#enqueue(replica, request, control));
-  }
-
-  #enqueue(replica: Replica, request: WriteRequest, control: CallControl): Promise<WriteResult> {
-    const written = replica.queue.write(withLeaseId(request, this.random), control);
-    // With a known leader, the write path skips the extra promise.
-    const done = replica.node.leader === 0 ? this.#explainNoLeader(written, control, 'not-applied') : written;
-    if (request.kind !== 'compact') return done;
-    const { requestTimeoutMs } = this.#parts;
-    return awaitPhysicalCompaction(request, done, replica.machine, this.#deadlines, control, requestTimeoutMs);
+    return this.#writes.write(request, control).then(this.calls?.countApplied, this.calls?.countFailed);
   }
 
   async get(
@@ -228,7 +187,7 @@ export class PeerEngine implements Engine {
     turn?: ReadTurn,
   ): Promise<T> {
     if (begunMs === undefined && turn === undefined) return read();
-    const left = control.timeoutMs ? this.#remaining(control, begunMs!) : control;
+    const left = control.timeoutMs ? this.#waits.remaining(control, begunMs!) : control;
     if (turn === undefined) return this.#deadlines.race(what, left, 0, read);
     return this.#deadlines.run<T>(what, left, 0, (resolve, reject) =>
       turn(read, resolve, (error) => reject(error as Error)),
@@ -263,9 +222,9 @@ export class PeerEngine implements Engine {
   }
 
   async #watchLater(request: WatchRequest, control: CallControl): Promise<EngineStream<RawBatch>> {
-    const replica = await (this.#isDueToRejoin(this.#refusal)
-      ? this.#nextReplica('a watch', control)
-      : this.#awaitReplica('a watch', control));
+    const replica = await (this.#waits.isDueToRejoin(this.#refusal)
+      ? this.#waits.nextReplica('a watch', control)
+      : this.#waits.replica('a watch', control));
     if (this.#canWatch(replica, request)) return this.#watchOn(replica, request);
     return this.#watchOn(await this.fresh('a watch', { consistency: 'serializable' }, control), request);
   }
@@ -306,12 +265,12 @@ export class PeerEngine implements Engine {
     const lifecycle = this.#lifecycle;
     const begunMs = this.#parts.ports.clock.now();
     const whole = { ...control, timeoutMs: control.timeoutMs ?? 0 };
-    const rest = (): CallControl => this.#remaining(whole, begunMs);
+    const rest = (): CallControl => this.#waits.remaining(whole, begunMs);
     // A peer that is resetting is ready only once it has rejoined.
-    await this.#explainNoLeader(lifecycle.untilReset(whole), whole);
-    const replica = await this.#awaitReplica('ready', rest());
+    await this.#waits.explainNoLeader(lifecycle.untilReset(whole), whole);
+    const replica = await this.#waits.replica('ready', rest());
     try {
-      await this.#explainNoLeader(this.#reads.confirm('ready', replica, rest()), whole);
+      await this.#waits.explainNoLeader(this.#reads.confirm('ready', replica, rest()), whole);
     } catch (error) {
       if (lifecycle.stage.name !== 'resetting') throw explainDiscarded(error, lifecycle);
       return this.ready(null, rest());
@@ -323,7 +282,7 @@ export class PeerEngine implements Engine {
   }
 
   async members(_: null, control: CallControl): Promise<readonly MemberInfo[]> {
-    return this.#membership.list(await this.#awaitReplica('members', control), control);
+    return this.#membership.list(await this.#waits.replica('members', control), control);
   }
 
   changeMembers(request: MemberChange, control: CallControl): Promise<null> {
@@ -335,13 +294,13 @@ export class PeerEngine implements Engine {
   }
 
   async transferLeadership(request: { readonly to?: string }, control: CallControl): Promise<null> {
-    const replica = await this.#awaitReplica('transferLeadership', control);
+    const replica = await this.#waits.replica('transferLeadership', control);
     const { members } = this.#lifecycle.view.directory;
     return transfer(replica.node, this.#parts, members, request.to, this.#deadlines, control);
   }
 
   async diagnostics(_: null, control: CallControl): Promise<PeerDiagnostics> {
-    const replica = await this.#awaitReplica('diagnostics', control);
+    const replica = await this.#waits.replica('diagnostics', control);
     const { stage } = this.#lifecycle;
     return diagnosticsOf(replica, stage.name === 'running' ? stage.scrubRounds : 0);
   }
@@ -385,23 +344,12 @@ export class PeerEngine implements Engine {
     return this.replica === replica ? undefined : discardedError();
   }
 
-  /** Whether a call failed only because the cluster has dropped this member, which is about to rejoin. */
-  #isDueToRejoin(error: unknown): error is CoterieError {
-    const { name, refusal } = this.#lifecycle.stage;
-    const dropped = name === 'resetting' && refusal.code === 'ERR_NO_LEADER';
-    return dropped && hasCode(error, 'ERR_NO_LEADER');
-  }
-
-  #remaining(control: CallControl, begunMs: number): CallControl {
-    return remaining(control, this.#parts.requestTimeoutMs, this.#parts.ports.clock.now() - begunMs);
-  }
-
   /** Returns the replica once it meets the read's consistency. */
   async fresh(what: string, request: Freshness, control: CallControl, next?: Promise<Replica>): Promise<Replica> {
     const begunMs = this.#parts.ports.clock.now();
     let replica: Replica | undefined;
     try {
-      replica = this.replica ?? (await (next ?? this.#awaitReplica(what, control)));
+      replica = this.replica ?? (await (next ?? this.#waits.replica(what, control)));
       if (this.#refusal !== undefined) throw errorForCall(this.#refusal, undefined);
       try {
         await this.#reads.pass(what, replica, request, control);
@@ -415,34 +363,13 @@ export class PeerEngine implements Engine {
       return replica;
     } catch (error) {
       // The member may be dropped again. If `next` itself has failed, the call's time is up.
-      if ((next === undefined || replica !== undefined) && this.#isDueToRejoin(error)) {
-        const rest = this.#remaining(control, begunMs);
-        return this.fresh(what, request, rest, this.#nextReplica(what, rest));
+      if ((next === undefined || replica !== undefined) && this.#waits.isDueToRejoin(error)) {
+        const rest = this.#waits.remaining(control, begunMs);
+        return this.fresh(what, request, rest, this.#waits.nextReplica(what, rest));
       }
       const shown = explainDiscarded(error, this.#lifecycle);
       this.calls?.countReadFailure(shown);
       throw shown;
     }
-  }
-
-  /** Waits until this peer is a member. */
-  #awaitReplica(what: string, control: CallControl, outcome?: 'not-applied'): Promise<Replica> {
-    if (this.#refusal !== undefined) return Promise.reject(errorForCall(this.#refusal, outcome));
-    return this.replica === undefined ? this.#nextReplica(what, control, outcome) : Promise.resolve(this.replica);
-  }
-
-  #nextReplica(what: string, control: CallControl, outcome?: 'not-applied'): Promise<Replica> {
-    return this.#explainNoLeader(
-      this.#lifecycle.pendingCalls.wait(what, control, this.#parts.requestTimeoutMs),
-      control,
-      outcome,
-    );
-  }
-
-  /** @param outcome the outcome of a write that has not started if `work` fails */
-  #explainNoLeader<T>(work: Promise<T>, control: CallControl, outcome?: 'not-applied'): Promise<T> {
-    return work.catch((error: unknown) => {
-      throw explainNoLeader(error, this.#lifecycle, this.#parts, control, outcome);
-    });
   }
 }

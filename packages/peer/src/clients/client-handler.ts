@@ -29,7 +29,6 @@ import type {
   WatchRequest,
 } from '@coterie/kv';
 import {
-  memberCapabilities,
   withOutcome,
   type IteratePage,
   type MemberEngine,
@@ -40,12 +39,11 @@ import { behind } from '@coterie/store';
 import type { PeerEngine } from '../calls/peer-engine.js';
 import { deferredStream } from '../calls/deferred-stream.js';
 import { withLeaseId } from '../calls/lease-ids.js';
-import { otherClusterPeers } from '../metrics/gauges.js';
 import type { Replica } from '../replica/replica.js';
-import type { PeerStatus } from '../api/engine.js';
 import { AccountLoad, backupPieces, ClientReads, sizeOf } from './client-reads.js';
 import { checkCall } from './request-table.js';
 import { ClientManagement } from './client-management.js';
+import { memberReports } from './member-reports.js';
 import type { PassesAsPeer } from './self-admission.js';
 import type { SessionSubscriber } from '../replica/client-sessions.js';
 import { leasesOf, needsOf, type Rights } from './rights.js';
@@ -280,25 +278,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   // ------------------------------------------------------------------------------------------------- the member itself
 
   news(_: null): EngineStream<MemberReport> {
-    const stream = this.#engine.statuses(null);
-    let sent = '';
-    let sentUid: number | undefined;
-    return {
-      next: async () => {
-        for (;;) {
-          const latest = (await stream.next())?.at(-1);
-          if (latest === undefined) return undefined;
-          const { report, text } = reportOf(latest);
-          const { history } = this.#engine;
-          // The status changes with every heartbeat, but the fields that a client uses rarely do.
-          if (text === sent && history?.uid === sentUid) continue;
-          sent = text;
-          sentUid = history?.uid;
-          return [{ ...report, history }];
-        }
-      },
-      close: () => stream.close(),
-    };
+    return memberReports(this.#engine);
   }
 
   status(_: null): Promise<Readonly<Record<string, unknown>>> {
@@ -405,31 +385,6 @@ function whySecondCluster(replica: Replica): CoterieError | undefined {
 function keysIn(machine: Replica['machine'], id: number, generation = 0): readonly string[] | undefined {
   const found = machine.lease(id);
   return generation === 0 || found?.generation === generation ? found?.keys : undefined;
-}
-
-/** Caches the result per status, because every client receives the same one. */
-const reportOfStatus = new WeakMap<PeerStatus, { readonly report: MemberReport; readonly text: string }>();
-
-function reportOf(status: PeerStatus): { readonly report: MemberReport; readonly text: string } {
-  const known = reportOfStatus.get(status);
-  if (known !== undefined) return known;
-  const { name, state, leader, members, featureLevel, doubt, problems, noSpace } = status;
-  const outsiders = otherClusterPeers(status);
-  const report: MemberReport = {
-    name,
-    state,
-    featureLevel,
-    capabilities: Object.keys(memberCapabilities),
-    ...(leader === undefined ? problems && { problems } : { leader }),
-    ...(doubt === undefined ? {} : { refusal: doubt }),
-    ...(noSpace && { noSpace: noSpace.message }),
-    ...(status.catchingUp && leader !== name && { lags: true }),
-    ...(outsiders.length === 0 ? {} : { outsiders }),
-    members: members.map((member) => ({ name: member.name, url: member.url, voter: member.voter })),
-  };
-  const made = { report, text: JSON.stringify(report) };
-  reportOfStatus.set(status, made);
-  return made;
 }
 
 function asError(error: unknown): CoterieError {
