@@ -238,6 +238,9 @@ function portsOf(parts: ClientParts, clock: SystemClock, members: () => readonly
         get hosted() {
           return port.offered as MemberLink['hosted'];
         },
+        get hostedChannels() {
+          return (port.twinOffer as { readonly channels?: MemberLink['hostedChannels'] } | undefined)?.channels;
+        },
         asMessage: (bytes, receive) => port.asMessage!(bytes, receive),
         close: () => connection.close(),
       };

@@ -1,5 +1,6 @@
 import type { CoterieError } from '@coterie/errors';
 import type { KvClock, KvEngine, KvScheduler, Logger } from '@coterie/kv';
+import type { ChannelSource } from '@coterie/kv/parts';
 import type { MemberEngine, MemberReport } from '@coterie/session';
 
 /** A connection to one member. */
@@ -16,6 +17,8 @@ export interface MemberLink {
   readonly backlogBytes?: number;
   /** The member's own engine, if it runs in this thread and no message is in transit. */
   readonly hosted?: Pick<KvEngine, 'get'> | undefined;
+  /** The member's channels, if it runs in this thread. */
+  readonly hostedChannels?: Pick<ChannelSource, 'connect'> | undefined;
   /** With `hosted`: calls `receive` when an answer of this size would arrive, had the member sent it now. */
   asMessage?(bytes: number, receive: () => void): void;
   close(): void;

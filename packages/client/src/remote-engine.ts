@@ -23,6 +23,7 @@ import {
   type WriteRequest,
   type WriteResult,
 } from '@coterie/kv/commands';
+import { channelSourceSymbol, type RawChannelCount, type SubscribersRequest } from '@coterie/kv/parts';
 import {
   Deadlines,
   memberPortLimits,
@@ -39,6 +40,7 @@ import { MemberPool, type PoolOptions, type Use } from './member-pool.js';
 import { openWatch } from './open-watch.js';
 import { ResumingIterate, type StreamHost } from './resuming-streams.js';
 import type { ClientPorts } from './ports.js';
+import { RemoteChannels } from './remote-channels.js';
 import { RemoteManagement } from './remote-management.js';
 import { RemoteReads, type Ask, type AskHost } from './remote-reads.js';
 import { RemoteSession, sentBytesMax } from './remote-session.js';
@@ -58,6 +60,7 @@ const outageCodes = ['ERR_NO_LEADER', 'ERR_TIMEOUT'];
 export class RemoteEngine implements KvEngine {
   readonly pool: MemberPool;
   readonly management: RemoteManagement;
+  readonly [channelSourceSymbol]: RemoteChannels;
   readonly #ports: ClientPorts;
   readonly #requestTimeoutMs: number;
   readonly #deadlines: Deadlines;
@@ -91,6 +94,14 @@ export class RemoteEngine implements KvEngine {
     this.management = new RemoteManagement((...call) => this.#reads.read(...call), this.pool.history);
     const session = (this.#session = new RemoteSession(this.pool, ports, (ask) => this.#recall(ask)));
     const { requestTimeoutMs, patient } = options;
+    this[channelSourceSymbol] = new RemoteChannels({
+      pool: this.pool,
+      ports,
+      reads: this.#reads,
+      timeoutMs: requestTimeoutMs,
+      patient,
+      revision: () => this.#revision,
+    });
     const common = { clock, requestTimeoutMs, patient, leaderKnown: () => this.#leaderKnown };
     this.#proposer = new Proposer({
       ...common,
@@ -214,6 +225,13 @@ export class RemoteEngine implements KvEngine {
       },
       close: () => closed.abort(),
     };
+  }
+
+  subscribers(request: SubscribersRequest, control: CallControl): Promise<readonly RawChannelCount[]> {
+    return this.#reads.read('subscribers', control, async (engine, left) => {
+      await requireCapability(engine, 'channels');
+      return engine.subscribers!(request, left);
+    });
   }
 
   /** What the member at the other end says of itself. */

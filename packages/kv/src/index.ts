@@ -18,6 +18,14 @@ export { checkMethods, choice, isBytes, isPlainObject, isSignal, kindOf } from '
 export { options } from './api/options/option-table.js';
 export { callControl, signalOf, throwIfAborted } from './api/options/call-control.js';
 export type { CallOptions, Closable, EndlessOptions } from './api/options/call-options.js';
+export type {
+  ChannelCount,
+  ChannelGap,
+  ChannelMessage,
+  ChannelOptions,
+  ChannelSelection,
+  ChannelSubscription,
+} from './api/channels/channel.js';
 export { clear, type Cleared, type ClearOptions } from './api/clear.js';
 export { textToKey } from './api/encoding/codecs.js';
 export { KvRoot, createKv, type CreateKvOptions, type HeldLeases } from './api/create-kv.js';

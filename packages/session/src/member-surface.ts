@@ -25,6 +25,9 @@
 // 0.7.0:
 // - In `news`: `lags`.
 //
+// 0.9.0:
+// - `channelFeed`, `channelSend` and `subscribers`, with the capability `channels`.
+//
 // `getMany` and `ttl` need no capability. They are the fields `keys` and `ttl` of `range`. A member that ignores them
 // omits `byKeys` or `remainingMs`, and the client falls back to other calls.
 import type { PeerTrouble, PlainError } from '@coterie/errors';
@@ -92,7 +95,12 @@ export interface MemberReport {
  * The optional calls and guarantees that members announce to clients, each with the release that introduced it. With
  * `completeReads`, an iteration or a history that the member's shutdown interrupts fails instead of ending.
  */
-export const memberCapabilities = { history: '0.4.0', metrics: '0.4.0', completeReads: '0.5.0' } as const;
+export const memberCapabilities = {
+  history: '0.4.0',
+  metrics: '0.4.0',
+  completeReads: '0.5.0',
+  channels: '0.9.0',
+} as const;
 
 /** The events of a session, in log order. */
 export type SessionEvent =

@@ -130,7 +130,10 @@ export class TestProcess {
       const stream = start() as EngineStream<unknown>;
       return { next: () => this.#record(() => stream.next(), moves), close: () => stream.close() };
     };
-    return new Proxy(engine, { get: (_, name: string) => call.bind(undefined, name) });
+    // Channels have no calls here. Their handle moves time with the timer of its timeouts.
+    const get = (_: PeerEngine, name: string | symbol): unknown =>
+      typeof name === 'string' ? call.bind(undefined, name) : Reflect.get(engine, name);
+    return new Proxy(engine, { get });
   }
 
   #record(start: () => unknown, moves: PendingCall['moves'], { timeoutMs = 0 }: CallControl = {}): Promise<unknown> {

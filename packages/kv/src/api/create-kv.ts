@@ -1,11 +1,14 @@
 import { hasCode } from '@coterie/errors';
+import { channelSourceSymbol, type WithChannelSource } from '../channels/connection.js';
+import { portSource } from '../channels/port-connection.js';
 import type { KvEngine } from '../engine/engine.js';
+import { HandleChannels } from './channels/handle-channels.js';
 import { keyCodec, valueCodec } from './encoding/codecs.js';
 import type { CoterieKv } from './coterie-kv.js';
 import type { ExtendedKv } from './extended-kv.js';
 import { LeaseKeeper } from './lease/lease-keeper.js';
 import type { Lease } from './lease/lease.js';
-import { emitsWarnings, verboseOf, type Logger } from './logger.js';
+import { emitsWarnings, guardedLogger, verboseOf, type Logger } from './logger.js';
 import { KvLifecycle } from './runtime/lifecycle.js';
 import { resolveKvLimits, type KvLimits } from './limits.js';
 import { Pacer } from './runtime/pacing.js';
@@ -72,6 +75,11 @@ class RootView extends KvView {
       return written;
     };
     const traced = { ...uncounted, write };
+    let channels: HandleChannels | undefined;
+    const openChannels = (): HandleChannels => {
+      const source = (engine as Partial<WithChannelSource>)[channelSourceSymbol] ?? portSource(engine, clock);
+      return new HandleChannels(source, core.pacer, lifecycle, guardedLogger(core.logger));
+    };
     const core: SharedContext = {
       engine: traced,
       lifecycle,
@@ -83,6 +91,7 @@ class RootView extends KvView {
       member: options.member,
       sharedName: options.sharedName,
       answeredWrites: () => answered,
+      channels: () => (channels ??= openChannels()),
     };
     options.trackLeases?.(core.leases);
     super(core, new ViewCodec(engine, limits, '', keyCodec('utf8'), valueCodec('utf8'), core.logger));

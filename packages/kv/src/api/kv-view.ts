@@ -1,7 +1,9 @@
 import { invariant, invalid } from '@coterie/errors';
 import { checkRequest } from '../command/check-request.js';
 import type { WriteRequest, WriteResult } from '../command/operation.js';
-import type { CallControl, KvEngine, WatchRequest } from '../engine/engine.js';
+import type { CallControl, WatchRequest } from '../engine/engine.js';
+import { publish, subscribe, subscribers, type ChannelContext } from './channels/channel-calls.js';
+import type { ChannelCount, ChannelMessage, ChannelOptions, ChannelSubscription } from './channels/channel.js';
 import { flag, integer, isPlainObject, kindOf, optionalInteger } from './options/arguments.js';
 import { options } from './options/option-table.js';
 import { callControl, controlOf, signalOf } from './options/call-control.js';
@@ -19,9 +21,7 @@ import { KvWatch, type InvalidWatch } from './watch/kv-watch.js';
 import type { AttachLeaseOptions, Lease, LeaseInfo, NewLeaseOptions } from './lease/lease.js';
 import type { LeaseKeeper } from './lease/lease-keeper.js';
 import { listLeases } from './lease/list-leases.js';
-import type { KvLifecycle } from './runtime/lifecycle.js';
 import { addOperation, txnParts, viewCompares, viewOps } from './txn/operations.js';
-import type { Pacer } from './runtime/pacing.js';
 import { placeSymbol, type Place, type Placed } from './place.js';
 import { beforeSending, notSent, unreadable } from './outcome.js';
 import * as request from './requests.js';
@@ -39,10 +39,7 @@ import { handoverSymbol } from '../tracing/handover.js';
 import { lookUpHandover } from '../tracing/traced-engine.js';
 
 /** What all views of a store share. */
-export interface SharedContext {
-  readonly engine: KvEngine;
-  readonly lifecycle: KvLifecycle;
-  readonly pacer: Pacer;
+export interface SharedContext extends ChannelContext {
   readonly leases: LeaseKeeper;
   readonly random: () => number;
   readonly logger?: Place['logger'];
@@ -292,6 +289,22 @@ export class KvView implements Placed {
     const { engine, lifecycle, pacer } = this.#core;
     lifecycle.assertOpen();
     return listLeases(engine, pacer, callControl(opts, 'leases', this.#codec.logger));
+  }
+
+  publish(channel: unknown, value: unknown, opts?: CallOptions): Promise<void> {
+    return publish(this.#core, this.#codec, channel, value, opts);
+  }
+
+  subscribe(
+    what: unknown,
+    listener: (message: ChannelMessage<unknown, unknown>) => unknown,
+    opts?: ChannelOptions,
+  ): Promise<ChannelSubscription> {
+    return subscribe(this.#core, this.#codec, what, listener, opts);
+  }
+
+  subscribers(what: unknown, opts?: CallOptions): Promise<ChannelCount<unknown>[]> {
+    return subscribers(this.#core, this.#codec, what, opts);
   }
 
   namespace(prefix: unknown): KvView {

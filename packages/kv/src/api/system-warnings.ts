@@ -15,12 +15,25 @@ const remedies = {
   CONFIG:
     "A logger and the namespace's instances() get the details. Publish a valid release, or restore the connection",
   BACKUP: 'Check the destination, its credentials, and the free space in TMPDIR',
+  GAP: 'Pass onGap to subscribe, and reload your state there',
   CLOCK: 'Correct the clock',
   FAULT: 'Pass a logger to see every occurrence',
 } as const;
 
 /** The fields that tell one cause from another. No other field is shown, except for the error and the remedy. */
-const subjects = ['member', 'queue', 'job', 'topic', 'group', 'cache', 'limiter', 'lock', 'namespace', 'code'];
+const subjects = [
+  'member',
+  'queue',
+  'job',
+  'topic',
+  'group',
+  'channel',
+  'cache',
+  'limiter',
+  'lock',
+  'namespace',
+  'code',
+];
 const repeatMs = 300_000;
 /** The most warnings of one code in that time. */
 const warningsMax = 20;

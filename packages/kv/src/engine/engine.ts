@@ -1,3 +1,4 @@
+import type { PlainError } from '@coterie/errors';
 import type { BinaryKey, KeyRange } from '../command/binary-key.js';
 import type { RawEntry, RawRange, WriteRequest, WriteResult } from '../command/operation.js';
 
@@ -128,6 +129,32 @@ export interface RawLease {
   readonly remainingMs: number;
 }
 
+/** A part of the stream of records that a handle sends to its hub. */
+export interface ChannelPiece {
+  /** The first item of the handle's `channelFeed`. */
+  readonly feed: number;
+  /** The bytes of all earlier pieces. */
+  readonly offset: number;
+  readonly bytes: Uint8Array;
+}
+/** The answer to a piece: how many records ended in it, and which of those messages were refused. */
+export interface HandledPiece {
+  readonly records: number;
+  readonly refusals: readonly (readonly [index: number, error: PlainError])[];
+}
+/** A count of the subscribers of one channel, or of each channel with a prefix. */
+export interface SubscribersRequest {
+  readonly name: BinaryKey;
+  readonly prefix: boolean;
+  /** Beyond this many channels, the call fails with ERR_TOO_LARGE. */
+  readonly limit: number;
+}
+/** The handles that subscribe to exactly one name. */
+export interface RawChannelCount {
+  readonly name: BinaryKey;
+  readonly count: number;
+}
+
 /** The engine that runs the calls of a `Kv`. */
 export interface KvEngine {
   write(request: WriteRequest, control: CallControl): Promise<WriteResult>;
@@ -143,4 +170,9 @@ export interface KvEngine {
   ): Promise<(RawLease & { readonly keys: readonly BinaryKey[] }) | undefined>;
   /** All leases, linearizable when it begins. */
   leases(request: LeasesRequest | null): EngineStream<RawLease>;
+  /** Connects a handle to the hub of channels. The first item is the feed's id, and the others are pieces of records. */
+  channelFeed?(request: { readonly timeoutMs: 0 }): EngineStream<number | Uint8Array>;
+  /** Resolves when the hub has handled the piece. Answers keep the order of their calls. */
+  channelSend?(request: ChannelPiece, control: CallControl): Promise<HandledPiece>;
+  subscribers?(request: SubscribersRequest, control: CallControl): Promise<readonly RawChannelCount[]>;
 }

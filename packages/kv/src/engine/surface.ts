@@ -30,6 +30,9 @@ export const kvSurface: Surface<KvEngine> = {
   watch: 'stream',
   lease: 'read',
   leases: 'stream',
+  channelFeed: 'stream',
+  channelSend: 'write',
+  subscribers: 'read',
 };
 
 /** A `MessagePort` of `node:worker_threads`, as far as it is needed. */

@@ -12,7 +12,7 @@ export type TracedRequest = WriteRequest & { readonly trace?: WriteTrace };
 /** A lookup delays a singleton call by at most this long. */
 const lookupTimeoutMs = 1_000;
 
-/** Publishes an engine's calls on the tracing channel. Streams and lease renewals are not traced. */
+/** Publishes an engine's calls on the tracing channel. Streams, lease renewals and `subscribers` are not traced. */
 export function tracedEngine(engine: KvEngine, member: string | undefined): KvEngine {
   function traced<T extends object | undefined>(
     operation: string,
@@ -54,6 +54,7 @@ export function tracedEngine(engine: KvEngine, member: string | undefined): KvEn
     iterate: (request) => engine.iterate(request),
     watch: (request) => engine.watch(request),
     leases: (request) => engine.leases(request),
+    ...(engine.subscribers && { subscribers: (request, control) => engine.subscribers!(request, control) }),
   };
 }
 

@@ -28,6 +28,13 @@ import {
   type VersionsRequest,
   type WatchRequest,
 } from '@coterie/kv';
+import {
+  channelSourceSymbol,
+  type ChannelPiece,
+  type HandledPiece,
+  type RawChannelCount,
+  type SubscribersRequest,
+} from '@coterie/kv/parts';
 import { storageError } from '@coterie/wal';
 import type { MvccStateMachine } from '../machine.js';
 import { failIfCutShort } from '../read/cut-short.js';
@@ -41,6 +48,7 @@ import { Maintenance, type MaintenanceHost } from '../maintenance/maintenance.js
 import type { LocalDiagnostics, LocalEngine, LocalStop } from './engine.js';
 import { LocalLog, type Durability, type LocalLogLimits } from './local-log.js';
 import { localIdentity } from './local-identity.js';
+import { StoreChannels } from './store-channels.js';
 import { openReplica, type LocalReplica } from './open-replica.js';
 
 /** The dependencies and options of a {@link StoreEngine}. */
@@ -68,6 +76,7 @@ export interface StoreEngineParts {
 export class StoreEngine implements LocalEngine, MaintenanceHost {
   readonly machine: MvccStateMachine;
   readonly proposer: Proposer;
+  readonly [channelSourceSymbol]: StoreChannels;
   readonly #queue: WriteQueue;
   readonly #deadlines: Deadlines;
   readonly #parts: StoreEngineParts;
@@ -88,6 +97,7 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     this.#replica = replica;
     this.#deadlines = new Deadlines(clock);
     this.machine = replica.machine;
+    this[channelSourceSymbol] = new StoreChannels(parts, () => this.machine.revision);
     this.#stopped = new Promise((resolve) => (this.#settleStopped = resolve));
     const failed = (error: unknown): void => this.#fail(error);
     this.#notedMs = parts.dir.notedTime?.(replica.identity.store)?.logTimeMs ?? 0;
@@ -219,6 +229,18 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     return this.#stream(() => this.machine.leases());
   }
 
+  channelFeed(): EngineStream<number | Uint8Array> {
+    return this[channelSourceSymbol].feeds.open();
+  }
+
+  channelSend(piece: ChannelPiece): Promise<HandledPiece> {
+    return this[channelSourceSymbol].feeds.send(piece);
+  }
+
+  subscribers(request: SubscribersRequest): Promise<readonly RawChannelCount[]> {
+    return this[channelSourceSymbol].subscribers(request);
+  }
+
   backup(_request: BackupRequest): EngineStream<BackupChunk> {
     const origin = { source: 'store', clusterId: '', uid: this.#replica.identity.store } as const;
     return this.#stream(() => this.machine.backup({ ...origin, wallMs: this.#parts.wall.wallMs() }));
@@ -296,6 +318,7 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
     this.#log.stop();
     this.#queue.close(reason);
     this.proposer.close(reason);
+    this[channelSourceSymbol].hub.stop(reason);
   }
 
   close(_: null = null): Promise<null> {

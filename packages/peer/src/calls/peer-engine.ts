@@ -15,6 +15,13 @@ import type {
   WatchRequest,
 } from '@coterie/kv';
 import type { RawEntry, RawRange, WriteRequest, WriteResult } from '@coterie/kv/commands';
+import {
+  channelSourceSymbol,
+  type ChannelPiece,
+  type HandledPiece,
+  type RawChannelCount,
+  type SubscribersRequest,
+} from '@coterie/kv/parts';
 import { failIfCutShort, type BackupChunk, type BackupRequest } from '@coterie/mvcc';
 import type { Random } from '@coterie/raft';
 import { Deadlines, type HistoryInfo, type MemberChange } from '@coterie/session';
@@ -25,6 +32,7 @@ import type { PeerParts } from '../lifecycle/peer-parts.js';
 import { diagnosticsOf, quotaInfos, statusOf } from '../lifecycle/status.js';
 import type { CallMeter } from '../metrics/call-meter.js';
 import type { Readings } from '../metrics/catalog.js';
+import { channelReadings } from '../metrics/channel-readings.js';
 import { collectMetrics } from '../metrics/engine-meter.js';
 import { transfer } from '../replica/leadership-transfer.js';
 import { inMemorySuffix } from '../data-dir/identity.js';
@@ -34,6 +42,7 @@ import { deferredStream } from './deferred-stream.js';
 import { discardedError, explainDiscarded } from './discarded-replica.js';
 import { MembershipCalls } from './membership-calls.js';
 import { explainNoLeader } from './no-leader.js';
+import { PeerChannels } from './peer-channels.js';
 import { PeerWrites } from './peer-writes.js';
 import { ReadGate, type Freshness } from './read-gate.js';
 import { resumingWatch } from './rejoin.js';
@@ -53,6 +62,7 @@ export type ReadTurn = <T>(
  */
 export class PeerEngine implements Engine {
   readonly calls: CallMeter | undefined;
+  readonly [channelSourceSymbol]: PeerChannels;
   /** On a shared peer: the metrics that its processes have reported. */
   readRecipes?: () => Readings;
   readonly #parts: PeerParts;
@@ -67,6 +77,7 @@ export class PeerEngine implements Engine {
     const deadlines = new Deadlines(parts.ports.clock, true);
     const lifecycle = new PeerLifecycle(parts, deadlines);
     this.calls = parts.meter?.calls;
+    this[channelSourceSymbol] = new PeerChannels(parts, lifecycle, deadlines);
     this.#parts = parts;
     this.#deadlines = deadlines;
     this.#lifecycle = lifecycle;
@@ -250,6 +261,18 @@ export class PeerEngine implements Engine {
     });
   }
 
+  channelFeed(): EngineStream<number | Uint8Array> {
+    return this[channelSourceSymbol].feeds.open();
+  }
+
+  channelSend(piece: ChannelPiece): Promise<HandledPiece> {
+    return this[channelSourceSymbol].feeds.send(piece);
+  }
+
+  subscribers(request: SubscribersRequest, control: CallControl): Promise<readonly RawChannelCount[]> {
+    return this[channelSourceSymbol].subscribers(request, control);
+  }
+
   quotas(_: null, control: CallControl): Promise<readonly QuotaInfo[]> {
     return this.fresh('quotas', { consistency: 'linearizable' }, control).then(quotaInfos);
   }
@@ -307,8 +330,9 @@ export class PeerEngine implements Engine {
 
   async metrics(_: null, _control: CallControl): Promise<PeerMetrics> {
     // The published status may be a heartbeat old.
-    const { stage, view } = this.#lifecycle;
-    return collectMetrics(this.#parts, statusOf(this.#parts.name, stage, view), stage.replica, this.readRecipes?.());
+    const { stage, view, channels } = this.#lifecycle;
+    const others = { ...this.readRecipes?.(), ...channelReadings(channels.links?.hub.counters) };
+    return collectMetrics(this.#parts, statusOf(this.#parts.name, stage, view), stage.replica, others);
   }
 
   statuses(_: null): EngineStream<PeerStatus> {

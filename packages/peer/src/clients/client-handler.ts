@@ -13,6 +13,14 @@ import {
   type WriteRequest,
   type WriteResult,
 } from '@coterie/kv/commands';
+import {
+  channelSourceSymbol,
+  type ChannelFeeds,
+  type ChannelPiece,
+  type HandledPiece,
+  type RawChannelCount,
+  type SubscribersRequest,
+} from '@coterie/kv/parts';
 import { failIfCutShort } from '@coterie/mvcc';
 import type {
   CallControl,
@@ -43,6 +51,7 @@ import type { Replica } from '../replica/replica.js';
 import { AccountLoad, backupPieces, ClientReads, sizeOf } from './client-reads.js';
 import { checkCall } from './request-table.js';
 import { ClientManagement } from './client-management.js';
+import { feedGuard } from './feed-guard.js';
 import { memberReports } from './member-reports.js';
 import type { PassesAsPeer } from './self-admission.js';
 import type { SessionSubscriber } from '../replica/client-sessions.js';
@@ -71,6 +80,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
   /** Commands wait for earlier watches, which must see them. After a restart, a watch opens with a delay. */
   #watchesOpen: Promise<void> | undefined;
   #backup: EngineStream<Uint8Array> | undefined;
+  #feeds: ChannelFeeds | undefined;
 
   /** @param rights default: full client access */
   constructor(
@@ -273,6 +283,26 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
     this.#rights?.check([{ role: 'admin', range: { start: '' } }]);
     await this.#replica.machine.deleteCompacted(revision);
     return null;
+  }
+
+  // ---------------------------------------------------------------------------------------------------------- channels
+
+  channelFeed(): EngineStream<number | Uint8Array> {
+    return this.#channelFeeds.open();
+  }
+
+  async channelSend(piece: ChannelPiece): Promise<HandledPiece> {
+    checkCall('channelSend', piece, this.#rights);
+    return this.#channelFeeds.send(piece);
+  }
+
+  async subscribers(request: SubscribersRequest, control: CallControl): Promise<readonly RawChannelCount[]> {
+    checkCall('subscribers', request, this.#rights);
+    return this.#engine.subscribers(request, control);
+  }
+
+  get #channelFeeds(): ChannelFeeds {
+    return (this.#feeds ??= this.#engine[channelSourceSymbol].feedsWith(() => feedGuard(this.#rights, this.#reads)));
   }
 
   // ------------------------------------------------------------------------------------------------- the member itself

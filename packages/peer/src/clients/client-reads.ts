@@ -18,8 +18,8 @@ const scaleMax = { get: 16, scan: 4, keys: 16 } as const;
 const openBytes = { watch: 2_048, other: 4_096 } as const;
 /** A client needs these to connect, write and renew its leases, so a few small ones per connection are not counted. */
 const control = { methods: new Set(['news', 'session', 'status']), open: 8, messageBytes: 1_024 } as const;
-/** Watches stay open for long, so they leave a part of the account's memory to reads. So do the pages of iterations. */
-const shares = { watch: 7 / 8, page: 1 / 2 } as const;
+/** Watches stay open for long, so they leave a part of the account's memory to reads. So do pages and channels. */
+const shares = { watch: 7 / 8, page: 1 / 2, channels: 1 / 2, piece: 3 / 4 } as const;
 
 /** The limits that all callers of a member share. */
 export type SharedLimits = Readonly<Record<'watches' | 'revisionWaiters', number>>;
@@ -190,12 +190,22 @@ export class ClientReads {
     const { method, request } = message as { method: string; request?: { minRevision?: number } | null };
     const bytes = sizeOf(message);
     if (method === 'watch') return this.#account.hold(openBytes.watch + bytes, shares.watch, 'watches');
+    if (method === 'channelSend') return this.#account.hold(openBytes.other + bytes, shares.piece);
     const exempt = control.methods.has(method) && this.#controls < control.open && bytes <= control.messageBytes;
     const waits = (request?.minRevision ?? 0) > this.#revision();
     if (!exempt) return this.#account.hold(openBytes.other + bytes, 1, waits ? 'revisionWaiters' : undefined);
     this.#controls++;
     return () => this.#controls--;
   };
+
+  fitsChannels(bytes: number): boolean {
+    return this.#account.fits(bytes, shares.channels);
+  }
+
+  /** Counts the queues and subscriptions of a feed. `fitsChannels` has allowed them, so this never refuses. */
+  holdChannels(bytes: number): () => void {
+    return this.#account.hold(bytes, Infinity);
+  }
 
   inTurn<T>(kind: Kind, read: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => void this.turns[kind](read, resolve, reject));

@@ -1,4 +1,5 @@
 import { serveEngine, type Logger } from '@coterie/kv';
+import { channelSourceSymbol } from '@coterie/kv/parts';
 import { memberPortLimits, memberSurface, type MemberEngine } from '@coterie/session';
 import { heapLimitBytes } from '@coterie/system';
 import type { ClientPort, ClientService, RemoteClient } from '@coterie/transport-ws';
@@ -57,7 +58,7 @@ export class ClientServer implements ClientService {
     const hosted: Pick<MemberEngine, 'get'> = {
       get: (request, control) => engine.get(request, control, reads.turns.get),
     };
-    if (ofHost !== undefined) port.offer?.(hosted);
+    if (ofHost !== undefined) port.offer?.({ ...hosted, channels: engine[channelSourceSymbol] });
     const surface = { ...memberSurface, ...(ofHost && hostSurface) };
     serveEngine<MemberEngine>(Object.assign(handler, ofHost), port, {
       surface,

@@ -1,8 +1,10 @@
 import { invalid } from '@coterie/errors';
 import type { GetRequest, IterateRequest, RangeRequest, WatchRequest } from '@coterie/kv';
 import { keyAlone, type KeyRange } from '@coterie/kv/commands';
+import { pieceBytesMax, type SubscribersRequest } from '@coterie/kv/parts';
 import { isUint8Array } from 'node:util/types';
 import { flag, listOf, oneOf, optional, shape, text, whole, type Check } from '../options/shapes.js';
+import { rangeOfChannels } from './feed-guard.js';
 import type { Rights } from './rights.js';
 
 const key: Check = (value) => typeof value === 'string' && value.length <= 1 << 16;
@@ -18,8 +20,11 @@ const revisions = { fromRevision: optional(whole), minRevision: optional(whole) 
 const events = { prev: flag, only: optional(oneOf('put', 'delete')), initial: flag, progress: flag };
 const watch = { ranges: listOf(range, 1 << 16), ...revisions, ...events, overflow: oneOf('resume', 'error') };
 
+const piece: Check = (value) => isUint8Array(value) && value.length <= pieceBytesMax;
+
 const itsKey = (request: GetRequest): KeyRange[] => [keyAlone(request.key)];
 const itsKeys = (request: RangeRequest): KeyRange[] => request.keys?.map(keyAlone) ?? [request.range];
+const itsChannels = ({ name, prefix }: SubscribersRequest): KeyRange[] => [rangeOfChannels(name, prefix)];
 const allKeys = (): KeyRange[] => [{ start: '' }];
 /** The handler authorizes these calls, because that needs the store's state or another role. */
 const byHandler = (): KeyRange[] => [];
@@ -40,6 +45,8 @@ const requests = {
   lease: [shape({ id: whole }), byHandler],
   session: [shape({ nonce: optional(text) }), byHandler],
   submit: [shape({ commands: listOf(isUint8Array, 1 << 16) }), byHandler],
+  channelSend: [shape({ feed: whole, offset: whole, bytes: piece }), byHandler],
+  subscribers: [shape({ name: key, prefix: flag, limit: whole }), itsChannels],
 } satisfies Record<string, [Check, (request: never) => readonly KeyRange[]]>;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT, ERR_PERMISSION */

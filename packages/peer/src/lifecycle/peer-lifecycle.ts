@@ -9,6 +9,7 @@ import type { MemberLog } from '../data-dir/storage.js';
 import { createFirstLog } from '../membership/first-log.js';
 import { checkIdentity, mayBootstrap, startingIdentity } from '../membership/identity-check.js';
 import { Reconnector } from '../membership/reconnector.js';
+import { ChannelLane } from '../network/channels/channel-lane.js';
 import { ClusterView } from '../network/cluster-view.js';
 import type { ControlMessage } from '../network/control-message.js';
 import { LinkDirectory } from '../network/link-directory.js';
@@ -16,6 +17,7 @@ import { MemberTransport, noTransport } from '../network/member-transport.js';
 import { withBoundPort } from '../options/host-defaults.js';
 import { asCoterieError, closedError, DamagedStore, removedError } from '../replica/peer-errors.js';
 import type { Replica } from '../replica/replica.js';
+import { flushChannels } from './flush-channels.js';
 import { Joining } from './joining.js';
 import { LatestValue } from './latest-value.js';
 import { answerProbe, PeerDiscovery } from './peer-discovery.js';
@@ -31,6 +33,7 @@ import { StoredIdentity } from './stored-identity.js';
 /** A peer's state machine from start to stop: decides which {@link Stage} comes next. */
 export class PeerLifecycle {
   readonly view: ClusterView;
+  readonly channels: ChannelLane;
   readonly status: LatestValue<PeerStatus>;
   /** Calls that wait for a replica. */
   readonly pendingCalls: PendingCalls<Replica>;
@@ -66,6 +69,11 @@ export class PeerLifecycle {
     this.#deadlines = deadlines;
     this.view = view;
     this.#transport = transport;
+    const revision = (): number => Math.max(this.#shownRevision, this.#stage.replica?.machine.revision ?? 0);
+    const lane = { ...parts.ports, heartbeatMs: parts.options.heartbeatMs, revision };
+    this.channels = transport.channels = new ChannelLane(lane, directory, (link, piece) =>
+      links.sendBytes(link, piece),
+    );
     this.#identity = new StoredIdentity(parts.storage, parts.logger);
     directory.onBook = (book) => this.#identity.note({ book });
     transport.clientUrls.store = {
@@ -329,6 +337,7 @@ export class PeerLifecycle {
   /** A rolled-back disk is treated as wiped: it must never vote under its old id again. */
   #resetIdentity(replica: Replica | undefined, reason: CoterieError): void {
     const { ports, logger } = this.#parts;
+    this.channels.enter(undefined);
     // The new identity must be durable before this peer sends another message.
     const fresh = this.#identity.renew(this.view.directory, ports.random);
     logger.error({ error: reason.message }, 'this peer gives up its id and joins as a new member');
@@ -381,6 +390,7 @@ export class PeerLifecycle {
     this.#enter(stopped);
     this.#discovery?.stop();
     this.pendingCalls.fail(error);
+    this.channels.close(error);
     return stopped;
   }
 
@@ -411,6 +421,7 @@ export class PeerLifecycle {
     const serving = this.#stage.name === 'running' ? this.#stage.replica : undefined;
     await prepareToStop(serving, this.#parts, deadlines, limitMs / 4);
     if (serving !== undefined) await deadlines.within(serving.machine.checkpointIfWorth(), limitMs / 8);
+    if (this.channels.links !== undefined) await flushChannels(this.channels.links, deadlines, limitMs / 4);
     const stopped = this.#stage.name === 'stopped' ? this.#stage : this.#end(undefined, closed);
     const { replica } = stopped;
     const network = [this.#transport.close(), this.#discovery?.close(deadlines, limitMs / 8)];

@@ -59,6 +59,10 @@ export const catalog = {
   coterie_certificate_expiry_timestamp_seconds: gauge('When a certificate of this peer expires, as a Unix time.'),
   coterie_event_loop_delay_seconds: histogram('How late a periodic timer fires in the thread of the engine.'),
 
+  coterie_channel_messages_total: counter('Messages that were published through this peer, or delivered by it.'),
+  coterie_channel_bytes_total: counter('The size of the values of those messages.'),
+  coterie_channel_gaps_total: counter('Breaks in the messages from a member, and dropped queues of slow subscribers.'),
+
   coterie_lock_waits_total: counter('Finished waits for a lock or a leadership, by kind and result.'),
   coterie_lock_wait_duration_seconds: histogram('Time spent waiting for a lock or a leadership.'),
   coterie_lock_waiters: gauge('Calls that are waiting for a lock or a leadership.'),

@@ -109,7 +109,7 @@ export async function collectMetrics(
   }: { readonly clusterId: string; readonly meter?: EngineMeter; readonly memory?: MemorySizes },
   status: PeerStatus,
   replica: Replica | undefined,
-  recipes?: Readings,
+  others?: Readings,
 ): Promise<PeerMetrics> {
   const gauges = { ...stateGauges(status), ...(replica && isRunning(status) ? replicaGauges(status, replica) : {}) };
   const budget = memory && isRunning(status) ? { coterie_memory_budget_bytes: [sample(memory.memoryBytes)] } : {};
@@ -120,6 +120,6 @@ export async function collectMetrics(
   return {
     clusterId,
     peer: status.name,
-    metrics: describe({ ...gauges, ...budget, ...counted, ...backups, ...recipes }),
+    metrics: describe({ ...gauges, ...budget, ...counted, ...backups, ...others }),
   };
 }

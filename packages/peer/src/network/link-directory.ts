@@ -42,6 +42,9 @@ export class LinkDirectory {
   readonly #listedLinks: readonly TransportPeer[];
   #self!: TransportPeer;
   #others: readonly Link[] = [];
+  /** Whether channels are in use, which need a link between any two members. */
+  #linksAll = false;
+  #channelsOnly: readonly Link[] = [];
   #byLink: ReadonlyMap<NodeId, Link> = new Map();
   #memberId: NodeId | undefined;
   #founders: readonly Founder[] | undefined;
@@ -73,6 +76,23 @@ export class LinkDirectory {
 
   get others(): readonly Link[] {
     return this.#others;
+  }
+
+  /** The links that only channels use: a learner's to the other learners. Their state is nobody's problem. */
+  get channelsOnly(): readonly Link[] {
+    return this.#channelsOnly;
+  }
+
+  /** The links to all other members. */
+  get memberLinks(): readonly NodeId[] {
+    const links = [...this.#others, ...this.#channelsOnly];
+    return links.filter(({ id, quiet }) => !quiet && this.memberOfLink(id) !== undefined).map(({ id }) => id);
+  }
+
+  /** From now on, keeps a link to every member. */
+  linkAllMembers(): void {
+    this.#linksAll = true;
+    this.#refresh();
   }
 
   /** All links, the local one included, ordered by name. */
@@ -285,7 +305,10 @@ export class LinkDirectory {
     // A former member whose link is not its position in the list cannot use that list's links.
     const unlisted = this.#founders === undefined && founderLink(founders, self.name) !== self.id;
     const sources = { selfId: this.#memberId, selfLink: self.id, listed: this.listed, founders, sparse: this.sparse };
-    const wanted = unlisted ? [] : wantedLinks({ ...sources, applied: this.#applied, book: this.#book });
+    const known = { ...sources, applied: this.#applied, book: this.#book };
+    const wanted = unlisted ? [] : wantedLinks(known);
+    const all = unlisted || !this.#linksAll ? [] : wantedLinks({ ...known, toLearners: true });
+    this.#channelsOnly = all.filter(({ id, quiet }) => !quiet && wanted.every((link) => link.id !== id));
     this.#others = [...this.#withHints(wanted), ...this.#linger(wanted)];
     this.#byLink = new Map([self, ...this.#others].map((link) => [link.id, link]));
     const entries = this.#entries;
@@ -311,7 +334,9 @@ export class LinkDirectory {
     for (const link of this.#others)
       if (!this.#lingering.has(link.id)) this.#lingering.set(link.id, { link: { ...link, quiet: true }, untilTick });
     for (const [id, { link, untilTick: until }] of this.#lingering) {
-      const taken = [this.#self, ...wanted].some((each) => each.id === id || each.address === link.address);
+      const taken = [this.#self, ...wanted, ...this.#channelsOnly].some(
+        (each) => each.id === id || each.address === link.address,
+      );
       if (taken || until <= this.#ticks) this.#lingering.delete(id);
     }
     return [...this.#lingering.values()].map(({ link }) => link);

@@ -24,6 +24,8 @@ export interface LinkSources {
   readonly book: AddressBook | undefined;
   /** Whether the transport carries requests, so that a peer without a link can still ask for the members. */
   readonly sparse: boolean;
+  /** Whether a learner also keeps links to other learners. */
+  readonly toLearners?: boolean;
 }
 
 /** The link of a founder. Undefined for any other name. */
@@ -76,8 +78,8 @@ export function wantedLinks(sources: LinkSources): readonly Link[] {
   const { selfId, selfLink, applied, book, sparse } = sources;
   const entries = [...(applied?.members ?? []), ...(book?.members ?? [])];
   const votes = (matches: (entry: BookEntry) => boolean): boolean => entries.some((e) => e.voter && matches(e));
-  // Learners have nothing to send to each other.
-  const votersOnly = sparse && book !== undefined && !votes(({ id }) => id === selfId);
+  // Without channels, learners have nothing to send to each other.
+  const votersOnly = sparse && sources.toLearners !== true && book !== undefined && !votes(({ id }) => id === selfId);
   const links = new Map<NodeId, Link>(founderLinks(sources).map((link) => [link.id, link]));
   for (const entry of entries) {
     const { link: id, name } = entry;

@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type {
+  LinkFault,
   Message,
   NodeId,
   RequestTarget,
@@ -13,6 +14,8 @@ import type {
   UnreachableReason,
 } from '@coterie/raft';
 import { AckTracker } from './ack-tracker.js';
+import type { ChannelLane } from './channels/channel-lane.js';
+import { channelsKind } from './channels/link-session.js';
 import { ClientUrls, clientUrlsKind } from './client-urls.js';
 import { decodeControl, encodeControl, type ControlMessage } from './control-message.js';
 import type { LinkDirectory } from './link-directory.js';
@@ -64,10 +67,15 @@ export class MemberTransport implements Transport {
   /** The bytes of the current snapshot that each member has been sent. They show progress while its log has none. */
   readonly snapshotBytes = new Map<NodeId, number>();
   readonly clientUrls: ClientUrls;
+  /** Set by the peer before it listens. */
+  channels?: ChannelLane;
   readonly #links: Transport;
   readonly #directory: LinkDirectory;
   readonly #clusterId: string;
   readonly #problems: PeerProblems | undefined;
+  /** The last reported state of each link. A transport does not repeat it when a link gets a new use. */
+  readonly #linkStates = new Map<NodeId, LinkFault | undefined>();
+  #channelsOnly: readonly NodeId[] = [];
   #handler: MemberHandler | undefined;
   #selfLink: NodeId | undefined;
   #uid: number | undefined;
@@ -108,6 +116,7 @@ export class MemberTransport implements Transport {
   enter(uid: number, memberId: NodeId): void {
     this.#uid = uid;
     this.#memberId = memberId;
+    this.channels?.enter(uid);
   }
 
   listen(handler: MemberHandler): Promise<void> {
@@ -122,6 +131,7 @@ export class MemberTransport implements Transport {
       onUnreachable: (link, reason) => this.#onUnreachable(link, reason),
       onRequest: (caller, bytes) => this.#onRequest(caller, bytes),
       onLink: (link, fault) => {
+        this.#linkStates.set(link, fault);
         this.#problems?.link(link, fault);
         this.#handler?.onProblems();
       },
@@ -138,6 +148,19 @@ export class MemberTransport implements Transport {
     if (self.id !== this.#selfLink) this.#links.setSelf?.(self);
     this.#selfLink = self.id;
     this.#setLinks();
+    this.#syncLinkStates();
+    this.channels?.syncLinks();
+  }
+
+  /** Reports the states of the links that only channels have used so far, as between a promoted learner and the rest. */
+  #syncLinkStates(): void {
+    const { others, channelsOnly } = this.#directory;
+    const states = this.#linkStates;
+    for (const { id } of others)
+      if (this.#channelsOnly.includes(id) && states.has(id)) this.#problems?.link(id, states.get(id));
+    this.#channelsOnly = channelsOnly.map(({ id }) => id);
+    const kept = new Set([...others, ...channelsOnly].map(({ id }) => id));
+    for (const link of states.keys()) if (!kept.has(link)) states.delete(link);
   }
 
   /** The Raft node calls this, but the transport is already listening. */
@@ -216,7 +239,8 @@ export class MemberTransport implements Transport {
    * member is then unreachable. The static list is this peer's own option, so a fault in it is thrown at the start.
    */
   #setLinks(): void {
-    const peers = this.#directory.others.map(({ id, name, address }) => ({ id, name, address }));
+    const { others, channelsOnly } = this.#directory;
+    const peers = [...others, ...channelsOnly].map(({ id, name, address }) => ({ id, name, address }));
     try {
       this.#links.setPeers(peers);
       return;
@@ -255,6 +279,7 @@ export class MemberTransport implements Transport {
     // The whole frame is nearly always accepted, and is then passed on without a copy.
     const ours = messages.every(mine) ? messages : messages.filter(mine);
     this.acks.observeVotes(ours);
+    this.channels?.observe(link, ours);
     this.#handler.onMessages(ours);
   }
 
@@ -268,6 +293,7 @@ export class MemberTransport implements Transport {
       return;
     }
     if (bytes[0] === clientUrlsKind) this.clientUrls.receive(link, bytes);
+    if (bytes[0] === channelsKind) this.channels?.receive(link, bytes);
     if (bytes[0] === tracesKind) this.traces.receive(bytes);
     if (bytes[0] !== forwardedKind || bytes.length < forwardedHeadBytes) return;
     const uid = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getFloat64(1, true);
@@ -278,6 +304,7 @@ export class MemberTransport implements Transport {
 
   #onArriving(link: NodeId): void {
     this.#problems?.heard(link);
+    if (this.channels?.arriving(link) === false) return;
     const from = this.#directory.memberOfLink(link) ?? this.#directory.heardOn(link);
     if (from !== undefined && !this.held) this.#handler?.onArriving?.(from);
   }
@@ -291,6 +318,7 @@ export class MemberTransport implements Transport {
 
   #onUnreachable(link: NodeId, reason?: UnreachableReason): void {
     this.#problems?.unreachable(link, reason);
+    if (reason === 'refused') this.channels?.refused(link);
     const member = this.#directory.memberOfLink(link);
     if (member !== undefined) this.#handler?.onUnreachable(member, reason);
   }

@@ -6,7 +6,7 @@ export const watchdogTickMs = 100;
 /** A worker that has sent nothing for this long, although it was pinged, counts as hung. */
 const hungAfterMs = 500;
 /** Calls and streams that have no timeout. Closing a stream needs no answer. */
-const endless = new Set(['stopped', 'statuses', 'tracedCommits', 'watch']);
+const endless = new Set(['stopped', 'statuses', 'tracedCommits', 'watch', 'channelFeed', 'channelSend']);
 
 /** What a {@link HangWatchdog} needs. */
 export interface WatchdogParts {

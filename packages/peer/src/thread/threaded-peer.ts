@@ -1,7 +1,8 @@
 import type { Worker } from 'node:worker_threads';
 import { CoterieError, fromPlainError, toPlainErrorWithCause } from '@coterie/errors';
-import { resolveKvLimits, type CallControl, type EngineStream, type KvLimits } from '@coterie/kv';
+import { resolveKvLimits, systemClock, type CallControl, type EngineStream, type KvLimits } from '@coterie/kv';
 import { isUrgent } from '@coterie/kv/commands';
+import { channelSourceSymbol, portSource } from '@coterie/kv/parts';
 import type { DataDirPorts } from '@coterie/mvcc';
 import { refuseLater } from '@coterie/session';
 import { clearTimeout, setTimeout, systemTurns, timeoutSignal } from '@coterie/system';
@@ -102,6 +103,7 @@ export class ThreadedPeer {
     };
     this.engine = {
       ...this.#remote,
+      ...{ [channelSourceSymbol]: portSource(this.#remote, systemClock, options.requestTimeoutMs) },
       write: boundedWriter(thread, resolveKvLimits(limits.kv)),
       watch: (request) => this.#held(this.#remote.watch(request)),
       ready: (_, control) => this.#ready(control),

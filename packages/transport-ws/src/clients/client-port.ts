@@ -11,6 +11,8 @@ export interface ClientPort {
   offer?(engine: object): void;
   /** What the remote end has offered, while no message is in transit in either direction. */
   readonly offered?: object | undefined;
+  /** The same at any time, for calls that need no order with the port's messages. */
+  readonly twinOffer?: object | undefined;
   /** Calls `receive` when a message of this size would arrive, had the remote end in this thread posted it now. */
   asMessage?(bytes: number, receive: () => void): void;
   /** Closes the port after sending the messages already posted. */

@@ -122,6 +122,10 @@ export class SocketPort implements ClientPort {
     return this.#unsent + twin.#unsent === 0 ? twin.#offer : undefined;
   }
 
+  get twinOffer(): object | undefined {
+    return this.#twin && this.#twin.#offer;
+  }
+
   asMessage(bytes: number, receive: () => void): void {
     const twin = this.#twin!;
     const standIn = new CopiedMessage(receive);

@@ -1,3 +1,4 @@
+import { channelSourceSymbol, type WithChannelSource } from '../../channels/connection.js';
 import type { CallControl, EngineStream, KvEngine } from '../../engine/engine.js';
 import { clearInterval, setInterval } from '@coterie/system';
 
@@ -68,5 +69,14 @@ export function holdingEngine(engine: KvEngine, hold: ProcessHold): KvEngine {
     watch: (request) => engine.watch(request),
     lease: (request, control) => hold.duringRead(engine.lease(request, control)),
     leases: (request) => held(engine.leases(request)),
+    ...(engine.subscribers && {
+      subscribers: (request, control) => hold.duringRead(engine.subscribers!(request, control)),
+    }),
+    // The timer of their timeouts keeps the process alive for the other calls of channels.
+    ...{ [channelSourceSymbol]: (engine as Partial<WithChannelSource>)[channelSourceSymbol] },
+    ...(engine.channelFeed && {
+      channelFeed: (request) => engine.channelFeed!(request),
+      channelSend: (request, control) => engine.channelSend!(request, control),
+    }),
   };
 }

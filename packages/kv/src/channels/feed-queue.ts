@@ -1,0 +1,64 @@
+import type { KvClock } from '../api/runtime/system-time.js';
+import type { Backlog } from './connection.js';
+import { FlightWindow } from './flight-window.js';
+import { RecordQueue } from './record-queue.js';
+import { ChannelRecord, everySubscription, recordKinds } from './records.js';
+
+/** What a hub has for a handle behind a port, until the handle pulls it. */
+export class FeedQueue implements Backlog {
+  readonly #clock: Pick<KvClock, 'now'>;
+  readonly #queue = new RecordQueue();
+  readonly #window = new FlightWindow();
+  /** The queued records that are no messages, and the offsets at which they end. They survive `dropMessages`. */
+  #notices: { readonly record: ChannelRecord; readonly end: number }[] = [];
+
+  constructor(clock: Pick<KvClock, 'now'>) {
+    this.#clock = clock;
+  }
+
+  get queuedBytes(): number {
+    return this.#queue.bytes;
+  }
+
+  get notices(): number {
+    return this.#notices.length;
+  }
+
+  get pendingBytes(): number {
+    return this.#queue.bytes + this.#window.sentBytes - this.#window.acknowledgedBytes;
+  }
+
+  get deliveredBytes(): number {
+    return this.#window.acknowledgedBytes;
+  }
+
+  push(record: ChannelRecord): void {
+    const queue = this.#queue;
+    queue.push(record);
+    if (record.kind !== recordKinds.message) this.#notices.push({ record, end: queue.takenBytes + queue.bytes });
+  }
+
+  /** Replaces the queued messages with a gap. A notice may then arrive twice, which does no harm. */
+  dropMessages(): void {
+    const notices = this.#notices;
+    this.#notices = [];
+    this.#queue.discard();
+    for (const { record } of notices) this.push(record);
+    // Not as notices: the next drop replaces them with its own.
+    this.#queue.push(new ChannelRecord(recordKinds.gapBegan, everySubscription));
+    this.#queue.push(new ChannelRecord(recordKinds.gapEnded, 0));
+  }
+
+  /** The handle has pulled, so the previous piece has arrived. */
+  acknowledge(): void {
+    this.#window.acknowledge(this.#window.sentBytes, this.#clock.now());
+  }
+
+  /** A stream has one pull at a time, so a piece is a whole window. */
+  take(): Uint8Array {
+    const piece = this.#queue.take(this.#window.freeBytes);
+    this.#window.add(piece.length, this.#clock.now());
+    if (this.#notices.length > 0) this.#notices = this.#notices.filter(({ end }) => end > this.#queue.takenBytes);
+    return piece;
+  }
+}

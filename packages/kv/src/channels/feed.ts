@@ -1,0 +1,207 @@
+import { CoterieError, invariant, toPlainError, type PlainError } from '@coterie/errors';
+import type { KvClock } from '../api/runtime/system-time.js';
+import type { ChannelPiece, HandledPiece } from '../engine/engine.js';
+import type { ChannelReceiver } from './connection.js';
+import { FeedQueue } from './feed-queue.js';
+import { unansweredPiecesMax, unansweredRecordsMax, windowBytesMax } from './flight-window.js';
+import { memoryOf } from './handle-route.js';
+import type { ChannelHub, DirectConnection } from './hub.js';
+import { channelLimits } from './limits.js';
+import { malformedStream, RecordReader } from './record-reader.js';
+import { ChannelRecord, interestKey, isInterest, recordBytes, recordKinds } from './records.js';
+
+/** The largest record, which may end in a piece although it began long before the window. */
+const recordBytesMax = channelLimits.messageBytes + 8 * 1024;
+/** With this many unread notices, the handle's further records wait. */
+const noticesToWait = 1_024;
+/** Confirmations and gaps come unasked too. With this many, a handle that has stopped reading is disconnected. */
+const noticesMax = channelLimits.subscriptions + noticesToWait;
+
+/** What restricts the feed of a remote client. */
+export interface FeedGuard {
+  /** @throws CoterieError ERR_PERMISSION */
+  authorize(record: ChannelRecord): void;
+  /** Sets the memory that the feed holds. Returns false, and changes nothing, if its account lacks that much. */
+  hold(bytes: number): boolean;
+}
+
+/** A received piece whose records wait for the hub. */
+interface Unhandled {
+  readonly records: readonly ChannelRecord[];
+  readonly bytes: number;
+  readonly refusals: [index: number, error: PlainError][];
+  handled: number;
+  resolve(result: HandledPiece): void;
+  reject(error: CoterieError): void;
+}
+
+/** The hub's end of a connection over a port. It trusts nothing that it receives. */
+export class Feed implements ChannelReceiver {
+  readonly backlog: FeedQueue;
+  readonly #hub: ChannelHub;
+  readonly #connection: DirectConnection;
+  readonly #guard: FeedGuard | undefined;
+  readonly #reader = new RecordReader();
+  readonly #pieces: Unhandled[] = [];
+  readonly #unhandled = { records: 0, bytes: 0 };
+  #offset = 0;
+  #lastId = 0;
+  #wake: (() => void) | undefined;
+  #ended: CoterieError | undefined;
+
+  /** @throws CoterieError the reason for which the hub has stopped */
+  constructor(hub: ChannelHub, clock: Pick<KvClock, 'now'>, guard: FeedGuard | undefined) {
+    this.backlog = new FeedQueue(clock);
+    this.#hub = hub;
+    this.#guard = guard;
+    this.#connection = hub.connect(this);
+  }
+
+  // ----------------------------------------------------------------------------------------------------- to the handle
+
+  /** The next piece. @throws CoterieError the reason for which the feed has ended */
+  async next(): Promise<Uint8Array> {
+    invariant(this.#wake === undefined, 'a feed is pulled once at a time');
+    const { backlog } = this;
+    backlog.acknowledge();
+    // This resumes in a microtask, so the piece has all records of the hub's current batch.
+    if (backlog.queuedBytes === 0 && this.#ended === undefined)
+      await new Promise<void>((resolve) => (this.#wake = resolve));
+    if (this.#ended !== undefined) throw this.#ended;
+    const waited = backlog.notices >= noticesToWait;
+    const piece = backlog.take();
+    this.#hold(0);
+    if (waited) this.resume();
+    return piece;
+  }
+
+  receive(record: ChannelRecord): void {
+    const { backlog } = this;
+    const bytes = recordBytes(record);
+    if (record.kind !== recordKinds.message) backlog.push(record);
+    else if (backlog.queuedBytes + bytes <= channelLimits.channelQueueBytes && this.#hold(bytes)) backlog.push(record);
+    else {
+      backlog.dropMessages();
+      this.#hub.counters.gaps.overflow++;
+      this.#hold(0);
+    }
+    if (backlog.notices > noticesMax) this.lost(overloaded('this process does not read its channels', 'subscriptions'));
+    this.#wakePull();
+  }
+
+  #wakePull(): void {
+    this.#wake?.();
+    this.#wake = undefined;
+  }
+
+  // --------------------------------------------------------------------------------------------------- from the handle
+
+  /** Resolves when the hub has handled the records that end in this piece. An error also ends the feed. */
+  send({ offset, bytes }: ChannelPiece): Promise<HandledPiece> {
+    return new Promise((resolve, reject) => {
+      try {
+        if (this.#ended !== undefined) throw this.#ended;
+        this.#pieces.push({ ...this.#read(offset, bytes), refusals: [], handled: 0, resolve, reject });
+      } catch (error) {
+        this.lost(error as CoterieError);
+        throw error;
+      }
+      if (this.#pieces.length === 1) this.resume();
+    });
+  }
+
+  #read(offset: number, piece: Uint8Array): Pick<Unhandled, 'records' | 'bytes'> {
+    if (offset !== this.#offset) throw malformedStream('a piece is missing');
+    this.#offset += piece.length;
+    const records = this.#reader.read(piece);
+    const bytes = records.reduce((sum, record) => sum + recordBytes(record), 0);
+    const unhandled = this.#unhandled;
+    unhandled.records += records.length;
+    unhandled.bytes += bytes;
+    const exceeds =
+      this.#pieces.length >= unansweredPiecesMax ||
+      unhandled.records > unansweredRecordsMax ||
+      unhandled.bytes > windowBytesMax + recordBytesMax;
+    if (exceeds) throw malformedStream('the sender has exceeded its window');
+    for (const record of records) this.#check(record);
+    if (!this.#hold(0)) throw overloaded("this account's channels have used their share of memory", 'accountBytes');
+    return { records, bytes };
+  }
+
+  #check(record: ChannelRecord): void {
+    if (record.kind === recordKinds.message) return;
+    if (!isInterest(record)) throw malformedStream(`a handle may not send the kind ${record.kind}`);
+    if (record.number === 0) return;
+    if (record.number <= this.#lastId) throw malformedStream('the ids of subscriptions must rise');
+    this.#lastId = record.number;
+  }
+
+  accepted(): void {}
+
+  resume(): void {
+    for (let piece = this.#pieces[0]; piece !== undefined && this.#handle(piece); piece = this.#pieces[0]) {
+      this.#pieces.shift();
+      this.#unhandled.records -= piece.records.length;
+      this.#unhandled.bytes -= piece.bytes;
+      piece.resolve({ records: piece.records.length, refusals: piece.refusals });
+    }
+    this.#hold(0);
+    this.#connection.flush();
+  }
+
+  /** @returns false if a record has to wait */
+  #handle(piece: Unhandled): boolean {
+    for (; piece.handled < piece.records.length; piece.handled++) {
+      if (this.#ended !== undefined || this.backlog.notices >= noticesToWait) return false;
+      const record = piece.records[piece.handled]!;
+      const refusal = this.#whyRefuse(record);
+      if (!(refusal === undefined ? this.#connection.send(record) : this.#connection.refuse())) return false;
+      if (refusal === undefined) continue;
+      if (record.kind === recordKinds.message) piece.refusals.push([piece.handled, refusal]);
+      // On the feed, so that it arrives before the confirmation of a later subscription.
+      else
+        this.receive(new ChannelRecord(recordKinds.refused, record.number, '', Buffer.from(JSON.stringify(refusal))));
+    }
+    return this.#ended === undefined;
+  }
+
+  #whyRefuse(record: ChannelRecord): PlainError | undefined {
+    const isMessage = record.kind === recordKinds.message;
+    if (!isMessage && record.number === 0) return undefined;
+    try {
+      this.#guard?.authorize(record);
+      const { interests } = this.#connection.route;
+      if (isMessage || interests.has(interestKey(record))) return undefined;
+      if (interests.size >= channelLimits.subscriptions)
+        throw overloaded(`this connection has ${interests.size} subscriptions`, 'subscriptions');
+      if (!this.#hold(memoryOf(record)))
+        throw overloaded("this account's channels have used their share of memory", 'accountBytes');
+      return undefined;
+    } catch (error) {
+      return toPlainError(error);
+    }
+  }
+
+  // --------------------------------------------------------------------------------------------------------------- end
+
+  /** Counts what the feed holds, and `moreBytes`, toward its account. */
+  #hold(moreBytes: number): boolean {
+    if (this.#guard === undefined || this.#ended !== undefined) return true;
+    const incoming = this.#reader.partialBytes + this.#unhandled.bytes;
+    return this.#guard.hold(incoming + this.#connection.route.heldBytes + this.backlog.queuedBytes + moreBytes);
+  }
+
+  /** Idempotent. */
+  lost(error: CoterieError): void {
+    if (this.#ended !== undefined) return;
+    this.#ended = error;
+    this.#connection.close();
+    this.#guard?.hold(0);
+    for (const { reject } of this.#pieces.splice(0)) reject(error);
+    this.#wakePull();
+  }
+}
+
+function overloaded(what: string, limit: string): CoterieError {
+  return new CoterieError('ERR_OVERLOADED', { message: `${what} (limit ${limit})` });
+}

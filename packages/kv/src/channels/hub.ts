@@ -1,0 +1,236 @@
+import { CoterieError } from '@coterie/errors';
+import type { KvScheduler } from '../api/runtime/system-time.js';
+import type { BinaryKey } from '../command/binary-key.js';
+import type { RawChannelCount, SubscribersRequest } from '../engine/engine.js';
+import type { ChannelConnection, ChannelReceiver } from './connection.js';
+import { HandleRoute } from './handle-route.js';
+import { InterestTable } from './interest-table.js';
+import { ChannelRecord, recordKinds, type Interest } from './records.js';
+
+/** After this many records from its handles, the hub yields to the event loop. That is a few ms. */
+const recordsPerTurn = 4_096;
+/** A refusal has an error with a stack trace, which costs as much as this many records. */
+const refusalRecords = 16;
+
+/** The other members, as a hub sees them. */
+export interface OtherMembers {
+  /** Whether a handle's record may be handled now. The hub's `resume` is called when that may have changed. */
+  admits(record: ChannelRecord): boolean;
+  /** Sends a message to the members that are interested in it. */
+  forward(message: ChannelRecord): void;
+  /** Sends a changed count of handles to all members. */
+  announce(interest: ChannelRecord): void;
+  /** Calls the hub's `confirmed` when the members have handled what was announced. @returns the round */
+  confirm(route: HandleRoute, id: number): number;
+  /** Ends a batch of records. */
+  flush(): void;
+  /** Releases what refers to a closed route. */
+  forget(route: HandleRoute): void;
+  /** The exact names that they subscribe to. */
+  names(): Iterable<BinaryKey>;
+  /** How many of their handles subscribe to exactly this name. */
+  count(name: BinaryKey): number;
+}
+
+/** A connection in the hub's thread. */
+export interface DirectConnection extends ChannelConnection {
+  readonly route: HandleRoute;
+  /** Counts a refused record toward the hub's work. Returns false, as `send` does, if the refusal must wait. */
+  refuse(): boolean;
+}
+
+/** What a hub has routed since it was created. */
+export class ChannelCounters {
+  /** Accepted from the handles of this hub. */
+  readonly published = { messages: 0, bytes: 0 };
+  /** Passed to the handles of this hub, once for each. */
+  readonly delivered = { messages: 0, bytes: 0 };
+  /** Breaks in the traffic from a member, and queues of slow processes that were dropped. */
+  readonly gaps = { member: 0, overflow: 0 };
+}
+
+/**
+ * Routes the messages of one member or store by name: to its own handles, and to the other members. It queues nothing.
+ * A record that cannot be passed on yet stays with its handle, so one publisher's order is never changed.
+ */
+export class ChannelHub {
+  readonly counters = new ChannelCounters();
+  readonly #scheduler: KvScheduler;
+  readonly #revision: () => number;
+  readonly #others: OtherMembers | undefined;
+  readonly #table = new InterestTable<HandleRoute>();
+  readonly #routes = new Set<HandleRoute>();
+  /** A route keeps its place until it has sent a record, so that one busy publisher cannot starve the others. */
+  readonly #waiting = new Set<HandleRoute>();
+  #records = 0;
+  #stopped: CoterieError | undefined;
+
+  /** @param revision the highest revision that this member has served */
+  constructor(scheduler: KvScheduler, revision: () => number, others?: OtherMembers) {
+    this.#scheduler = scheduler;
+    this.#revision = revision;
+    this.#others = others;
+  }
+
+  get routes(): ReadonlySet<HandleRoute> {
+    return this.#routes;
+  }
+
+  /** @throws CoterieError the reason for which the hub has stopped */
+  connect(receiver: ChannelReceiver): DirectConnection {
+    this.assertRunning();
+    const route = new HandleRoute(receiver);
+    this.#routes.add(route);
+    return {
+      route,
+      send: (record) => this.#send(route, record),
+      refuse: () => this.#takeTurn(route, refusalRecords, true),
+      flush: () => this.#flush(route),
+      close: () => this.#disconnect(route),
+    };
+  }
+
+  /** @throws CoterieError the reason for which the hub has stopped */
+  assertRunning(): void {
+    if (this.#stopped === undefined) return;
+    const { code, message } = this.#stopped;
+    throw new CoterieError(code, { message, cause: this.#stopped, retryable: false });
+  }
+
+  /** Delivers a message to the handles. @param round the last one that its sender had confirmed */
+  deliver(message: ChannelRecord, round = Infinity): void {
+    const { delivered } = this.counters;
+    for (const route of this.#table.match(message.name)) {
+      if (round < route.firstRound) continue;
+      delivered.messages++;
+      delivered.bytes += message.value.length;
+      route.receiver.receive(message);
+    }
+  }
+
+  /** Starts a handle's subscriptions up to `id`. @param byAll false if a silent member may not know them */
+  confirmed(route: HandleRoute, id: number, byAll: boolean): void {
+    route.confirmedId = id;
+    route.notify(byAll ? recordKinds.confirmed : recordKinds.confirmedInPart, id);
+  }
+
+  /** Lets the handles whose records have had to wait try again. */
+  resume(): void {
+    if (this.#waiting.size === 0) return;
+    for (const route of [...this.#waiting]) {
+      if (route.isClosed) continue;
+      route.isBlocked = false;
+      route.receiver.resume();
+      if (!route.isBlocked) this.#waiting.delete(route);
+    }
+  }
+
+  /** The interests of all handles, each with their count. */
+  *interests(): Generator<ChannelRecord> {
+    for (const kind of [recordKinds.name, recordKinds.prefix])
+      for (const name of this.#table.names(kind)) yield this.#counted({ kind, name });
+  }
+
+  /** @throws CoterieError ERR_TOO_LARGE; the reason for which the hub has stopped */
+  subscribers({ name, prefix, limit }: SubscribersRequest): RawChannelCount[] {
+    this.assertRunning();
+    const selected = new Set<BinaryKey>(prefix ? [] : [name]);
+    for (const names of prefix ? [this.#table.names(recordKinds.name), this.#others?.names() ?? []] : []) {
+      for (const each of names) {
+        if (!each.startsWith(name) || selected.add(each).size <= limit) continue;
+        const message = `more than ${limit} channels with subscribers have this prefix (limit rangeEntries)`;
+        throw new CoterieError('ERR_TOO_LARGE', { message, limit });
+      }
+    }
+    const countOf = (each: BinaryKey): number =>
+      this.#table.ownersOf({ kind: recordKinds.name, name: each }).size + (this.#others?.count(each) ?? 0);
+    const counts = [...selected].sort().map((each) => ({ name: each, count: countOf(each) }));
+    return counts.filter(({ count }) => count > 0);
+  }
+
+  /** Ends all connections, and refuses new ones. Idempotent. */
+  stop(reason: CoterieError): void {
+    this.#stopped ??= reason;
+    for (const route of this.#routes) {
+      this.#disconnect(route);
+      route.receiver.lost(reason);
+    }
+  }
+
+  #send(route: HandleRoute, record: ChannelRecord): boolean {
+    if (!this.#takeTurn(route, 1, this.#others?.admits(record) !== false)) return false;
+    route.receiver.accepted();
+    if (record.kind === recordKinds.message) this.#publish(route, record);
+    else if (record.number === 0) this.#unsubscribe(route, record);
+    else this.#subscribe(route, record);
+    return true;
+  }
+
+  /** @returns false if the route has to wait for `resume` */
+  #takeTurn(route: HandleRoute, records: number, isAdmitted: boolean): boolean {
+    if (route.isClosed) return false;
+    if (!isAdmitted || this.#records >= recordsPerTurn) {
+      route.isBlocked = true;
+      this.#waiting.add(route);
+      return false;
+    }
+    if (this.#waiting.size > 0) this.#waiting.delete(route);
+    this.#records += records;
+    if (this.#records >= recordsPerTurn) this.#scheduler.defer(this.#nextTurn);
+    return true;
+  }
+
+  readonly #nextTurn = (): void => {
+    this.#records = 0;
+    this.resume();
+  };
+
+  #publish(route: HandleRoute, { kind, number, name, value }: ChannelRecord): void {
+    // A member must have confirmed a subscription to replies before it answers this message.
+    this.#askToConfirm(route);
+    const message = new ChannelRecord(kind, Math.max(number, this.#revision()), name, value);
+    this.counters.published.messages++;
+    this.counters.published.bytes += value.length;
+    this.#others?.forward(message);
+    this.deliver(message);
+  }
+
+  #subscribe(route: HandleRoute, interest: ChannelRecord): void {
+    route.subscribedId = interest.number;
+    if (!route.add(interest)) return;
+    this.#table.add(interest, route);
+    this.#others?.announce(this.#counted(interest));
+  }
+
+  #unsubscribe(route: HandleRoute, interest: Interest): void {
+    if (!route.delete(interest)) return;
+    this.#table.delete(interest, route);
+    if (this.#stopped === undefined) this.#others?.announce(this.#counted(interest));
+  }
+
+  #counted({ kind, name }: Interest): ChannelRecord {
+    return new ChannelRecord(kind, this.#table.ownersOf({ kind, name }).size, name);
+  }
+
+  #askToConfirm(route: HandleRoute): void {
+    const id = route.subscribedId;
+    if (id === route.askedId || route.isClosed) return;
+    route.askedId = id;
+    if (this.#others === undefined) this.confirmed(route, id, true);
+    else route.firstRound = Math.min(route.firstRound, this.#others.confirm(route, id));
+  }
+
+  #flush(route: HandleRoute): void {
+    this.#askToConfirm(route);
+    this.#others?.flush();
+  }
+
+  #disconnect(route: HandleRoute): void {
+    if (route.isClosed) return;
+    route.isClosed = true;
+    this.#routes.delete(route);
+    this.#waiting.delete(route);
+    for (const interest of route.interests.values()) this.#unsubscribe(route, interest);
+    this.#others?.forget(route);
+  }
+}

@@ -1,0 +1,141 @@
+import { CoterieError, fromPlainError } from '@coterie/errors';
+import { throwIfAborted } from '../api/options/call-control.js';
+import { onceAborted } from '../api/runtime/abort-listeners.js';
+import type { KvClock } from '../api/runtime/system-time.js';
+import type { EngineStream, HandledPiece, KvEngine } from '../engine/engine.js';
+import type { ChannelConnection, ChannelReceiver, ChannelSource } from './connection.js';
+import { FlightWindow, unansweredPiecesMax, unansweredRecordsMax } from './flight-window.js';
+import { RecordQueue } from './record-queue.js';
+import { RecordReader } from './record-reader.js';
+import type { ChannelRecord } from './records.js';
+
+type PortEngine = Pick<KvEngine, 'channelFeed' | 'channelSend'>;
+type Clock = Pick<KvClock, 'now'>;
+
+/** The default of the option `requestTimeoutMs`. */
+const defaultTimeoutMs = 10_000;
+/** The handle has its own timeouts. A piece that an engine gave up on would end the whole connection. */
+const endless = { timeoutMs: 0 } as const;
+
+/** The handle's end of a connection over a port. */
+class PortConnection implements ChannelConnection {
+  readonly #engine: PortEngine;
+  readonly #clock: Clock;
+  readonly #receiver: ChannelReceiver;
+  readonly #stream: EngineStream<number | Uint8Array>;
+  readonly #feed: number;
+  readonly #queue = new RecordQueue();
+  readonly #window = new FlightWindow();
+  readonly #unanswered = { records: 0, pieces: 0 };
+  #isBlocked = false;
+  #isClosed = false;
+
+  constructor(
+    engine: PortEngine,
+    clock: Clock,
+    receiver: ChannelReceiver,
+    stream: EngineStream<number | Uint8Array>,
+    feed: number,
+  ) {
+    this.#engine = engine;
+    this.#clock = clock;
+    this.#receiver = receiver;
+    this.#stream = stream;
+    this.#feed = feed;
+  }
+
+  send(record: ChannelRecord): boolean {
+    this.#isBlocked = this.#queue.bytes >= this.#window.freeBytes || this.#unanswered.records >= unansweredRecordsMax;
+    if (this.#isBlocked || this.#isClosed) return false;
+    this.#unanswered.records++;
+    this.#queue.push(record);
+    return true;
+  }
+
+  flush(): void {
+    const window = this.#window;
+    while (this.#queue.bytes > 0 && window.freeBytes > 0 && this.#unanswered.pieces < unansweredPiecesMax) {
+      if (this.#isClosed) return;
+      const piece = { feed: this.#feed, offset: window.sentBytes, bytes: this.#queue.take(window.pieceBytes) };
+      window.add(piece.bytes.length, this.#clock.now());
+      const end = window.sentBytes;
+      this.#unanswered.pieces++;
+      this.#engine.channelSend!(piece, endless).then((result) => this.#answered(end, result), this.#fail);
+    }
+  }
+
+  /** Answers come in the order of their pieces. */
+  #answered(end: number, { records, refusals }: HandledPiece): void {
+    if (this.#isClosed) return;
+    this.#window.acknowledge(end, this.#clock.now());
+    this.#unanswered.pieces--;
+    this.#unanswered.records -= records;
+    for (let index = 0, refused = 0; index < records; index++) {
+      const isRefused = refusals[refused]?.[0] === index;
+      this.#receiver.accepted(isRefused ? fromPlainError(refusals[refused++]![1]) : undefined);
+    }
+    if (this.#isBlocked) this.#receiver.resume();
+    this.flush();
+  }
+
+  /** Passes the feed's records on, until it ends. */
+  async follow(): Promise<void> {
+    const reader = new RecordReader();
+    try {
+      for (let items = await this.#stream.next(); items !== undefined; items = await this.#stream.next()) {
+        for (const record of reader.read(items[0] as Uint8Array)) if (!this.#isClosed) this.#receiver.receive(record);
+      }
+      this.#fail(new CoterieError('ERR_CLOSED', { message: 'the member has closed the connection for channels' }));
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  readonly #fail = (error: unknown): void => {
+    if (this.#isClosed) return;
+    this.close();
+    const known = error instanceof CoterieError;
+    this.#receiver.lost(known ? error : new CoterieError('ERR_PROTOCOL', { message: String(error), cause: error }));
+  };
+
+  close(): void {
+    this.#isClosed = true;
+    this.#stream.close();
+  }
+}
+
+/** Connects through an engine's `channelFeed` and `channelSend`. See {@link ChannelSource.connect}. */
+export async function connectOverPort(
+  engine: PortEngine,
+  clock: Clock,
+  receiver: ChannelReceiver,
+  signal: AbortSignal,
+): Promise<ChannelConnection> {
+  throwIfAborted(signal);
+  if (engine.channelFeed === undefined) throw unsupportedChannels();
+  const stream = engine.channelFeed(endless);
+  const unlisten = onceAborted(signal, () => stream.close());
+  const feed = (await stream.next().finally(unlisten))?.[0];
+  if (typeof feed !== 'number') {
+    stream.close();
+    throwIfAborted(signal);
+    throw new CoterieError('ERR_CLOSED', { message: 'the member has stopped' });
+  }
+  const connection = new PortConnection(engine, clock, receiver, stream, feed);
+  void connection.follow();
+  return connection;
+}
+
+/** The source of an engine that offers only the calls of a port. @param timeoutMs the engine's, if it has its own */
+export function portSource(engine: PortEngine, clock: Clock, timeoutMs?: number): ChannelSource {
+  return {
+    connect: (receiver, signal) => connectOverPort(engine, clock, receiver, signal),
+    timeoutMs: timeoutMs ?? defaultTimeoutMs,
+    patient: timeoutMs === undefined,
+  };
+}
+
+/** An application's own engine may lack the calls. */
+export function unsupportedChannels(): CoterieError {
+  return new CoterieError('ERR_FEATURE_LEVEL', { message: 'this engine does not support channels' });
+}

@@ -1,0 +1,99 @@
+import { recordBytes, recordHeadBytes, type ChannelRecord } from './records.js';
+
+/** Smaller values are copied behind their head. A slab holds one with the longest name. */
+const inlineBytes = 4 * 1024;
+const slabBytes = 16 * 1024;
+
+interface Chunk {
+  readonly bytes: Uint8Array;
+  /** Whether it starts with a record's head, and not inside a record. */
+  readonly startsRecord: boolean;
+}
+
+/**
+ * Encodes records into a stream of bytes, which is taken in pieces of any size.
+ *
+ * A received value is a view of a whole frame. The queue copies it unless it is most of that frame, so that its memory
+ * stays within a small multiple of `bytes`.
+ */
+export class RecordQueue {
+  /** The bytes that have not been taken yet. */
+  bytes = 0;
+  /** The bytes that have been taken. */
+  takenBytes = 0;
+  #chunks: Chunk[] = [];
+  #slab: Buffer | undefined;
+  /** The part of the slab that is written, but is no chunk yet. */
+  #from = 0;
+  #to = 0;
+
+  push(record: ChannelRecord): void {
+    const { name, value } = record;
+    const isInline = value.length < inlineBytes;
+    const slab = this.#slabFor(recordHeadBytes + name.length + (isInline ? value.length : 0));
+    let at = this.#to;
+    slab[at] = record.kind;
+    slab.writeUInt16LE(name.length, at + 1);
+    slab.writeUInt32LE(value.length, at + 3);
+    at = slab.writeDoubleLE(record.number, at + 7);
+    for (let i = 0; i < name.length; i++) slab[at++] = name.charCodeAt(i);
+    this.bytes += recordBytes(record);
+    if (isInline) {
+      slab.set(value, at);
+      this.#to = at + value.length;
+      return;
+    }
+    this.#to = at;
+    this.#seal();
+    const bytes = 2 * value.length >= value.buffer.byteLength ? value : Buffer.from(value);
+    this.#chunks.push({ bytes, startsRecord: false });
+  }
+
+  /** Removes up to `bytesMax` bytes. The caller owns the result, which begins with `headBytes` for it to fill in. */
+  take(bytesMax: number, headBytes = 0): Buffer {
+    this.#seal();
+    const length = Math.min(bytesMax, this.bytes);
+    const piece = Buffer.allocUnsafe(headBytes + length);
+    const chunks = this.#chunks;
+    let whole = 0;
+    for (let at = headBytes; at < piece.length;) {
+      const { bytes } = chunks[whole]!;
+      const left = piece.length - at;
+      if (bytes.length <= left) {
+        piece.set(bytes, at);
+        whole++;
+      } else {
+        piece.set(bytes.subarray(0, left), at);
+        chunks[whole] = { bytes: bytes.subarray(left), startsRecord: false };
+      }
+      at += bytes.length;
+    }
+    chunks.splice(0, whole);
+    this.bytes -= length;
+    this.takenBytes += length;
+    // No chunk refers to the slab any more.
+    if (this.bytes === 0) this.#from = this.#to = 0;
+    return piece;
+  }
+
+  /** Drops the queued records. What shares a chunk with a partly taken record stays, so the stream remains valid. */
+  discard(): void {
+    this.#seal();
+    const kept = this.#chunks.findIndex(({ startsRecord }) => startsRecord);
+    if (kept >= 0) this.#chunks = this.#chunks.slice(0, kept);
+    this.bytes = this.#chunks.reduce((sum, { bytes }) => sum + bytes.length, 0);
+  }
+
+  #slabFor(bytes: number): Buffer {
+    if (this.#slab !== undefined && this.#to + bytes <= slabBytes) return this.#slab;
+    this.#seal();
+    this.#from = this.#to = 0;
+    return (this.#slab = Buffer.allocUnsafeSlow(slabBytes));
+  }
+
+  #seal(): void {
+    if (this.#to === this.#from) return;
+    this.#chunks.push({ bytes: this.#slab!.subarray(this.#from, this.#to), startsRecord: true });
+    this.#from = this.#to;
+  }
+}
