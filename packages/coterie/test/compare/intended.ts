@@ -26,6 +26,8 @@ const v050 = ['0.5.0'];
 const v060 = ['0.6.0'];
 const before060 = [...v040, ...v050];
 const before070 = [...before060, ...v060];
+const from050To080 = [...v050, ...v060, '0.7.0', '0.8.0'];
+const before090 = [...v040, ...from050To080];
 const except050 = [...v040, ...v060];
 const keysAtHook = /^keys at the hook$/;
 const leadersInOrder = /(; work ends; hook \d){8}(; older hook starts; older hook ends; oldest hook; closed)?$/;
@@ -39,6 +41,17 @@ const leadersWithoutQuorum = /^onClose: hooks between leaders .*(without a quoru
 const closingSingletons = /^createSingletons \/ all close \//;
 
 const table: Readonly<Record<string, readonly Row[]>> = {
+  // 0.9.0
+  'An unanswered lease renewal is repeated after a tenth of the TTL instead of a third': [
+    [before090, /^createLocks: a semaphore \/ recipes close in an outage/, /^a closes a recipe: writes$/, 13],
+    [before090, /^createCron: a long run \/ recipes close in an outage/, /^close: writes$/, 8],
+    [from050To080, /^createCron: a long run \/ recipes close in an outage/, /^callers: writes$/, 13],
+    [from050To080, /^createCron: short runs \/ recipes close in an outage/, /^close: writes$/, 8],
+    [v040, /^createCron: short runs \/ recipes close in an outage/, /^a closes a recipe: writes$/, 5],
+    [v040, /^createCron: a long run \/ (one closes|all close) without a quorum/, /^(callers|close): writes$/, 8],
+    [before060, /^CoterieModule \/ recipes close in an outage/, /^close: writes$/, 4],
+  ],
+
   // 0.7.0
   'Hooks wait until finished jobs, cron runs and releases are recorded.': [
     [before070, /^onClose: the end of a mutex/, keysAtHook, ''],
