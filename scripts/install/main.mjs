@@ -59,6 +59,8 @@ function newestRuntime(folder) {
   };
 }
 
+const recentTypes = `@types/node@${recentVersion('@types/node')}`;
+
 /** The worker's file must be part of the installed package. */
 const threadProgram = `import { openPeer } from 'coterie';
 const peer = await openPeer({ name: 'a', dataDir: 'data', cluster: { id: 'example', solo: true }, thread: true });
@@ -87,7 +89,7 @@ async function installAndCompile(how, folder, specs) {
   const say = reporter(how, folder);
   await folder.npmInBackground('install', '--no-audit', '--no-fund', ...specs);
   say(repack(folder));
-  for (const types of [`@types/node@${recentVersion('@types/node')}`, ...compatible('@types/node')]) {
+  for (const types of [recentTypes, ...compatible('@types/node')]) {
     folder.npm('install', '--no-audit', '--no-fund', '--save-dev', types);
     await compile(folder);
     say(`its types compile with ${types}`);
@@ -190,8 +192,9 @@ async function tryCoterie(runtimes) {
     await runPrograms('tarball', fromTarball);
     if (runtime === runtimes.at(-1)) {
       tryIntegrations('tarball', fromTarball);
+      // Vitest 5 refuses the types of Node 20.
       const runners = [`jest@${recentVersion('jest')}`, ...latest('vitest')];
-      fromTarball.npm('install', '--no-audit', '--no-fund', '--save-dev', ...runners);
+      fromTarball.npm('install', '--no-audit', '--no-fund', '--save-dev', recentTypes, ...runners);
       console.log(`tarball: ${testRunners(fromTarball, runtime.node)}`);
     }
     console.log(`tarball: ${bundled(fromTarball)}`);
