@@ -109,6 +109,7 @@ const limitDeclarations: readonly (readonly [file: string, name: string])[] = [
   ['packages/kv/src/limits.ts', 'replicatedLimits'],
   ['packages/kv/src/limits.ts', 'MvccLimits'],
   ['packages/kv/src/api/limits.ts', 'KvLimits'],
+  ['packages/kv/src/channels/limits.ts', 'channelLimits'],
   ['packages/raft/src/node/options.ts', 'NodeOptions'],
   ['packages/transport-ws/src/options.ts', 'WsTransportLimits'],
 ];
