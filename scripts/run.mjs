@@ -46,6 +46,7 @@ const tasks = {
   format: program('node_modules/prettier/bin/prettier.cjs', '--write', '--log-level=warn', '.'),
   docs: program('node_modules/typedoc/bin/typedoc'),
   demo: program('examples/dist/demo/main.js'),
+  chat: program('examples/dist/chat/main.js'),
   chaos: program('examples/dist/chaos/main.js'),
   sim: (args) =>
     program(args.includes('--mutants') ? 'scripts/mutation/check-mutants.mjs' : 'packages/simulator/build/sim-cli.js')(
