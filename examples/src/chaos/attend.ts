@@ -37,6 +37,7 @@ export function attend(
     read: () => clients.read(),
     mark: () => clients.mark(),
     watched: () => clients.watched(),
+    interrupted: () => clients.interrupted(),
     left: () => clients.left(),
     async state() {
       if (!('diagnostics' in kv)) return null;

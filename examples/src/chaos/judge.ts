@@ -2,6 +2,7 @@ import { checkAnswers } from './checks/answers.js';
 import { changesOf, type Changes } from './checks/changes.js';
 import { checkHolders } from './checks/holders.js';
 import { checkKey } from './checks/linearizable.js';
+import { checkMessages, type MessageCounts } from './checks/messages.js';
 import { checkWrites } from './checks/writes.js';
 import { byKey, historyOf, lineOf, type History } from './history.js';
 import type { Span } from './reach.js';
@@ -17,6 +18,7 @@ export interface Judgement {
   readonly keys: number;
   /** How long a client waited for an answer at most. */
   readonly slowestMs: number;
+  readonly messages: MessageCounts;
   readonly faults: readonly string[];
 }
 
@@ -49,6 +51,7 @@ export function judge(
   checkWrites(history, changes, report);
   checkHolders(records, changes, report);
   const slowestMs = checkAnswers(members, stops, report);
+  const messages = checkMessages(members, stops, report);
   const keys = byKey(history.operations);
   for (const [key, operations] of keys) {
     const verdict = checkKey(operations);
@@ -56,5 +59,5 @@ export function judge(
       report(`${key}: no order found for ${operations.length} operations, and none ruled out`);
     if (verdict.kind === 'not-linearizable') report(`${key}: no order explains ${lineOf(verdict.stuck)}`);
   }
-  return { history, changes, records, keys: keys.size, slowestMs, faults };
+  return { history, changes, records, keys: keys.size, slowestMs, messages, faults };
 }

@@ -1,5 +1,5 @@
-// Processes of one cluster are killed, stopped and closed while clients read, write, lock, lead and watch. Exits 1 if
-// anything that they were told does not hold.
+// Processes of one cluster are killed, stopped and closed while clients read, write, lock, lead, watch and publish.
+// Exits 1 if anything that they were told does not hold.
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';

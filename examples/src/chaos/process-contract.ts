@@ -51,6 +51,8 @@ export interface Answers {
   readonly mark: number;
   /** The revision that its watch has shown last. */
   readonly watched: number;
+  /** Whether its subscription has yet to start, or to resume after a gap. */
+  readonly interrupted: boolean;
   /** Keys of locks, elections and leases that are still there. */
   readonly left: readonly string[];
   /** Of its replica; null: it has none. */

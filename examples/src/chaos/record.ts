@@ -24,6 +24,17 @@ export type Record =
   | { readonly t: 'watch'; readonly from: number }
   | { readonly t: 'seen'; readonly revision: number; readonly events: readonly Change[] }
   | { readonly t: 'lease'; readonly key: string }
+  /** The process's subscription has started. `process` is the `publisher` of its messages. */
+  | { readonly t: 'subscribed'; readonly ns: number; readonly process: number }
+  | { readonly t: 'publish'; readonly ns: number; readonly n: number }
+  | {
+      readonly t: 'published';
+      readonly ns: number;
+      readonly n: number;
+      readonly outcome: 'accepted' | 'refused' | 'unknown';
+    }
+  | { readonly t: 'message'; readonly ns: number; readonly publisher: number; readonly n: number }
+  | { readonly t: 'gap'; readonly ns: number; readonly resumed: boolean }
   /** What should not be possible, found where it happened. */
   | { readonly t: 'fault'; readonly text: string };
 

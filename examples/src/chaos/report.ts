@@ -1,3 +1,4 @@
+import type { MessageCounts } from './checks/messages.js';
 import { fencedBy } from './clients/holders.js';
 import type { Fault } from './faults.js';
 import type { Operation } from './operation.js';
@@ -16,7 +17,7 @@ const isRemote = ({ client }: Operation): boolean => client >= remoteFrom;
 
 /** The figures, a line each; then one for each kind of fault. */
 export function describe(run: Run): string {
-  const { history, changes, records, keys, slowestMs } = run;
+  const { history, changes, records, keys, slowestMs, messages } = run;
   const { operations, refusals, unknown } = history;
   const kinds = new Map<string, number>();
   for (const { op } of operations) kinds.set(op, (kinds.get(op) ?? 0) + 1);
@@ -24,6 +25,8 @@ export function describe(run: Run): string {
   const grants = new Map<string, number>();
   for (const record of records) if (record.t === 'grant') grants.set(record.name, (grants.get(record.name) ?? 0) + 1);
   const fenced = operations.filter(({ op, key, output }) => op === 'put' && output && fencedBy(key)).length;
+  const figuresOf = (labels: { readonly [Name in keyof MessageCounts]?: string }): string =>
+    counts(Object.entries(labels).map(([name, label]) => [label, messages[name as keyof MessageCounts]]));
   const rows: [string, string][] = [
     ['operations', `${counts(kinds)}, on ${count(keys)} keys`],
     ['without a replica', `${count(operations.filter(isRemote).length)} of them`],
@@ -35,6 +38,10 @@ export function describe(run: Run): string {
     ['held === true', `read ${count(of('held'))} times`],
     ['leases', count(of('lease'))],
     ['changes watched', `${count(changes.size)} by each process`],
+    ['messages published', figuresOf({ accepted: 'accepted', refused: 'refused', unknown: 'unknown' })],
+    ['messages delivered', figuresOf({ delivered: 'to other processes', ordered: 'checked for order' })],
+    ['remote deliveries', figuresOf({ fromRemote: 'from clients', toRemote: 'to clients' })],
+    ['messages missed', figuresOf({ gaps: 'gaps', missed: 'within them', undecided: 'as a subscriber ended' })],
   ];
   const figures = rows.map(([name, text]) => `  ${name.padEnd(22)}${text}`);
   return [...figures, '', ...faultRows(run)].join('\n');

@@ -1,9 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ChaosArguments } from './arguments.js';
 import type { Certificates } from './certificates.js';
+import { missingTraffic } from './checks/messages.js';
 import { makeTrouble, type Fault } from './faults.js';
 import { judge, type Judgement } from './judge.js';
-import { ttlMs } from './process-contract.js';
+import { ttlMs, type Answers } from './process-contract.js';
 import type { Processes } from './processes.js';
 import type { Links } from './network/network.js';
 import type { Done } from './pauses.js';
@@ -62,13 +63,15 @@ export async function runChaos(
   await processes.ask(members[0]!, 'read');
   const end = await processes.ask(names.at(-1)!, 'mark');
   const faults: string[] = [];
-  for (const check of [memberFaults, stateFaults, leftFaults]) faults.push(...(await check(processes, either)));
+  for (const check of [memberFaults, stateFaults, leftFaults, gapFaults])
+    faults.push(...(await check(processes, either)));
   await watchedUntil(processes, end, either);
   // A client that closes has a session to end.
   for (const some of [clients, members]) await Promise.all(some.map((name) => processes.close(name)));
 
   say('comparing');
   const judgement = judge(new Map(everyone.map((name) => [name, processes.records(name)])), stopsOf(done), former);
+  faults.push(...missingTraffic(judgement.messages, clients.length > 0));
   return { ...judgement, faults: [...faults, ...judgement.faults], done, outages: reach.outages };
 }
 
@@ -83,7 +86,7 @@ function stopsOf(done: readonly Done<Fault>[]): ReadonlyMap<string, readonly Spa
   return stops;
 }
 
-const all = <What extends 'rest' | 'state' | 'watched' | 'members'>(processes: Processes, what: What) =>
+const all = <What extends keyof Answers>(processes: Processes, what: What) =>
   Promise.all(processes.names.map((name) => processes.ask(name, what)));
 
 /** Polls until there is nothing to complain of. @returns the last complaint */
@@ -120,6 +123,15 @@ function leftFaults(processes: Processes, signal: AbortSignal): Promise<string[]
   return settled(async () => {
     const left = await processes.ask(processes.names[0]!, 'left');
     return left.length === 0 ? undefined : `keys that nobody holds are left: ${left.join(', ')}`;
+  }, signal);
+}
+
+/** Every gap ends once the faults have. One that stayed open would excuse any loss. */
+function gapFaults(processes: Processes, signal: AbortSignal): Promise<string[]> {
+  return settled(async () => {
+    const interrupted = await all(processes, 'interrupted');
+    const names = processes.names.filter((_, at) => interrupted[at]);
+    return names.length === 0 ? undefined : `subscriptions have not resumed: ${names.join(', ')}`;
   }, signal);
 }
 

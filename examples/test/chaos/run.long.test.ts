@@ -56,6 +56,7 @@ describe('npm run chaos', () => {
         ...['--seconds', '6', '--peers', '3', '--clients', '2', '--seed', '7', '--out', file],
       );
       expect(printed).toMatch(/\n {2}stopped +1( +[\d,]+){4} +[\d.]+ s\n[^]*\nEverything holds\.\n$/);
+      expect(printed).toMatch(/\n {2}remote deliveries +[1-9][\d,]* from clients, [1-9][\d,]* to clients\n/);
       expect(code).toBe(0);
       expect(fs.readdirSync(folder)).toEqual(['history.jsonl']);
 

@@ -1,9 +1,10 @@
-import type { Kv } from 'coterie';
+import type { CoterieKv } from 'coterie';
 import type { ProcessLog } from '../process-log.js';
 import { Random } from '../random.js';
 import { Client } from './client.js';
 import { fencedUntil, useElection, useLock, type Holder } from './holders.js';
 import { leasedPrefix, useLeases } from './leases.js';
+import { Messages } from './messages.js';
 import { registerPrefix, registersUntil, useRegisters, type LastSeen } from './registers.js';
 import { watchAll, type Progress } from './watcher.js';
 
@@ -16,7 +17,7 @@ export interface Load {
   readonly registers: number;
   /** Of the locks, how many it wants. */
   readonly locks: number;
-  /** How long the pauses are, of registers and leases: a factor. */
+  /** How long the pauses are, of registers, leases and messages: a factor. */
   readonly pauses: number;
 }
 
@@ -26,7 +27,7 @@ export const ofRemote: Load = { registers: 1, locks: 1, pauses: 8 };
 
 /** What the clients of a process need, wherever the store is. */
 export interface WorkloadOptions {
-  readonly kv: Kv;
+  readonly kv: CoterieKv;
   readonly log: ProcessLog;
   readonly seed: number;
   /** Numbers of clients from here on are its own. */
@@ -41,12 +42,14 @@ export class Workload {
   readonly #options: WorkloadOptions;
   readonly #resting = new AbortController();
   readonly #watched: Progress = { revision: 0 };
+  readonly #messages: Messages;
   #work: Promise<unknown> = Promise.resolve();
   #nextClient: number;
   #holding = 0;
 
   constructor(options: WorkloadOptions) {
     this.#options = options;
+    this.#messages = new Messages(options.kv, options.log, options.clientsFrom);
     this.#nextClient = options.clientsFrom;
   }
 
@@ -76,6 +79,7 @@ export class Workload {
       ...wanted.map((lock, i) => useLock(holder(lock, 10 + i), signal)),
       useElection(holder(election, 20), signal),
       useLeases(kv, log, random(21), String(clientsFrom), load.pauses, signal),
+      this.#messages.run(random(22), load.pauses, signal),
     ]);
   }
 
@@ -108,6 +112,11 @@ export class Workload {
   /** The revision that its watch has shown last. */
   async watched(): Promise<number> {
     return this.#watched.revision;
+  }
+
+  /** Whether its subscription has yet to start, or to resume after a gap. */
+  async interrupted(): Promise<boolean> {
+    return this.#messages.isInterrupted;
   }
 
   /** Keys of locks, elections and leases that are still there. */
