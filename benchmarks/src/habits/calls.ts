@@ -1,4 +1,4 @@
-import type { CallOptions, ErrorCode } from 'coterie';
+import type { CallOptions, CoterieKv, ErrorCode } from 'coterie';
 import { callKinds, keyOf, type Call, type Scene } from '../costs/calls.js';
 import { fill } from '../growth/growth-case.js';
 
@@ -42,6 +42,19 @@ function using<H>(
   };
 }
 
+let channelsUsed = 0;
+
+/** Subscribes to a new channel, as a request does for its reply, and publishes to it. */
+async function receivesOwnMessage(kv: CoterieKv, opts?: CallOptions): Promise<boolean> {
+  const channel = `reply/${channelsUsed++}`;
+  let settle!: (isRight: boolean) => void;
+  const received = new Promise<boolean>((resolve) => (settle = resolve));
+  await using subscription = await kv.subscribe(channel, ({ value }) => settle(value === channel), opts);
+  subscription.signal.addEventListener('abort', () => settle(false));
+  await kv.publish(channel, channel, opts);
+  return await received;
+}
+
 /** The calls, by name. They use only the public API, so that they run on released builds too. */
 export const everydayCalls: Readonly<Record<string, EverydayCall>> = {
   put: callKinds.put,
@@ -65,6 +78,17 @@ export const everydayCalls: Readonly<Record<string, EverydayCall>> = {
       return signal?.aborted === true;
     }),
     release: seed,
+  },
+  'channel-publish': {
+    // In the member's process, so that a worker's messages have somewhere to go.
+    seed: ({ kv }) => kv.subscribe({ all: true }, () => undefined),
+    prepare: using(view, (kv, n, opts) => kv.publish(keyOf(n), 'a message', opts)),
+  },
+  'channel-reply': { prepare: using(view, (kv, _, opts) => receivesOwnMessage(kv, opts)) },
+  'channel-count': {
+    sharedLimit,
+    seed: ({ kv }) => kv.subscribe('room', () => undefined),
+    prepare: using(view, async (kv, _, opts) => (await kv.subscribers('room', opts))[0]?.count === 1),
   },
   lock: { ...callKinds.lock, limit: lockLimit },
   semaphore: {

@@ -54,7 +54,7 @@ async function runCell({ habit, call, system }: CellName, build: Build, options:
     }
   });
   const verdict = findings.length === 0 ? 'ok' : 'FAILED';
-  print(`${habit.padEnd(9)}${call.padEnd(15)}${system.padEnd(16)}${verdict.padEnd(8)}${figures ?? ''}`.trimEnd());
+  print(`${habit.padEnd(9)}${call.padEnd(17)}${system.padEnd(16)}${verdict.padEnd(8)}${figures ?? ''}`.trimEnd());
   for (const finding of findings) print(`  ${finding}`);
   return findings.map((finding) => `${habit}, ${call}, ${system}: ${finding}`);
 }

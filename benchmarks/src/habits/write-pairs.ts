@@ -65,6 +65,27 @@ const items: readonly ((scene: Scene) => Item)[] = [
     }
     return { writes: { 'topic.publish': (n) => topic.publish(n) }, read };
   },
+  ({ kv }) => {
+    const received: string[] = [];
+    let subscribed: Promise<unknown> | undefined;
+    let onLast: () => void;
+    const subscribe = (): Promise<unknown> =>
+      (subscribed ??= kv.subscribe({ all: true }, ({ channel, value }) =>
+        channel === 'last' ? onLast() : received.push(value),
+      ));
+    async function read(): Promise<string[]> {
+      await subscribe();
+      await Promise.all([new Promise<void>((resolve) => (onLast = resolve)), kv.publish('last', '')]);
+      return received;
+    }
+    const writes: Item['writes'] = {
+      'kv.subscribe': subscribe,
+      'kv.publish': (n) => kv.publish('room', String(n)),
+      'kv.publish to another channel': (n) => kv.publish('lobby', String(n)),
+    };
+    // Releases before 0.9.0, which `--build` can run, have no channels.
+    return { writes: 'subscribe' in kv ? writes : {}, read };
+  },
   ({ coterie, kv }) => {
     const barrier = coterie.createBarriers(kv).barrier('gate');
     return {
