@@ -24,7 +24,7 @@ const seed = number('seed', values.seed ?? String(Date.now() % 1_000_000_000));
 /** @type {Record<string, { folders: string[], environment: Record<string, string> }>} */
 const suites = {
   fuzz: {
-    folders: ['mvcc', 'wal', 'transport-ws', 'etcd-gateway'].map((name) => `packages/${name}/test/fuzz`),
+    folders: ['mvcc', 'wal', 'transport-ws', 'peer', 'etcd-gateway'].map((name) => `packages/${name}/test/fuzz`),
     environment: { COTERIE_FUZZ_INPUTS: number('inputs', values.inputs), COTERIE_FUZZ_SEED: seed },
   },
   faults: {

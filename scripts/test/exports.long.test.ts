@@ -10,7 +10,11 @@ import { checkout, installRelease, releases } from '../../packages/coterie/test/
  * The public names that the next release adds, as `import path: name`. Each is a promise, so add only what users need.
  * Empty the list when that release is stored.
  */
-const additions: string[] = [];
+const additions: string[] = [
+  ...['coterie', 'coterie/mvcc', '@coterie/mvcc'].flatMap((entry) =>
+    ['Count', 'Gap', 'Message', 'Options', 'Selection', 'Subscription'].map((name) => `${entry}: Channel${name}`),
+  ),
+];
 
 /** The names in the packages that users install. */
 function publicNames(all: ExportedNames): string[] {

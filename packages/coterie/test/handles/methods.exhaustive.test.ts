@@ -51,6 +51,13 @@ const cases: Record<string, (kv: Handle, site: Site, kind: Kind) => unknown> = {
     await kv.expire('k', { ttlMs: 60_000 });
     expect(await kv.ttl('k')).toBeGreaterThan(30_000);
   },
+  async 'publish subscribe subscribers'(kv) {
+    const values: string[] = [];
+    await kv.subscribe('c', ({ value }) => values.push(value));
+    await kv.publish('c', 'v');
+    await expect.poll(() => values, { timeout: 20_000 }).toEqual(['v']);
+    await expect.poll(() => kv.subscribers('c'), { timeout: 20_000 }).toEqual([{ channel: 'c', count: 1 }]);
+  },
   'ref unref': (kv) => expect(kv.unref().ref()).toBe(kv),
   peer: (kv, _, kind) => expect(kv.peer !== undefined).toBe(kind === 'shared host'),
   async 'status members transferLeadership'(kv, { names }) {
@@ -95,6 +102,9 @@ const cases: Record<string, (kv: Handle, site: Site, kind: Kind) => unknown> = {
     const calls = Object.entries({
       get: (opts: object) => kv.get('k', opts),
       put: (opts: object) => kv.put('k', 'v', opts),
+      publish: (opts: object) => kv.publish('c', 'v', opts),
+      subscribe: (opts: object) => kv.subscribe('c', () => undefined, opts),
+      subscribers: (opts: object) => kv.subscribers('c', opts),
       ready: (opts: object) => kv.ready(opts),
       quotas: (opts: object) => kv.quotas.set({ bytes: 1e9 }, opts),
       backup: (opts: object) => kv.backup(new PassThrough().resume(), opts),

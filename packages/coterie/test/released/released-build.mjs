@@ -34,6 +34,9 @@ export const releasesWithPages = releases.slice(5);
 /** The releases that store the results and the progress of jobs: 0.7.0 and later. */
 export const releasesWithResults = releases.slice(6);
 
+/** 0.8.0. */
+export const lastReleaseWithoutChannels = 'ca60615';
+
 /** @param {string} release */
 function madeAt(release) {
   return Date.parse(JSON.parse(fs.readFileSync(fixture(release, 'manifest.json'), 'utf8')).committed);

@@ -30,7 +30,7 @@ import { PeerCluster, type Build } from '../../../peer/test/e2e/processes/peer-c
 import { childFile, endProcesses, ProcessEnded, RemoteError } from '../../../peer/test/e2e/processes/peer-process.js';
 import { until } from '@coterie/test-support/until';
 import { WriteLedger, type Shown } from '../../../peer/test/e2e/processes/write-ledger.js';
-import { fixture, installRelease, releases } from './released-build.mjs';
+import { fixture, installRelease, lastReleaseWithoutChannels, releases } from './released-build.mjs';
 
 /** Written between two restarts at least. */
 const writesBetween = 40;
@@ -178,3 +178,48 @@ test.each(releases)(
     }
   },
 );
+
+test('a rolling upgrade from 0.8.0 loses no write while the upgraded members use channels', async () => {
+  const folder = path.join(root, 'channels');
+  installRelease(lastReleaseWithoutChannels, folder);
+  const program = path.join(folder, path.basename(childFile));
+  fs.copyFileSync(childFile, program);
+  await using cluster = await PeerCluster.of(['a', 'b', 'c']);
+  const upgrade = new Upgrade(cluster);
+  const { ledger } = upgrade;
+  await Promise.all(cluster.names.map((name) => cluster.start(name, { command: [program, 'coterie'] })));
+  await cluster.ready();
+  ledger.start(cluster, 2, 10);
+  const heardAt = (name: string) => cluster.at(name).call<(string | boolean)[]>('heard');
+  const sent: string[] = [];
+  const stop = new AbortController();
+  const publish = async () => {
+    while (!stop.signal.aborted) await cluster.at('a').call('publish', 'c', sent[sent.push(`${sent.length}`) - 1]);
+  };
+
+  let publishing: Promise<void> | undefined;
+  for (const name of cluster.names) {
+    await upgrade.restart(name, {});
+    await cluster.at(name).call('subscribe', 'c');
+    publishing ??= publish();
+    await until(`a message at ${name}`, async () => (await heardAt(name)).find((each) => typeof each === 'string'));
+  }
+  await upgrade.check(newestFeatureLevel);
+  stop.abort();
+  await publishing;
+  await ledger.stop();
+
+  for (const name of cluster.names) {
+    await until(`the last message at ${name}`, async () => (await heardAt(name)).includes(sent.at(-1)!) || undefined);
+    const values = (await heardAt(name)).filter((each) => typeof each === 'string');
+    expect(values, name).toEqual(name === 'a' ? sent : sent.slice(-values.length));
+  }
+  // One gap for both old members, and its end when each has been upgraded.
+  expect((await heardAt('a')).filter((each) => typeof each === 'boolean').slice(0, 2)).toEqual([false, true]);
+  await cluster.equalIndex();
+  const { revision } = (await cluster.at('a').call<PeerDiagnostics>('diagnostics')).stateHash;
+  for (const name of cluster.names) {
+    const history = await cluster.at(name).call<Shown[]>('history', revision);
+    expect(ledger.compare(history, await cluster.at(name).call('entries', '')), name).toEqual([]);
+  }
+}, 240_000);

@@ -51,7 +51,7 @@ export interface ChannelSource {
   setBusy?(busy: boolean): void;
 }
 
-/** Names the {@link ChannelSource} of an engine. Registered, because hot reload may load another copy of this package. */
+/** Names an engine's {@link ChannelSource}. Registered, because hot reload may load another copy of this package. */
 export const channelSourceSymbol: unique symbol = Symbol.for('coterie.channel-source');
 
 /** An engine that chooses how its handle connects. Any other is reached through `channelFeed` and `channelSend`. */

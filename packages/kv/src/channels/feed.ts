@@ -1,4 +1,5 @@
 import { CoterieError, invariant, toPlainError, type PlainError } from '@coterie/errors';
+import { notSent } from '../api/outcome.js';
 import type { KvClock } from '../api/runtime/system-time.js';
 import type { ChannelPiece, HandledPiece } from '../engine/engine.js';
 import type { ChannelReceiver } from './connection.js';
@@ -77,16 +78,21 @@ export class Feed implements ChannelReceiver {
 
   receive(record: ChannelRecord): void {
     const { backlog } = this;
-    const bytes = recordBytes(record);
-    if (record.kind !== recordKinds.message) backlog.push(record);
-    else if (backlog.queuedBytes + bytes <= channelLimits.channelQueueBytes && this.#hold(bytes)) backlog.push(record);
+    if (record.kind !== recordKinds.message || this.#reserve(record)) backlog.push(record);
     else {
       backlog.dropMessages();
       this.#hub.counters.gaps.overflow++;
-      this.#hold(0);
+      if (this.#reserve(record)) backlog.push(record);
+      else this.#hold(0);
     }
     if (backlog.notices > noticesMax) this.lost(overloaded('this process does not read its channels', 'subscriptions'));
     this.#wakePull();
+  }
+
+  /** @returns whether the queue and the account have space for a message */
+  #reserve(message: ChannelRecord): boolean {
+    const bytes = recordBytes(message);
+    return this.backlog.queuedBytes + bytes <= channelLimits.channelQueueBytes && this.#hold(bytes);
   }
 
   #wakePull(): void {
@@ -178,7 +184,7 @@ export class Feed implements ChannelReceiver {
         throw overloaded("this account's channels have used their share of memory", 'accountBytes');
       return undefined;
     } catch (error) {
-      return toPlainError(error);
+      return toPlainError(isMessage ? notSent(error) : error);
     }
   }
 
@@ -197,7 +203,7 @@ export class Feed implements ChannelReceiver {
     this.#ended = error;
     this.#connection.close();
     this.#guard?.hold(0);
-    for (const { reject } of this.#pieces.splice(0)) reject(error);
+    for (const piece of this.#pieces.splice(0)) piece.reject(error);
     this.#wakePull();
   }
 }

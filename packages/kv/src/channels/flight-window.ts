@@ -3,7 +3,7 @@ import { resizedWindow, type Flight } from '@coterie/system';
 const windowBytesMin = 16 * 1024;
 export const windowBytesMax = 1024 * 1024;
 export const pieceBytesMax = 256 * 1024;
-/** The most records that a handle sends over a port without an answer. Decoded, the smallest takes ten times its size. */
+/** The most records that a handle sends over a port without an answer. Small ones grow tenfold when decoded. */
 export const unansweredRecordsMax = 4_096;
 /** The most pieces that it sends without an answer. Each is a call, of which a port allows a limited number. */
 export const unansweredPiecesMax = 256;
@@ -26,9 +26,10 @@ export class FlightWindow {
     return Math.max(0, this.#bytes - this.sentBytes + this.acknowledgedBytes);
   }
 
-  /** The most bytes of the next piece. Two pieces fit, so that one travels while the other is acknowledged. */
+  /** The most bytes of the next piece: what the hop carries in half of `queueingMs`, so that it never stands idle. */
   get pieceBytes(): number {
-    return Math.min(this.freeBytes, this.#bytes >> 1, pieceBytesMax);
+    const bytes = Math.floor((this.#bytes * queueingMs) / 2 / (this.#roundTripMs + queueingMs));
+    return Math.min(this.freeBytes, Math.max(windowBytesMin / 2, bytes), pieceBytesMax);
   }
 
   add(bytes: number, nowMs: number): void {

@@ -3,7 +3,7 @@ import { recordKinds, type FeedGuard } from '@coterie/kv/parts';
 import type { ClientReads } from './client-reads.js';
 import type { Rights } from './rights.js';
 
-/** A feed's memory is counted in steps of this size. The first is free, so that a full account still gets small messages. */
+/** A feed's memory counts in steps of this size. The first is free, so a full account still gets small messages. */
 const stepBytes = 64 * 1024;
 
 /** The names that a subscription or a count covers. */

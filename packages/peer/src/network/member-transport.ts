@@ -152,7 +152,7 @@ export class MemberTransport implements Transport {
     this.channels?.syncLinks();
   }
 
-  /** Reports the states of the links that only channels have used so far, as between a promoted learner and the rest. */
+  /** Reports the states of links that only channels have used so far, such as those of a promoted learner. */
   #syncLinkStates(): void {
     const { others, channelsOnly } = this.#directory;
     const states = this.#linkStates;

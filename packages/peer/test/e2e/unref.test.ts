@@ -49,3 +49,15 @@ it.each(['peer', 'store'] as const)(
     expect(run(`${calls} ${others}`)).toBe('early\nlate\n2\nend\n');
   },
 );
+
+it.each(['peer', 'store'] as const)(
+  'after unref(), a %s keeps the process alive for the calls of channels, but not for a subscription',
+  (kind) => {
+    const main = `
+    const kv = (${open[kind](path.join(root, `channels-${kind}`))}).unref();
+    await kv.subscribe('c', ({ value }) => say(value));
+    say((await kv.subscribers('c')).length);
+    void kv.publish('c', 'last');`;
+    expect(run(main)).toBe('1\nlast\n');
+  },
+);

@@ -44,7 +44,7 @@ export function publish(
     const channels = context.channels();
     return channels.publish(new ChannelRecord(recordKinds.message, channels.revision, name, bytes), control);
   } catch (error) {
-    return Promise.reject(notSent(error) as Error);
+    return Promise.reject(notSent(error));
   }
 }
 

@@ -8,7 +8,7 @@ export interface ChannelMessage<K = string, V = string> {
   readonly channel: K;
   readonly value: V;
   /**
-   * Covers every write and read that the publishing handle had finished. A message can overtake a write, so pass this as
+   * Covers every write and read that the publishing handle had finished. A message can overtake a write, so pass it as
    * `minRevision` to a serializable read. It means nothing across a restore.
    */
   readonly revision: number;

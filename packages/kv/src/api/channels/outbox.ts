@@ -75,7 +75,7 @@ export class Outbox {
     if (call.isPublish || call.record.number === 0) call.settle(refusal);
   }
 
-  /** Fails the sent messages. Records of subscriptions are dropped, because a new connection begins with all of those. */
+  /** Fails the sent messages. Drops the records of subscriptions, because a new connection repeats them all. */
   disconnected(reason: CoterieError): void {
     const errorOf = errorsFor(reason);
     for (const call of this) {

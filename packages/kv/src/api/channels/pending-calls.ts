@@ -50,7 +50,7 @@ export class PendingCall {
   }
 }
 
-/** Makes the errors of calls that end for one reason. They share them: thousands of stack traces would stall the loop. */
+/** Calls that end for one reason share their errors, because thousands of stack traces would stall the event loop. */
 export function errorsFor(reason: CoterieError): (call: PendingCall) => CoterieError {
   const made = new Map<Outcome, CoterieError>();
   return ({ outcome }) => {

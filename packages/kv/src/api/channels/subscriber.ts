@@ -84,7 +84,7 @@ export class Subscriber {
   #call<T>(fn: (argument: T) => unknown, argument: T): void {
     try {
       const result = inRootContext(() => fn(argument)) as Partial<PromiseLike<unknown>> | null | undefined;
-      if (typeof result?.then === 'function') result.then(undefined, (error) => this.#failed(error));
+      if (typeof result?.then === 'function') result.then(undefined, (error: unknown) => this.#failed(error));
     } catch (error) {
       this.#failed(error);
     }

@@ -83,9 +83,9 @@ export class ChannelLane {
   }
 
   /**
-   * Whether data that is slowly arriving on a link may count as a heartbeat. A member that has stopped leading can go on
-   * publishing, which would keep its followers from electing another leader. A leader's heartbeats pass between its
-   * pieces, and no piece overtakes its large append.
+   * Whether data that is slowly arriving on a link may count as a heartbeat. A member that has stopped leading can
+   * keep publishing, which would keep its followers from electing another leader. A leader's heartbeats pass between
+   * its pieces, and no piece overtakes its large append.
    */
   arriving(link: NodeId): boolean {
     this.links?.heard(link);

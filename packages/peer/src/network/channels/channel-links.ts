@@ -70,7 +70,7 @@ export class ChannelLinks implements OtherMembers {
     return [...handles, ...[...this.#routes.values()].map(({ session }) => session)];
   }
 
-  // ------------------------------------------------------------------------------------------------- from the transport
+  // ------------------------------------------------------------------------------------------------ from the transport
 
   /** Follows the membership. @param uid undefined while this peer is no member */
   setMembers(uid: number | undefined, links: readonly NodeId[]): void {

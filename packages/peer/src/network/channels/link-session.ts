@@ -66,7 +66,8 @@ export function uidOfPiece(piece: Uint8Array): number | undefined {
  * to another epoch            ignore            ignore
  * ```
  *
- * In the second case the sender is paired already. Pairing with it under a new epoch would make it do the same, forever.
+ * In the second case the sender is paired already. Pairing with it under a new epoch would make it do the same,
+ * and so on forever.
  */
 export class LinkSession implements Backlog {
   /** Ticks since the other end acknowledged bytes or, while none are in flight, sent some. The owner may reset it. */

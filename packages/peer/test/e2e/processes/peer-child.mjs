@@ -12,6 +12,8 @@ const { openPeer } = await import(from);
 let open;
 let leaving = false;
 let rebuilds = 0;
+/** What `subscribe` has received: values, and whether each gap has ended. @type {(string | boolean)[]} */
+const heard = [];
 
 function peer() {
   if (open === undefined) throw new Error('no peer is open in this process');
@@ -82,6 +84,12 @@ const calls = {
     }
     return found;
   },
+  publish: async (channel, value) => (await peer().publish(channel, value), null),
+  subscribe: async (channel) => {
+    await peer().subscribe(channel, ({ value }) => heard.push(value), { onGap: ({ resumed }) => heard.push(resumed) });
+    return null;
+  },
+  heard: async () => heard,
   transferLeadership: async (opts) => (await peer().transferLeadership(opts), null),
   closed: async () => peer().closed,
   /** As `closed`, with the code of the error: an error does not cross the channel. */
