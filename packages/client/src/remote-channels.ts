@@ -2,6 +2,7 @@ import { CoterieError, hasCode } from '@coterie/errors';
 import { throwIfAborted } from '@coterie/kv';
 import {
   connectOverPort,
+  recordKinds,
   type ChannelConnection,
   type ChannelReceiver,
   type ChannelRecord,
@@ -80,7 +81,8 @@ class PinnedConnection implements ChannelConnection, ChannelReceiver {
   }
 
   receive(record: ChannelRecord): void {
-    this.#receiver.receive(record);
+    if (record.kind === recordKinds.closing) this.leave();
+    else this.#receiver.receive(record);
   }
 
   accepted(refusal?: CoterieError): void {
@@ -96,8 +98,10 @@ class PinnedConnection implements ChannelConnection, ChannelReceiver {
   lost(error: CoterieError): void {
     if (this.#isClosed) return;
     this.close();
+    if (this.#inner === undefined) return;
     // The member's own error would read as if this client had been closed or removed.
-    if (this.#inner !== undefined) this.#receiver.lost(isGone(error) ? lostError(error) : error);
+    const message = 'the connection to the member was lost before it answered';
+    this.#receiver.lost(isGone(error) ? new CoterieError('ERR_NO_LEADER', { message, cause: error }) : error);
   }
 }
 
@@ -186,6 +190,6 @@ export class RemoteChannels implements ChannelSource {
   }
 }
 
-function lostError(cause?: CoterieError): CoterieError {
-  return new CoterieError('ERR_CLOSED', { message: 'the connection to the member was lost before it answered', cause });
+function lostError(): CoterieError {
+  return new CoterieError('ERR_CLOSED', { message: 'the connection for channels has ended' });
 }

@@ -45,7 +45,7 @@ test('a lost connection gives a sent message the outcome unknown, and an outage 
   const unanswered = client.publish('c', 'second');
   await eventually(() => expect(seen).toEqual(['first', 'second']));
   for (const gate of [member.front, member.advertised]) gate.cut();
-  await expect(unanswered).rejects.toMatchObject({ code: 'ERR_CLOSED', outcome: 'unknown', retryable: false });
+  await expect(unanswered).rejects.toMatchObject({ code: 'ERR_NO_LEADER', outcome: 'unknown', retryable: false });
   await expect(client.publish('c', 'third', { timeoutMs: 300 })).rejects.toMatchObject({
     code: 'ERR_NO_LEADER',
     outcome: 'not-applied',

@@ -221,5 +221,24 @@ test("a shared peer's worker keeps its subscriptions through a takeover, with a 
   await site.server!.close();
   await expect.poll(() => seen, patient).toEqual(['c=last', { resumed: false }, { resumed: true }]);
   await kv.publish('c', 'again');
-  expect([seen.at(-1), kv.peer?.name]).toEqual(['c=again', kv.name]);
+  await expect.poll(() => [seen.at(-1), kv.peer?.name], patient).toEqual(['c=again', kv.name]);
+});
+
+test.each(['shared worker', 'client'] as const)('an orderly restart fails no publish of a %s', async (kind) => {
+  await using site = await Site.of(1);
+  const kv = await site.open(kind, { logger: false, closeTimeoutMs: 20_000 });
+  const seen = await listen(kv, 'c');
+  const sent: string[] = [];
+  const publish = async () => {
+    while (seen.length === 0 || !seen.some((each) => typeof each !== 'string' && each.resumed)) {
+      sent.push(`c=${sent.length}`);
+      await kv.publish('c', String(sent.length - 1), { timeoutMs: Infinity });
+    }
+  };
+  const restart = async () => {
+    await site.server!.close();
+    if (kind === 'client') await site.other(0);
+  };
+  await Promise.all([restart(), ...Array.from({ length: 8 }, publish)]);
+  expect(sent.length).toBeGreaterThanOrEqual(8);
 });

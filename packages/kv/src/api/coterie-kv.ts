@@ -32,7 +32,7 @@ export interface CoterieKv<K = string, V = string> extends ExtendedKv<K, V> {
    * Resolves when this handle's member has accepted the message. Names follow the rules of keys.
    *
    * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_PERMISSION; ERR_TOO_LARGE above 16 MiB; ERR_OVERLOADED if 64 MiB are
-   *   unsent; ERR_TIMEOUT, ERR_NO_LEADER, ERR_ABORTED; ERR_CLOSED, with the outcome `unknown` if a connection was lost;
+   *   unsent; ERR_NO_LEADER, with the outcome `unknown` if a connection was lost; ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED;
    *   ERR_FEATURE_LEVEL if a client's member runs release 0.8.0 or older
    * @experimental
    */

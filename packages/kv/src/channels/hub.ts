@@ -148,6 +148,12 @@ export class ChannelHub {
     return counts.filter(({ count }) => count > 0);
   }
 
+  /** Refuses new connections, and asks the handles to leave. Those that do have no message with an unknown outcome. */
+  drain(reason: CoterieError): void {
+    this.#stopped ??= reason;
+    for (const route of this.#routes) route.notify(recordKinds.closing, 0);
+  }
+
   /** Ends all connections, and refuses new ones. Idempotent. */
   stop(reason: CoterieError): void {
     this.#stopped ??= reason;
@@ -205,7 +211,7 @@ export class ChannelHub {
   #unsubscribe(route: HandleRoute, interest: Interest): void {
     if (!route.delete(interest)) return;
     this.#table.delete(interest, route);
-    if (this.#stopped === undefined) this.#others?.announce(this.#counted(interest));
+    this.#others?.announce(this.#counted(interest));
   }
 
   #counted({ kind, name }: Interest): ChannelRecord {

@@ -25,6 +25,8 @@ export const recordKinds = {
   gapEnded: 9,
   /** From a member, before its first confirmation: it has accepted messages without knowing the receiver's interest. */
   missed: 10,
+  /** To a handle: the member is about to close. A client sends nothing more, and leaves once it has its answers. */
+  closing: 11,
 } as const;
 
 /** The number of a `gapBegan` for all subscriptions. */

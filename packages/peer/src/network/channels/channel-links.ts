@@ -64,10 +64,9 @@ export class ChannelLinks implements OtherMembers {
     return true;
   }
 
-  /** The queues to other members and to other processes. */
+  /** The queues to the other members. */
   get backlogs(): readonly Backlog[] {
-    const handles = [...this.hub.routes].flatMap(({ receiver }) => receiver.backlog ?? []);
-    return [...handles, ...[...this.#routes.values()].map(({ session }) => session)];
+    return [...this.#routes.values()].map(({ session }) => session);
   }
 
   // ------------------------------------------------------------------------------------------------ from the transport
