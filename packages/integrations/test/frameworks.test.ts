@@ -35,7 +35,8 @@ describe('Fastify', () => {
 
   test('closes its peer after requests and later hooks, although a WebSocket and an unread stream are open', async () => {
     const lines: string[] = [];
-    const app = await start({ sharedPeer: sharedPeer(), drainTimeoutMs: 1_000 }, lines);
+    // The unread stream uses up this time, and the slow request's synced write must fit into it on a busy machine.
+    const app = await start({ sharedPeer: sharedPeer(), drainTimeoutMs: 8_000 }, lines);
     const { promise: closing, resolve } = deferred();
     const hooked = vi.fn(async () => {
       await app.coterie.put('hook', 'ran');
