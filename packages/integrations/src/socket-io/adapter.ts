@@ -4,8 +4,8 @@ import { Adapter, type BroadcastOptions, type Room, type Session } from 'socket.
 import { offsetText } from './backlog.js';
 import type { Channel, Message, Receiver } from './channel.js';
 import { acksOf, checkSocket, emitFromServer, namespacesOf, recoveryOf, sendPacket } from './internals.js';
-import { toText } from './message-text.js';
 import { Recovery, type RecoverableSocket, type SavedSession } from './recovery.js';
+import { detailsOf } from './socket-details.js';
 
 /** What an adapter uses of a namespace, which `socket.io-adapter` leaves untyped. */
 export interface Namespace {
@@ -28,13 +28,6 @@ interface Packet {
 }
 
 const eventPacket = 2;
-/** A client's `auth` that is nested deeper is not sent to other servers, where it could fail the whole reply. */
-const authDepthMax = 64;
-
-const isDeeper = (value: unknown, depth: number): boolean =>
-  typeof value === 'object' &&
-  value !== null &&
-  (depth === 0 || Object.values(value).some((child) => isDeeper(child, depth - 1)));
 
 /** The adapter of one namespace. Local sockets are served at once, so calls take effect in their order. */
 export class CoterieAdapter extends Adapter {
@@ -224,16 +217,7 @@ export class CoterieAdapter extends Adapter {
         emitFromServer(this.nsp, [...(data as unknown[]), (reply: unknown) => resolve([reply])]);
       });
     if (type === 'fetch')
-      return ((await super.fetchSockets(opts)) as Socket[]).map(({ id, handshake, rooms, data }) => {
-        const auth = isDeeper(handshake.auth, authDepthMax) ? {} : handshake.auth;
-        // Some session middlewares attach their store, which has cycles.
-        return {
-          id,
-          handshake: { ...handshake, auth, sessionStore: undefined },
-          rooms: [...rooms],
-          data: this.#sendable(data),
-        };
-      });
+      return ((await super.fetchSockets(opts)) as Socket[]).map((each) => detailsOf(each, this.#channel.parts.report));
     if (type === 'broadcast') this.#deliver(data as Packet, opts);
     else if (type === 'emit') emitFromServer(this.nsp, data as unknown[]);
     else if (type === 'save') await this.#recovery?.release(data as string);
@@ -241,23 +225,6 @@ export class CoterieAdapter extends Adapter {
     else if (type === 'leave') super.delSockets(opts, data as Room[]);
     else if (type === 'disconnect') super.disconnectSockets(opts, data as boolean);
     return [];
-  }
-
-  /** Omits the properties of `socket.data` that have no JSON form, such as a timer. They would fail the whole reply. */
-  #sendable(data: unknown): unknown {
-    const hasText = (value: unknown): boolean => {
-      try {
-        return toText([value]) !== '';
-      } catch (error) {
-        // The error's message can quote the data.
-        this.#channel.parts.report(
-          'fetchSockets omits a part of socket.data that has no JSON form',
-          (error as Error).name,
-        );
-        return false;
-      }
-    };
-    return hasText(data) ? data : Object.fromEntries(Object.entries(data as object).filter(hasText));
   }
 
   #collectAcks(packet: Packet, opts: BroadcastOptions, request: number, sender: string): number[] {

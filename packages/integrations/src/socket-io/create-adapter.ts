@@ -1,13 +1,13 @@
 import { invalid } from '@coterie/errors';
 import { checkMethods, type AnyKv, type Logger } from '@coterie/kv';
-import { loggerOf, reportVisibly } from '@coterie/recipes/runtime';
-import { inRootContext, monotonicNow } from '@coterie/system';
+import { inRootContext } from '@coterie/system';
 import type { Adapter } from 'socket.io-adapter';
 import { adapterView } from '../adapters/text-store.js';
 import { CoterieAdapter, type Namespace } from './adapter.js';
 import { Backlog } from './backlog.js';
 import { Channel } from './channel.js';
 import { checkNamespace, recoveryOf } from './internals.js';
+import { reporter } from './report.js';
 
 /** Options of {@link createAdapter}. */
 export interface CoterieAdapterOptions {
@@ -33,8 +33,6 @@ export interface CoterieAdapterFactory {
 
 /** Broadcasts outlive sessions by this. By default, two pings and a timeout (70 s) can precede a disconnection. */
 const noticeMs = 90_000;
-/** An error of one kind is reported at most this often. */
-const reportMs = 5_000;
 
 /**
  * Creates a Socket.IO adapter that connects all servers on a store. See `docs/integrations/socket-io.md`. It never
@@ -48,12 +46,7 @@ export function createAdapter(kv: AnyKv, options: CoterieAdapterOptions = {}): C
   if (!Number.isInteger(ttlMs) || ttlMs < 1_000 || ttlMs > 600_000)
     throw invalid('ttlMs', 'must be an integer from 1,000 to 600,000');
   checkMethods('logger', logger, ['error']);
-  const reportedAtMs = new Map<string, number>();
-  const report = (what: string, error: unknown): void => {
-    if (monotonicNow() - (reportedAtMs.get(what) ?? -Infinity) < reportMs) return;
-    reportedAtMs.set(what, monotonicNow());
-    reportVisibly(loggerOf(kv, logger as Logger | undefined), `Socket.IO adapter: ${what}`, error);
-  };
+  const report = reporter(kv, logger as Logger | undefined);
   const channels = new WeakMap<object, Channel>();
   const open = new Set<Channel>();
   // Socket.IO calls it with `new`, which an arrow function refuses.
