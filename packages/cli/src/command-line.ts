@@ -32,7 +32,7 @@ const synonyms: Readonly<Record<string, readonly string[]>> = {
   put: ['set'],
   del: ['delete', 'rm'],
   range: ['ls', 'list', 'keys', 'scan'],
-  watch: ['subscribe'],
+  subscribe: ['psubscribe'],
   txn: ['multi'],
   members: ['member'],
   transfer: ['move-leader'],

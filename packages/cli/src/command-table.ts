@@ -4,6 +4,7 @@ import { configCommand } from './config/commands.js';
 import { queueCommand } from './queue/commands.js';
 import { serveCommand } from './serve/command.js';
 
+const channels = () => import('./channels.js');
 const keys = () => import('./keys.js');
 const leases = () => import('./leases.js');
 const members = () => import('./members.js');
@@ -79,6 +80,32 @@ Exits with 1 if there are none.`,
 separated by tabs. Runs until SIGINT, then exits with 130.`,
     examples: ['coterie watch --prefix seat/ --initial'],
     load: async () => (await keys()).watch,
+  },
+  publish: {
+    summary: 'send a message to a channel',
+    usage: ['publish CHANNEL MESSAGE|-'],
+    operands: [2, 2],
+    description: `Sends the message to the current subscribers, at most once. It is not stored, and needs no quorum.
+Exits with 0 when a member has accepted it, even if the channel has no subscriber.
+The message - reads standard input, unchanged. Write -- before a channel or message that starts with a dash.`,
+    examples: ['coterie publish rooms/42 hello', 'coterie publish images - < logo.png'],
+    load: async () => (await channels()).publish,
+  },
+  subscribe: {
+    summary: 'print the messages of channels',
+    usage: ['subscribe CHANNEL…', 'subscribe --prefix P', 'subscribe --all'],
+    options: ['prefix', 'all'],
+    optionHelp: {
+      prefix: 'select the channels that start with P',
+      all: 'select all channels',
+      json: 'print one JSON value per line; binary data goes in channelBase64 and valueBase64',
+    },
+    operands: [0, Infinity],
+    description: `Prints channel and message, separated by a tab. Runs until SIGINT, then exits with 130.
+Standard error gets a line when the subscription has started, and one that begins with gap: if messages may be missing.
+To follow the changes of keys, use watch.`,
+    examples: ['coterie subscribe rooms/42 rooms/43', 'coterie subscribe --prefix rooms/ --json'],
+    load: async () => (await channels()).subscribe,
   },
   txn: {
     summary: 'run a transaction from a JSON document',
