@@ -11,6 +11,7 @@ import { checkout, installRelease, releases } from '../../packages/coterie/test/
  * Empty the list when that release is stored.
  */
 const additions: string[] = [
+  'coterie/socket.io: createChannelAdapter',
   ...['coterie', 'coterie/mvcc', '@coterie/mvcc'].flatMap((entry) =>
     ['Count', 'Gap', 'Message', 'Options', 'Selection', 'Subscription'].map((name) => `${entry}: Channel${name}`),
   ),

@@ -5,7 +5,8 @@ import type { AnyKv } from '@coterie/kv';
 import { Server, type ServerOptions } from 'socket.io';
 import { io as connectClient, type Socket } from 'socket.io-client';
 import { onTestFinished } from 'vitest';
-import { createAdapter, type CoterieAdapterOptions } from 'coterie/socket.io';
+import { openStore } from 'coterie/mvcc';
+import { createAdapter, createChannelAdapter, type CoterieAdapterOptions } from 'coterie/socket.io';
 
 export const recovery = { connectionStateRecovery: {} };
 
@@ -21,7 +22,28 @@ export async function startServer(kv: AnyKv, options: Partial<ServerOptions> = {
   return { io, adapter, errors, port: (server.address() as AddressInfo).port };
 }
 
-export type TestServer = Awaited<ReturnType<typeof startServer>>;
+/** The same with `createChannelAdapter`, which logs to its store. */
+export async function startChannelServer(kv: AnyKv, options: Partial<ServerOptions> = {}) {
+  const server = http.createServer().listen(0, '127.0.0.1');
+  const io = new Server(server, { adapter: createChannelAdapter(kv), ...options });
+  onTestFinished(() => io.close());
+  await Promise.all([once(server, 'listening'), io.sockets.adapter.serverCount()]);
+  return { io, port: (server.address() as AddressInfo).port };
+}
+
+/** A store that records its errors. It is closed with the test. */
+export async function loggingStore() {
+  const errors: string[] = [];
+  const error = (fields: object, message?: string) => void errors.push(`${message} ${JSON.stringify(fields)}`);
+  const ignore = () => undefined;
+  const kv = await openStore({ logger: { error, warn: ignore, info: ignore, debug: ignore } });
+  onTestFinished(() => kv.close());
+  return { kv, errors };
+}
+
+interface TestServer {
+  readonly port: number;
+}
 
 const connected = (socket: Socket) =>
   new Promise<void>((resolve, reject) => socket.once('connect', resolve).once('connect_error', reject));

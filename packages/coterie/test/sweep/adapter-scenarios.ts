@@ -3,7 +3,7 @@ import { Server } from 'socket.io';
 import { CoterieStore } from '../../src/express-session.js';
 import { KeyvCoterie } from '../../src/keyv.js';
 import { CoterieRateLimitStore, CoterieThrottlerStorage, createFastifyRateLimitStore } from '../../src/rate-limit.js';
-import { createAdapter } from '../../src/socket.io.js';
+import { createAdapter, createChannelAdapter } from '../../src/socket.io.js';
 import { coterieDriver } from '../../src/unstorage.js';
 import { session, type App } from './app.js';
 import type { Scenario, Scenarios } from './run.js';
@@ -31,6 +31,31 @@ function ordered(open: (app: App) => TextStore): Scenario {
     return async () => {
       run.check(!written || (await open(run.b).get()) === 'new', 'an acknowledged write is stored');
       run.check(a.isClosing || (await set('last')) !== undefined, 'the adapter works after the fault');
+    };
+  };
+}
+
+/** Two Socket.IO servers exchange messages. */
+function socketServers(adapterOf: (app: App) => ReturnType<typeof createChannelAdapter>): Scenario {
+  return async (run) => {
+    const received: string[] = [];
+    const servers = await run.both(async (app) => {
+      const io = new Server({ adapter: adapterOf(app) });
+      io.on('note', (text: string) => received.push(text));
+      await app.open(() => io.of('/').adapter);
+      return io;
+    });
+    let sent = 0;
+    const exchange = async () => {
+      const texts = servers.map((_, at) => `${at} ${++sent}`);
+      if (!run.a.isClosing) servers.forEach((io, at) => io.serverSideEmit('note', texts[at]));
+      await run.sleep(100);
+      return texts.every((text) => received.includes(text));
+    };
+    for (let round = 0; round < 3; round++) await exchange();
+    return async () => {
+      if (!run.a.isClosing) await run.eventually('messages arrive both ways', exchange);
+      run.check(new Set(received).size === received.length, 'no message arrives twice');
     };
   };
 }
@@ -95,25 +120,6 @@ export const adapterScenarios: Scenarios = {
     return async () => (await storage.increment('k', windowMs, 1_000, windowMs, 'default')).totalHits;
   }),
 
-  async createAdapter(run) {
-    const received: string[] = [];
-    const servers = await run.both(async (app) => {
-      const io = new Server({ adapter: createAdapter(app.kv, session) });
-      io.on('note', (text: string) => received.push(text));
-      await app.open(() => io.of('/').adapter);
-      return io;
-    });
-    let sent = 0;
-    const exchange = async () => {
-      const texts = servers.map((_, at) => `${at} ${++sent}`);
-      if (!run.a.isClosing) servers.forEach((io, at) => io.serverSideEmit('note', texts[at]));
-      await run.sleep(100);
-      return texts.every((text) => received.includes(text));
-    };
-    for (let round = 0; round < 3; round++) await exchange();
-    return async () => {
-      if (!run.a.isClosing) await run.eventually('messages arrive both ways', exchange);
-      run.check(new Set(received).size === received.length, 'no message arrives twice');
-    };
-  },
+  createAdapter: socketServers((app) => createAdapter(app.kv, session)),
+  createChannelAdapter: socketServers((app) => createChannelAdapter(app.kv)),
 };

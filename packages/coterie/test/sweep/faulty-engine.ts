@@ -50,6 +50,10 @@ export class FaultyConnection {
         return { next: () => this.#call('iterate', {}, () => stream.next()), close: () => stream.close() };
       },
       watch: (request) => this.#watch(store.watch(request)),
+      // A handle keeps its feed until it closes, so that is no leak of a recipe.
+      channelFeed: (...args) => this.#watch(store.channelFeed!(...args), new Set()),
+      channelSend: (piece, control) => this.#call('channelSend', control, () => store.channelSend!(piece, {})),
+      subscribers: (request, control) => this.#call('subscribers', control, () => store.subscribers!(request, {})),
     };
   }
 
@@ -106,7 +110,7 @@ export class FaultyConnection {
     });
   }
 
-  #watch<T>(stream: EngineStream<T>): EngineStream<T> {
+  #watch<T>(stream: EngineStream<T>, open = this.watches): EngineStream<T> {
     let end!: (error?: Error) => void;
     const ended = new Promise<undefined>(
       (resolve, reject) => (end = (error) => (error ? reject(error) : resolve(error))),
@@ -117,11 +121,11 @@ export class FaultyConnection {
       return page;
     };
     let pulls = 0;
-    this.watches.add(end);
+    open.add(end);
     return {
       next: () => Promise.race([ended, pulls++ > 0 ? pull() : this.#call('watch', { timeoutMs: 0 }, pull)]),
       close: () => {
-        this.watches.delete(end);
+        open.delete(end);
         stream.close();
         end();
       },

@@ -1,4 +1,6 @@
 import { setImmediate } from 'node:timers/promises';
+import type { KvEngine } from '@coterie/kv';
+import { ChannelFeeds, ChannelHub } from '@coterie/kv/parts';
 import { ModelEngine } from '@coterie/kv/testing';
 import { VirtualTime } from '@coterie/raft/testing';
 import { App, ttlMs, virtualClock } from './app.js';
@@ -25,13 +27,30 @@ export const clockStepMs = 30 * 86_400_000;
 const convergeMs = 15_000;
 const runMsMax = 120_000;
 
+/** The model engine has no channels, so it gets a real hub. */
+function channelCalls(
+  hub: ChannelHub,
+  time: VirtualTime,
+): Pick<KvEngine, 'channelFeed' | 'channelSend' | 'subscribers'> {
+  const feeds = new ChannelFeeds(async () => hub, virtualClock(time));
+  return {
+    channelFeed: () => feeds.open(),
+    channelSend: (piece) => feeds.send(piece),
+    subscribers: async (request) => hub.subscribers(request),
+  };
+}
+
 /** One run of a scenario in virtual time, with one fault at one of `a`'s store calls. */
 export class Run {
   readonly problems: string[] = [];
   /** The calls at which a fault can begin: those of the scenario, and those of closing. */
   readonly calls: string[] = [];
   readonly time = new VirtualTime();
-  readonly #store = new ModelEngine({ clock: virtualClock(this.time, new Set(), 250) });
+  readonly #hub = new ChannelHub({ defer: (fn) => this.time.schedule(0, fn) }, () => 0);
+  readonly #store = Object.assign(
+    new ModelEngine({ clock: virtualClock(this.time, new Set(), 250) }),
+    channelCalls(this.#hub, this.time),
+  );
   readonly #fail = (problem: unknown) => void this.problems.push(String(problem));
   readonly a = new App('a', this.#store, this.time, this.#fail);
   readonly b = new App('b', this.#store, this.time, this.#fail);
@@ -121,7 +140,9 @@ export class Run {
   /** A key with a TTL has a lease too, but a longer one than a session. */
   get #leaks(): string[] {
     const hasLease = this.#store.state.leases.all.some((lease) => lease.ttlMs === ttlMs);
-    return [...this.a.leaks, ...this.b.leaks, ...(hasLease ? ['a lease is left'] : [])];
+    const channels = this.#hub.subscribers({ name: '', prefix: true, limit: Infinity });
+    const subscriptions = channels.map(({ name }) => `a subscription to ${name} is left`);
+    return [...this.a.leaks, ...this.b.leaks, ...(hasLease ? ['a lease is left'] : []), ...subscriptions];
   }
 
   #checkReports(): void {

@@ -1,0 +1,123 @@
+import { createHash } from 'node:crypto';
+import { hasCode } from '@coterie/errors';
+import {
+  onceAborted,
+  type ChannelGap,
+  type ChannelMessage,
+  type ChannelSubscription,
+  type CoterieKv,
+} from '@coterie/kv';
+import { clockOf, sleep } from '@coterie/recipes/runtime';
+import { decodeMessage, encodeMessage, headOf, type Envelope } from './cluster-messages.js';
+import type { Report } from './report.js';
+
+/** What {@link NamespaceChannels} needs. */
+export interface NamespaceChannelsParts {
+  readonly kv: CoterieKv;
+  readonly namespace: string;
+  /** The id of this server. */
+  readonly uid: string;
+  readonly report: Report;
+  readonly onMessage: (message: Envelope) => void;
+  /** Called when delivery starts, breaks or resumes. It must not reject. */
+  readonly onChange: (isReceiving: boolean) => Promise<void>;
+}
+
+/** The wait before failed subscriptions are tried again. */
+const retryMs = 1_000;
+const nameLengthMax = 200;
+
+/** Clients choose the names of dynamic namespaces, which can be too long for a channel, or ill-formed text. */
+function folderOf(namespace: string): string {
+  const escaped = encodeURIComponent(Buffer.from(namespace).toString());
+  return escaped.length <= nameLengthMax ? escaped : createHash('sha256').update(escaped).digest('hex');
+}
+
+/** One server's channels for one namespace: `NAMESPACE/all` reaches every server, and `NAMESPACE/to/ID` one. */
+export class NamespaceChannels {
+  readonly #parts: NamespaceChannelsParts;
+  readonly #all: string;
+  readonly #to: string;
+  readonly #ownHead: string;
+  readonly #stop = new AbortController();
+  #attempt: AbortController | undefined;
+
+  constructor(parts: NamespaceChannelsParts) {
+    const folder = folderOf(parts.namespace);
+    this.#parts = parts;
+    this.#all = `${folder}/all`;
+    this.#to = `${folder}/to/`;
+    this.#ownHead = headOf(parts.uid);
+  }
+
+  /** Resolves when the first attempt has succeeded or failed. Further ones follow until `unsubscribe`. */
+  async subscribe(): Promise<void> {
+    const { kv, uid, report, onChange } = this.#parts;
+    if (this.#stop.signal.aborted) return;
+    const attempt = (this.#attempt = new AbortController());
+    const { signal } = attempt;
+    const fail = (error: unknown): void => {
+      if (signal.aborted) return;
+      attempt.abort();
+      report('this server does not receive the messages of the others', error);
+      if (!hasCode(error, 'ERR_CLOSED'))
+        void sleep(retryMs, clockOf(kv), this.#stop.signal).then(() => this.subscribe());
+    };
+    const onGap = ({ resumed }: ChannelGap): Promise<void> => {
+      report('messages of other servers may be missing', 'a member or a connection was unavailable');
+      return onChange(resumed);
+    };
+    let subscriptions: ChannelSubscription[];
+    try {
+      subscriptions = await Promise.all([
+        kv.subscribe(this.#all, this.#receive, { signal, onGap }),
+        // Both subscriptions have the same gaps.
+        kv.subscribe(this.#to + uid, this.#receive, { signal, onGap: () => undefined }),
+      ]);
+    } catch (error) {
+      fail(error);
+      return;
+    }
+    for (const { signal: ended } of subscriptions)
+      if (ended.aborted) fail(ended.reason);
+      else onceAborted(ended, () => fail(ended.reason));
+    if (!signal.aborted) await onChange(true);
+  }
+
+  unsubscribe(): void {
+    this.#stop.abort();
+    this.#attempt?.abort();
+  }
+
+  /** The ids of the reachable servers that have this namespace, including this one. */
+  async servers(): Promise<string[]> {
+    const counts = await this.#parts.kv.subscribers({ prefix: this.#to }, { signal: this.#attempt?.signal });
+    return counts.map(({ channel }) => channel.slice(this.#to.length));
+  }
+
+  /** Sends to one server or to all. It never throws or rejects, because Socket.IO would hide the error or crash. */
+  send(sender: string, type: number, data: object | undefined, to?: string): Promise<void> {
+    try {
+      const text = encodeMessage(sender, type, data);
+      return this.#parts.kv.publish(to === undefined ? this.#all : this.#to + to, text).catch(this.#notSent);
+    } catch (error) {
+      this.#parts.report('cannot send a message, acknowledgement or reply that has no JSON form', error);
+      return Promise.resolve();
+    }
+  }
+
+  readonly #notSent = (error: unknown): void => {
+    this.#parts.report('messages may have reached only the clients of this server', error);
+  };
+
+  readonly #receive = ({ value }: ChannelMessage): void => {
+    if (value.startsWith(this.#ownHead)) return;
+    let message: Envelope | undefined;
+    try {
+      message = decodeMessage(value);
+      this.#parts.onMessage(message);
+    } catch (error) {
+      this.#parts.report(message === undefined ? 'skipped a message' : 'a handler failed', error);
+    }
+  };
+}
