@@ -1,3 +1,4 @@
+import { channelMutants } from './channel-mutants.mjs';
 import { configMutants } from './config-mutants.mjs';
 import { flowMutants } from './flow-mutants.mjs';
 import { membershipMutants } from './membership-mutants.mjs';
@@ -390,4 +391,5 @@ export const mutants = [
   ...membershipMutants,
   ...operationsMutants,
   ...flowMutants,
+  ...channelMutants,
 ];

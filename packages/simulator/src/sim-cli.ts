@@ -15,7 +15,8 @@ Runs clusters under faults in virtual time. See docs/internals/simulator.md.
   --world W     static (default) has a fixed member list; in membership, members join and leave;
                 in operations, an operator follows the manual's runbooks;
                 in sequences, each seed is one sequence of runbook steps, without faults;
-                in capacities, links, disks and event loops are slow
+                in capacities, links, disks and event loops are slow;
+                in channels, members and clients publish and subscribe
   --steps N     the length of a sequence (default: 2)
   --seeds N     number of seeds (default: 20, or 1 with --seed), or "all" sequences
   --seed S      first seed (default: from the clock)
@@ -64,6 +65,7 @@ const batchHours: Readonly<Record<string, number>> = {
   operations: 2,
   sequences: Infinity,
   capacities: 3,
+  channels: 2,
 };
 const print = (text: string): void => void process.stdout.write(`${text}\n`);
 const isStatic = values.world === 'static';
@@ -94,9 +96,10 @@ async function main(): Promise<number> {
     ['operations', { operations: {} }],
     ['sequences', { sequence: steps }],
     ['capacities', { capacities: {} }],
+    ['channels', { channels: {} }],
   ]).get(values.world);
   if (workloads === undefined)
-    refuse(`--world must be static, membership, operations, sequences or capacities, not '${values.world}'`);
+    refuse(`--world must be static, membership, operations, sequences, capacities or channels, not '${values.world}'`);
   if (!isStatic && recipeFlags !== '') refuse(`recipes are not available with --world ${values.world}`);
   const options =
     seconds === undefined

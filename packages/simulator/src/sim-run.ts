@@ -1,6 +1,7 @@
 import { SeededRandom } from '@coterie/raft/testing';
 import { pageLimits } from '@coterie/store';
 import { runCapacities } from './capacities/run-capacities.js';
+import { runChannels } from './channels/run-channels.js';
 import { checkFinalLeases, checkFinalStates, checkLeaks } from './checks/final-checks.js';
 import { checkHistory } from './checks/history-checks.js';
 import { IdleChecks } from './checks/idle-checks.js';
@@ -54,6 +55,7 @@ export async function runSeed(seed: number, options: SimOptions = {}): Promise<S
 async function runWorld(seed: number, options: SimOptions): Promise<SimReport> {
   if (options.membership !== undefined) return runMembership(seed, options);
   if (options.capacities !== undefined) return runCapacities(seed, options.capacities);
+  if (options.channels !== undefined) return runChannels(seed, options.channels);
   if (options.sequence !== undefined) return runSequence(seed, options.sequence);
   if (options.operations !== undefined) return runOperations(seed, options);
   const parameters = drawParameters(seed, options);

@@ -2,6 +2,7 @@ import { completeNodeOptions, type CoreConfig, type NodeOptions } from '@coterie
 import { SeededRandom } from '@coterie/raft/testing';
 import type { IntegrityOptions } from '@coterie/peer/parts';
 import type { Capacities } from './capacities/draw-capacities.js';
+import type { ChannelParameters } from './channels/draw-channels.js';
 import { familyNames, type DrillName, type FamilyName } from './faults/fault-names.js';
 import type { MembershipParameters } from './membership/membership-parameters.js';
 import type { OperationsParameters } from './operations/operations-parameters.js';
@@ -63,6 +64,8 @@ export interface SimParameters {
   readonly operations?: OperationsParameters;
   /** Set in the capacities world, which uses no other parameter. */
   readonly capacities?: Capacities;
+  /** Set in the channels world, which uses no other parameter. */
+  readonly channels?: ChannelParameters;
 }
 
 /**
@@ -70,7 +73,7 @@ export interface SimParameters {
  * `simulatedMs` is omitted, `meanMs` is its mean over many seeds; default 60,000.
  */
 export interface SimOptions extends Partial<
-  Omit<SimParameters, 'options' | 'core' | 'membership' | 'operations' | 'capacities'>
+  Omit<SimParameters, 'options' | 'core' | 'membership' | 'operations' | 'capacities' | 'channels'>
 > {
   readonly meanMs?: number;
   /** Adds recipe clients. Default false, unless `recipeClients` is set. */
@@ -85,6 +88,8 @@ export interface SimOptions extends Partial<
   readonly operations?: Partial<OperationsParameters>;
   /** Runs the capacities world: slow links, disks and event loops. No other option applies. */
   readonly capacities?: Partial<Capacities>;
+  /** Runs the channels world: publish and subscribe under faults. No other option applies. */
+  readonly channels?: Partial<ChannelParameters>;
   /** Runs this sequence of runbook steps, or the seed's sequence of this length. No other option applies. */
   readonly sequence?: Sequence | number;
 }

@@ -11,7 +11,7 @@ import { dial } from './shaped-transport.js';
 const confirm = { bytes: 8 * 1024, ms: 50 };
 
 /** About the size of a message in MessagePack. */
-function packedBytes(value: unknown): number {
+export function packedBytes(value: unknown): number {
   if (typeof value === 'string' || value instanceof Uint8Array) return 2 + value.length;
   if (Array.isArray(value)) return value.reduce<number>((sum, each) => sum + packedBytes(each), 1);
   if (typeof value !== 'object' || value === null) return 3;
