@@ -53,8 +53,8 @@ export class MemberPool {
   readonly #ending = new AbortController();
   readonly #responseTimeout: ResponseTimeout;
   readonly #awaited = new AwaitedAnswers();
-  /** Connections to members that know no leader. */
-  readonly #leaderless = new WeakSet<MemberLink>();
+  /** Connections to members that know no leader, each with the first report that said so. */
+  readonly #leaderless = new WeakMap<MemberLink, MemberReport>();
   #link: MemberLink | undefined;
   #report: MemberReport | undefined;
   #leaderlessSinceMs: number | undefined;
@@ -274,9 +274,10 @@ export class MemberPool {
   }
 
   async #leave(link: MemberLink): Promise<void> {
+    const since = this.#leaderless.get(link);
     await this.#pause(graceMs);
-    // Without a leader, the pending answers may never arrive.
-    if (this.#leaderless.has(link)) link.close();
+    // Without a leader, the pending answers may never arrive. A later election has its own grace period.
+    if (since !== undefined && this.#leaderless.get(link) === since) link.close();
     else this.#awaited.leave(link);
   }
 
@@ -301,8 +302,8 @@ export class MemberPool {
       for (;;) {
         const report = (await stream.next())?.at(-1);
         if (report === undefined) return;
-        if (report.leader === undefined) this.#leaderless.add(link);
-        else this.#leaderless.delete(link);
+        if (report.leader !== undefined) this.#leaderless.delete(link);
+        else if (!this.#leaderless.has(link)) this.#leaderless.set(link, report);
         if (this.#link !== link) {
           if (report.leader === undefined) void this.#leave(link);
           continue;

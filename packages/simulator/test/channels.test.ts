@@ -17,3 +17,9 @@ it('reports lost messages as gaps, and replays exactly', { timeout: 60_000 }, as
   expect(report.counts['message lost in a gap']).toBeGreaterThan(0);
   expect((await runSeed(1, { channels })).eventHash).toBe(report.eventHash);
 });
+
+it("keeps a client's subscriptions through two elections that are a second apart", { timeout: 60_000 }, async () => {
+  const { problems, counts } = await runSeed(1011, { channels: {} });
+  expect(problems).toEqual([]);
+  expect(counts['leadership transfer']).toBeGreaterThan(1);
+});
