@@ -34,8 +34,8 @@ const repeatMax = 100;
 const jobsMax = 100_000;
 /** A week. */
 const minutesMax = 7 * 24 * 60;
-/** A round of `cluster`, `network` or `app` already repeats each row until it is stable. */
-const repeatDefaults: Readonly<Record<string, number>> = { overview: 1, cluster: 2, network: 2, app: 2 };
+/** A round of `cluster`, `network`, `app` or `channels` already repeats each row until it is stable. */
+const repeatDefaults: Readonly<Record<string, number>> = { overview: 1, cluster: 2, network: 2, app: 2, channels: 1 };
 const repeatDefault = { quick: 1, full: 3 };
 const secondsMin = 0.1;
 const secondsMax = 600;
@@ -48,7 +48,7 @@ const suitesAgainst = [...suitesInTurns, 'queue', 'costs'];
 /** The suites that accept each of these options. */
 const suitesOf = {
   urls: ['overview', 'cluster'],
-  seconds: [...suitesInTurns, 'app'],
+  seconds: [...suitesInTurns, 'app', 'channels'],
   'rtt-ms': clusterSuites,
   'sync-ms': clusterSuites,
 };
