@@ -108,7 +108,7 @@ export class Faults {
     const world = this.#world;
     const host = this.#joined();
     if (host === undefined) return;
-    host.isLeaving = true;
+    host.leavingAt = world.ledger.messages.length - 1;
     const remove = (leader: PeerEngine): Promise<null> =>
       leader.changeMembers({ kind: 'remove', name: host.name }, operatorCall);
     while (!(await this.#onLeader(remove))) {

@@ -14,8 +14,8 @@ export class Host {
   readonly machine: Machine;
   readonly disks: SimMachine;
   running: HostProcess | undefined;
-  /** Set when the operator has begun to remove its member. */
-  isLeaving = false;
+  /** The id of the last message before the operator began to remove its member. */
+  leavingAt = Infinity;
 
   constructor(
     readonly name: string,
@@ -25,6 +25,10 @@ export class Host {
   ) {
     this.machine = new Machine(world.time, { linkRate, roundTripMs, diskRate: Infinity, syncMs: 0 });
     this.disks = new SimMachine(world.time, world.random);
+  }
+
+  get isLeaving(): boolean {
+    return this.leavingAt !== Infinity;
   }
 }
 

@@ -29,6 +29,14 @@ export interface Published {
   answers?: { readonly subscription: Subscribed; readonly connection: Connection };
 }
 
+/**
+ * The moment after which a gap must report the loss of a message. A removed member accepts messages until it learns of
+ * its removal, which a partition can delay forever. So they are covered by the gap of that removal.
+ */
+function positionOf({ id, connection }: Published): number {
+  return Math.min(id, connection?.member?.leavingAt ?? Infinity);
+}
+
 /** One call of `subscribe`. Its positions are the ids that the next message would have had at that moment. */
 export class Subscribed {
   readonly received = new Set<Published>();
@@ -55,7 +63,9 @@ export class Subscribed {
   isOwed(message: Published): boolean {
     if (message.outcome !== 'accepted' || !this.matches(message.channel)) return false;
     const { answers, connection } = message;
-    return message.id >= this.startedAt || (answers?.subscription === this && answers.connection === connection);
+    const position = positionOf(message);
+    const isReply = answers?.subscription === this && answers.connection === connection && position === message.id;
+    return isReply || position >= this.startedAt;
   }
 
   toString(): string {
@@ -143,7 +153,7 @@ export class Ledger {
     const round = this.messages.slice(this.#roundStart);
     for (const subscription of this.open) {
       // An application reloads its state at `resumed: true`, which covers only what was published before.
-      const hole = this.#missing(subscription, round).find(({ id }) => id >= subscription.resumedAt);
+      const hole = this.#missing(subscription, round).find((each) => positionOf(each) >= subscription.resumedAt);
       if (hole !== undefined) return `silent loss: ${String(subscription)} lacks ${shown(hole)}`;
       if (subscription.lastGap?.resumed === false) return `endless gap: in ${String(subscription)}`;
     }
