@@ -77,6 +77,7 @@ test.each<[string, unknown, string]>([
   ['a list of primitives as its cause', causedBy(['age', 3, null]), 'Error: bad; caused by ["age",3,null]'],
   ['a long string in a list', causedBy(['x'.repeat(1e6), 'y']), `Error: bad; caused by ["${'x'.repeat(200)}","y"]`],
   ['a list of printable data as its cause', causedBy([url, { toJSON: () => 'secret' }]), 'Error: bad'],
+  ['a list of a string and printable data', causedBy(['ann', { toJSON: () => 'secret' }]), 'Error: bad'],
   ['an empty list as its cause', causedBy([]), 'Error: bad'],
   ['printable data as its cause', causedBy({ toString: () => 'secret', toJSON: () => 'secret' }), 'Error: bad'],
   ['a status as its cause', causedBy({ status: 401, reason: url }), 'Error: bad; caused by {"status":401}'],

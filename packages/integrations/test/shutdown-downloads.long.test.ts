@@ -232,6 +232,26 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
     await closed;
   });
 
+  test('applies downloadMs only once the server has stopped listening', async () => {
+    const { visit, stop, thing } = await scene(kind, Infinity, Infinity, { plugin: 0, list: 0 });
+    const download = await visit();
+    const { socket } = download.response.end(body).req;
+    const server = 'server' in thing ? thing.server : thing;
+    const close = server.close.bind(server);
+    let wasCutEarly: boolean | undefined;
+    // As behind a slow item of the list, or a slow `preClose` hook.
+    vi.spyOn(server, 'close').mockImplementationOnce((done) => {
+      void passPolls().then(() => {
+        wasCutEarly = socket.destroyed;
+        close(done);
+      });
+      return server;
+    });
+    const { closed } = await stop();
+    await closed;
+    expect([wasCutEarly, socket.destroyed]).toEqual([false, true]);
+  });
+
   if (!kind.secure && kind.drainMs !== 50) {
     test('cuts a stalled download after a second by default, even without a timeout', async () => {
       const { visit, stop } = await scene(kind, Infinity, Infinity, {});
@@ -263,7 +283,8 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
   test("a download's short asynchronous hook ends before the store closes", async () => {
     const { visit, stop, hooks } = await scene(kind);
     const download = await visit();
-    download.response.on('finish', () => void sleep(20).then(() => hooks.push('response')));
+    // Exactly as long as the plugin waits. After a stall of the process, only timers of one duration keep their order.
+    download.response.on('finish', () => void sleep(50).then(() => hooks.push('response')));
     download.response.end(body);
     const { closed } = await stop();
     await download.read();

@@ -180,6 +180,23 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
     expect(lines).toEqual([header, 'server closed']);
   });
 
+  it.each([
+    [undefined, 1_000],
+    [1_500, 1_500],
+  ])('with downloadMs %s, cuts a stalled download no sooner than after %i ms', async (downloadMs, leastMs) => {
+    const { lines } = await closes(`
+      const server = http.createServer((_, res) => res.end(Buffer.alloc(16 << 20)));
+      let startMs;
+      const first = { close: () => void (startMs = performance.now()) };
+      const last = { close: () => say('waited', performance.now() - startMs >= ${leastMs}) };
+      closeOnSignals([first, server, last], { ...${patient}, drainMs: 0, downloadMs: ${downloadMs} });
+      const client = net.connect(await listen(server), '127.0.0.1').on('error', () => undefined);
+      client.write('GET / HTTP/1.1\\r\\nHost: shop\\r\\n\\r\\n');
+      await once(server, 'request');
+    `);
+    expect(lines).toEqual(['warn: downloads took too long, and were cut off', 'server closed', 'waited true']);
+  });
+
   it("applies each call's timeoutMs only to the items of that call", async () => {
     const slow = `{ close: () => sleep(600).then(() => say('slow closed')) }`;
     const finished = await closes(`
