@@ -152,9 +152,8 @@ export class RemoteChannels implements ChannelSource {
     try {
       await requireCapability(link.engine, 'channels');
       const hosted = link.hostedChannels;
-      pinned.attach(
-        await (hosted?.connect(pinned, signal) ?? connectOverPort(link.engine, ports.clock, pinned, signal)),
-      );
+      const turnPorts = { clock: ports.clock, turns: ports.scheduler };
+      pinned.attach(await (hosted?.connect(pinned, signal) ?? connectOverPort(link.engine, turnPorts, pinned, signal)));
     } catch (error) {
       pinned.close();
       throw error;

@@ -94,11 +94,12 @@ test('publishing needs write and subscribing read, also when a subscription is r
     return peer;
   };
   const peer = await start({ 'news/': 'read', c: 'write' });
+  const errors: unknown[] = [];
   await using client = await connect({
     urls: [url],
     name: 'app',
     cluster: { id: 'roles', secret: own },
-    logger: quiet,
+    logger: { ...quiet, error: (fields: object) => void errors.push(fields) },
   });
   const heard: string[] = [];
   await peer.subscribe({ all: true }, ({ channel }) => heard.push(channel));
@@ -122,6 +123,7 @@ test('publishing needs write and subscribing read, also when a subscription is r
   await peer.close();
   await start({ c: 'write' });
   await eventually(() => expect([signal.reason, seen]).toMatchObject([denied.reason, ['gap', 'resumed']]));
+  expect(errors).toMatchObject([{ channel: '"news/"', code: 'ERR_PERMISSION' }]);
 });
 
 test('an idle publisher is disconnected, and a subscriber is not', async () => {
@@ -135,4 +137,15 @@ test('an idle publisher is disconnected, and a subscriber is not', async () => {
     await eventually(async () => expect(await connected()).toMatchObject([{ value: 1 }]));
   }
   await eventually(() => expect(seen).toEqual(['1', '2']));
+});
+
+test('a renewed subscription is told of a member that is still missing', async () => {
+  const member = await gatedMember();
+  const client = await clientOf([member]);
+  await member.peer.members.add('absent', `ws://127.0.0.1:${await freePort()}`, { learner: true });
+  const seen = await listen(client);
+  for (const gate of [member.front, member.advertised]) gate.cut();
+  await eventually(() => expect(seen).toEqual(['gap', 'gap']));
+  for (const gate of [member.front, member.advertised]) gate.heal();
+  await eventually(() => expect(seen).toEqual(['gap', 'gap', 'resumed', 'gap']));
 });

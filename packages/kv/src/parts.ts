@@ -22,13 +22,21 @@ export type {
 } from './channels/connection.js';
 export type { FeedGuard } from './channels/feed.js';
 export { ChannelFeeds } from './channels/feeds.js';
-export { FlightWindow, pieceBytesMax } from './channels/flight-window.js';
+export { FlightWindow, pieceBytesMax, windowBytesMax } from './channels/flight-window.js';
 export type { HandleRoute } from './channels/handle-route.js';
 export { ChannelCounters, ChannelHub, type OtherMembers } from './channels/hub.js';
+export type { Waiter } from './channels/hub-turns.js';
 export { InterestTable } from './channels/interest-table.js';
 export { channelLimits } from './channels/limits.js';
 export { connectOverPort, portSource } from './channels/port-connection.js';
 export { RecordQueue } from './channels/record-queue.js';
 export { RecordReader } from './channels/record-reader.js';
-export { ChannelRecord, everySubscription, interestKey, isInterest, recordKinds } from './channels/records.js';
+export {
+  ChannelRecord,
+  everySubscription,
+  interestKey,
+  isInterest,
+  recordBytes,
+  recordKinds,
+} from './channels/records.js';
 export type { ChannelPiece, HandledPiece, RawChannelCount, SubscribersRequest } from './engine/engine.js';

@@ -46,7 +46,10 @@ export class Run {
   /** The calls at which a fault can begin: those of the scenario, and those of closing. */
   readonly calls: string[] = [];
   readonly time = new VirtualTime();
-  readonly #hub = new ChannelHub({ defer: (fn) => this.time.schedule(0, fn) }, () => 0);
+  readonly #hub = new ChannelHub(
+    { clock: { now: () => this.time.now }, turns: { defer: (fn) => this.time.schedule(0, fn) } },
+    () => 0,
+  );
   readonly #store = Object.assign(
     new ModelEngine({ clock: virtualClock(this.time, new Set(), 250) }),
     channelCalls(this.#hub, this.time),

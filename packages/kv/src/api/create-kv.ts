@@ -77,7 +77,8 @@ class RootView extends KvView {
     const traced = { ...uncounted, write };
     let channels: HandleChannels | undefined;
     const openChannels = (): HandleChannels => {
-      const source = (engine as Partial<WithChannelSource>)[channelSourceSymbol] ?? portSource(engine, clock);
+      const ports = { clock, turns: core.pacer.scheduler };
+      const source = (engine as Partial<WithChannelSource>)[channelSourceSymbol] ?? portSource(engine, ports);
       return new HandleChannels(source, core.pacer, lifecycle, guardedLogger(core.logger));
     };
     const core: SharedContext = {

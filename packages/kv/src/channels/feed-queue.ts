@@ -4,6 +4,13 @@ import { FlightWindow } from './flight-window.js';
 import { RecordQueue } from './record-queue.js';
 import { ChannelRecord, everySubscription, recordKinds } from './records.js';
 
+/** A queued value whose memory is counted once for all feeds, and the offset at which it ends. */
+interface SharedValue {
+  readonly bytes: number;
+  readonly end: number;
+  readonly release: () => void;
+}
+
 /** What a hub has for a handle behind a port, until the handle pulls it. */
 export class FeedQueue implements Backlog {
   readonly #clock: Pick<KvClock, 'now'>;
@@ -11,6 +18,8 @@ export class FeedQueue implements Backlog {
   readonly #window = new FlightWindow();
   /** The queued records that are no messages, and the offsets at which they end. They survive `dropMessages`. */
   #notices: { readonly record: ChannelRecord; readonly end: number }[] = [];
+  #shared: SharedValue[] = [];
+  #sharedBytes = 0;
 
   constructor(clock: Pick<KvClock, 'now'>) {
     this.#clock = clock;
@@ -18,6 +27,13 @@ export class FeedQueue implements Backlog {
 
   get queuedBytes(): number {
     return this.#queue.bytes;
+  }
+
+  /** The queued bytes without the shared values. */
+  get ownBytes(): number {
+    const [first] = this.#shared;
+    const takenOfFirst = first === undefined ? 0 : Math.max(0, first.bytes - (first.end - this.#queue.takenBytes));
+    return this.#queue.bytes - this.#sharedBytes + takenOfFirst;
   }
 
   get notices(): number {
@@ -32,10 +48,15 @@ export class FeedQueue implements Backlog {
     return this.#window.acknowledgedBytes;
   }
 
-  push(record: ChannelRecord): void {
+  /** @param release given if the value is shared. It is called when the value has left the queue. */
+  push(record: ChannelRecord, release?: () => void): void {
     const queue = this.#queue;
     queue.push(record);
-    if (record.kind !== recordKinds.message) this.#notices.push({ record, end: queue.takenBytes + queue.bytes });
+    const end = queue.takenBytes + queue.bytes;
+    if (record.kind !== recordKinds.message) this.#notices.push({ record, end });
+    if (release === undefined) return;
+    this.#shared.push({ bytes: record.value.length, end, release });
+    this.#sharedBytes += record.value.length;
   }
 
   /** Replaces the queued messages with a gap. A notice may then arrive twice, which does no harm. */
@@ -43,6 +64,7 @@ export class FeedQueue implements Backlog {
     const notices = this.#notices;
     this.#notices = [];
     this.#queue.discard();
+    this.#release(({ end }) => end > this.#queue.takenBytes + this.#queue.bytes);
     for (const { record } of notices) this.push(record);
     // Not as notices: the next drop replaces them with its own.
     this.#queue.push(new ChannelRecord(recordKinds.gapBegan, everySubscription));
@@ -59,6 +81,20 @@ export class FeedQueue implements Backlog {
     const piece = this.#queue.take(this.#window.freeBytes);
     this.#window.add(piece.length, this.#clock.now());
     if (this.#notices.length > 0) this.#notices = this.#notices.filter(({ end }) => end > this.#queue.takenBytes);
+    this.#release(({ end }) => end <= this.#queue.takenBytes);
     return piece;
+  }
+
+  close(): void {
+    this.#release(() => true);
+  }
+
+  #release(hasLeft: (value: SharedValue) => boolean): void {
+    if (this.#shared.length === 0) return;
+    for (const { bytes, release } of this.#shared.filter(hasLeft)) {
+      this.#sharedBytes -= bytes;
+      release();
+    }
+    this.#shared = this.#shared.filter((value) => !hasLeft(value));
   }
 }

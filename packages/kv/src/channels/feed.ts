@@ -8,6 +8,7 @@ import { unansweredPiecesMax, unansweredRecordsMax, windowBytesMax } from './fli
 import { memoryOf } from './handle-route.js';
 import type { ChannelHub, DirectConnection } from './hub.js';
 import { channelLimits } from './limits.js';
+import { isQueuedByReference } from './record-queue.js';
 import { malformedStream, RecordReader } from './record-reader.js';
 import { ChannelRecord, interestKey, isInterest, recordBytes, recordKinds } from './records.js';
 
@@ -24,6 +25,8 @@ export interface FeedGuard {
   authorize(record: ChannelRecord): void;
   /** Sets the memory that the feed holds. Returns false, and changes nothing, if its account lacks that much. */
   hold(bytes: number): boolean;
+  /** Counts a value once for all feeds of the account. Returns what releases it, or undefined if it does not fit. */
+  share(value: Uint8Array): (() => void) | undefined;
 }
 
 /** A received piece whose records wait for the hub. */
@@ -78,21 +81,27 @@ export class Feed implements ChannelReceiver {
 
   receive(record: ChannelRecord): void {
     const { backlog } = this;
-    if (record.kind !== recordKinds.message || this.#reserve(record)) backlog.push(record);
-    else {
+    if (record.kind !== recordKinds.message) backlog.push(record);
+    else if (!this.#enqueue(record)) {
       backlog.dropMessages();
       this.#hub.counters.gaps.overflow++;
-      if (this.#reserve(record)) backlog.push(record);
-      else this.#hold(0);
+      this.#hold(0);
+      this.#enqueue(record);
     }
     if (backlog.notices > noticesMax) this.lost(overloaded('this process does not read its channels', 'subscriptions'));
     this.#wakePull();
   }
 
-  /** @returns whether the queue and the account have space for a message */
-  #reserve(message: ChannelRecord): boolean {
+  /** @returns false if the queue or the account has no space for the message */
+  #enqueue(message: ChannelRecord): boolean {
+    const { value } = message;
     const bytes = recordBytes(message);
-    return this.backlog.queuedBytes + bytes <= channelLimits.channelQueueBytes && this.#hold(bytes);
+    if (this.backlog.queuedBytes + bytes > channelLimits.channelQueueBytes) return false;
+    const release = isQueuedByReference(value) ? this.#guard?.share(value) : undefined;
+    const fits = this.#hold(release === undefined ? bytes : bytes - value.length);
+    if (fits) this.backlog.push(message, release);
+    else release?.();
+    return fits;
   }
 
   #wakePull(): void {
@@ -194,7 +203,7 @@ export class Feed implements ChannelReceiver {
   #hold(moreBytes: number): boolean {
     if (this.#guard === undefined || this.#ended !== undefined) return true;
     const incoming = this.#reader.partialBytes + this.#unhandled.bytes;
-    return this.#guard.hold(incoming + this.#connection.route.heldBytes + this.backlog.queuedBytes + moreBytes);
+    return this.#guard.hold(incoming + this.#connection.route.heldBytes + this.backlog.ownBytes + moreBytes);
   }
 
   /** Idempotent. */
@@ -202,6 +211,7 @@ export class Feed implements ChannelReceiver {
     if (this.#ended !== undefined) return;
     this.#ended = error;
     this.#connection.close();
+    this.backlog.close();
     this.#guard?.hold(0);
     for (const piece of this.#pieces.splice(0)) piece.reject(error);
     this.#wakePull();

@@ -1,11 +1,12 @@
 import type { ChannelReceiver } from './connection.js';
+import type { Waiter } from './hub-turns.js';
 import { ChannelRecord, interestKey, type Interest } from './records.js';
 
 /** About the memory of one interest without its name, in the tables of a hub. */
 const interestBytes = 512;
 
 /** What a hub knows about one connected handle. */
-export class HandleRoute {
+export class HandleRoute implements Waiter {
   readonly receiver: ChannelReceiver;
   readonly interests = new Map<string, Interest>();
   /** About the memory of the interests. */
@@ -19,7 +20,6 @@ export class HandleRoute {
    * connection of the handle may have delivered it.
    */
   firstRound = Infinity;
-  /** Whether a record waits for `resume`. */
   isBlocked = false;
   isClosed = false;
 
@@ -41,6 +41,10 @@ export class HandleRoute {
     if (!this.interests.delete(interestKey(interest))) return false;
     this.heldBytes -= memoryOf(interest);
     return true;
+  }
+
+  resume(): void {
+    if (!this.isClosed) this.receiver.resume();
   }
 
   notify(kind: number, number: number): void {

@@ -1,20 +1,19 @@
 import { CoterieError } from '@coterie/errors';
-import type { KvScheduler } from '../api/runtime/system-time.js';
 import type { BinaryKey } from '../command/binary-key.js';
 import type { RawChannelCount, SubscribersRequest } from '../engine/engine.js';
 import type { ChannelConnection, ChannelReceiver } from './connection.js';
 import { HandleRoute } from './handle-route.js';
+import { HubTurns, type TurnPorts } from './hub-turns.js';
 import { InterestTable } from './interest-table.js';
 import { ChannelRecord, recordKinds, type Interest } from './records.js';
 
-/** After this many records from its handles, the hub yields to the event loop. That is a few ms. */
-const recordsPerTurn = 4_096;
-/** A refusal has an error with a stack trace, which costs as much as this many records. */
-const refusalRecords = 16;
+/** The time that a record counts for without its listeners. A refusal also makes an error with a stack trace. */
+const recordMs = 1 / 1024;
+const refusalMs = 16 * recordMs;
 
 /** The other members, as a hub sees them. */
 export interface OtherMembers {
-  /** Whether a handle's record may be handled now. The hub's `resume` is called when that may have changed. */
+  /** Whether a handle's record may be handled now. They resume the hub's `turns` when that may have changed. */
   admits(record: ChannelRecord): boolean;
   /** Sends a message to the members that are interested in it. */
   forward(message: ChannelRecord): void;
@@ -55,19 +54,18 @@ export class ChannelCounters {
  */
 export class ChannelHub {
   readonly counters = new ChannelCounters();
-  readonly #scheduler: KvScheduler;
+  readonly turns: HubTurns;
+  readonly #clock: TurnPorts['clock'];
   readonly #revision: () => number;
   readonly #others: OtherMembers | undefined;
   readonly #table = new InterestTable<HandleRoute>();
   readonly #routes = new Set<HandleRoute>();
-  /** A route keeps its place until it has sent a record, so that one busy publisher cannot starve the others. */
-  readonly #waiting = new Set<HandleRoute>();
-  #records = 0;
   #stopped: CoterieError | undefined;
 
   /** @param revision the highest revision that this member has served */
-  constructor(scheduler: KvScheduler, revision: () => number, others?: OtherMembers) {
-    this.#scheduler = scheduler;
+  constructor({ clock, turns }: TurnPorts, revision: () => number, others?: OtherMembers) {
+    this.turns = new HubTurns(turns);
+    this.#clock = clock;
     this.#revision = revision;
     this.#others = others;
   }
@@ -84,7 +82,7 @@ export class ChannelHub {
     return {
       route,
       send: (record) => this.#send(route, record),
-      refuse: () => this.#takeTurn(route, refusalRecords, true),
+      refuse: () => this.#takeTurn(route, refusalMs, true),
       flush: () => this.#flush(route),
       close: () => this.#disconnect(route),
     };
@@ -100,29 +98,22 @@ export class ChannelHub {
   /** Delivers a message to the handles. @param round the last one that its sender had confirmed */
   deliver(message: ChannelRecord, round = Infinity): void {
     const { delivered } = this.counters;
-    for (const route of this.#table.match(message.name)) {
+    const routes = this.#table.match(message.name);
+    if (routes.size === 0) return;
+    const startMs = this.#clock.now();
+    for (const route of routes) {
       if (round < route.firstRound) continue;
       delivered.messages++;
       delivered.bytes += message.value.length;
       route.receiver.receive(message);
     }
+    this.turns.spend(this.#clock.now() - startMs);
   }
 
   /** Starts a handle's subscriptions up to `id`. @param byAll false if a silent member may not know them */
   confirmed(route: HandleRoute, id: number, byAll: boolean): void {
     route.confirmedId = id;
     route.notify(byAll ? recordKinds.confirmed : recordKinds.confirmedInPart, id);
-  }
-
-  /** Lets the handles whose records have had to wait try again. */
-  resume(): void {
-    if (this.#waiting.size === 0) return;
-    for (const route of [...this.#waiting]) {
-      if (route.isClosed) continue;
-      route.isBlocked = false;
-      route.receiver.resume();
-      if (!route.isBlocked) this.#waiting.delete(route);
-    }
   }
 
   /** The interests of all handles, each with their count. */
@@ -164,7 +155,7 @@ export class ChannelHub {
   }
 
   #send(route: HandleRoute, record: ChannelRecord): boolean {
-    if (!this.#takeTurn(route, 1, this.#others?.admits(record) !== false)) return false;
+    if (!this.#takeTurn(route, recordMs, this.#others?.admits(record) !== false)) return false;
     route.receiver.accepted();
     if (record.kind === recordKinds.message) this.#publish(route, record);
     else if (record.number === 0) this.#unsubscribe(route, record);
@@ -172,24 +163,11 @@ export class ChannelHub {
     return true;
   }
 
-  /** @returns false if the route has to wait for `resume` */
-  #takeTurn(route: HandleRoute, records: number, isAdmitted: boolean): boolean {
-    if (route.isClosed) return false;
-    if (!isAdmitted || this.#records >= recordsPerTurn) {
-      route.isBlocked = true;
-      this.#waiting.add(route);
-      return false;
-    }
-    if (this.#waiting.size > 0) this.#waiting.delete(route);
-    this.#records += records;
-    if (this.#records >= recordsPerTurn) this.#scheduler.defer(this.#nextTurn);
+  #takeTurn(route: HandleRoute, ms: number, isAdmitted: boolean): boolean {
+    if (route.isClosed || !this.turns.take(route, isAdmitted)) return false;
+    this.turns.spend(ms);
     return true;
   }
-
-  readonly #nextTurn = (): void => {
-    this.#records = 0;
-    this.resume();
-  };
 
   #publish(route: HandleRoute, { kind, number, name, value }: ChannelRecord): void {
     // A member must have confirmed a subscription to replies before it answers this message.
@@ -235,7 +213,7 @@ export class ChannelHub {
     if (route.isClosed) return;
     route.isClosed = true;
     this.#routes.delete(route);
-    this.#waiting.delete(route);
+    this.turns.forget(route);
     for (const interest of route.interests.values()) this.#unsubscribe(route, interest);
     this.#others?.forget(route);
   }

@@ -1,16 +1,15 @@
 import { CoterieError, fromPlainError } from '@coterie/errors';
 import { throwIfAborted } from '../api/options/call-control.js';
 import { onceAborted } from '../api/runtime/abort-listeners.js';
-import type { KvClock } from '../api/runtime/system-time.js';
 import type { EngineStream, HandledPiece, KvEngine } from '../engine/engine.js';
 import type { ChannelConnection, ChannelReceiver, ChannelSource } from './connection.js';
 import { FlightWindow, unansweredPiecesMax, unansweredRecordsMax } from './flight-window.js';
+import { sliceMs, type TurnPorts } from './hub-turns.js';
 import { RecordQueue } from './record-queue.js';
 import { RecordReader } from './record-reader.js';
 import type { ChannelRecord } from './records.js';
 
 type PortEngine = Pick<KvEngine, 'channelFeed' | 'channelSend'>;
-type Clock = Pick<KvClock, 'now'>;
 
 /** The default of the option `requestTimeoutMs`. */
 const defaultTimeoutMs = 10_000;
@@ -20,7 +19,7 @@ const endless = { timeoutMs: 0 } as const;
 /** The handle's end of a connection over a port. */
 class PortConnection implements ChannelConnection {
   readonly #engine: PortEngine;
-  readonly #clock: Clock;
+  readonly #ports: TurnPorts;
   readonly #receiver: ChannelReceiver;
   readonly #stream: EngineStream<number | Uint8Array>;
   readonly #feed: number;
@@ -32,13 +31,13 @@ class PortConnection implements ChannelConnection {
 
   constructor(
     engine: PortEngine,
-    clock: Clock,
+    ports: TurnPorts,
     receiver: ChannelReceiver,
     stream: EngineStream<number | Uint8Array>,
     feed: number,
   ) {
     this.#engine = engine;
-    this.#clock = clock;
+    this.#ports = ports;
     this.#receiver = receiver;
     this.#stream = stream;
     this.#feed = feed;
@@ -57,7 +56,7 @@ class PortConnection implements ChannelConnection {
     while (this.#queue.bytes > 0 && window.freeBytes > 0 && this.#unanswered.pieces < unansweredPiecesMax) {
       if (this.#isClosed) return;
       const piece = { feed: this.#feed, offset: window.sentBytes, bytes: this.#queue.take(window.pieceBytes) };
-      window.add(piece.bytes.length, this.#clock.now());
+      window.add(piece.bytes.length, this.#ports.clock.now());
       const end = window.sentBytes;
       this.#unanswered.pieces++;
       this.#engine.channelSend!(piece, endless).then((result) => this.#answered(end, result), this.#fail);
@@ -67,7 +66,7 @@ class PortConnection implements ChannelConnection {
   /** Answers come in the order of their pieces. */
   #answered(end: number, { records, refusals }: HandledPiece): void {
     if (this.#isClosed) return;
-    this.#window.acknowledge(end, this.#clock.now());
+    this.#window.acknowledge(end, this.#ports.clock.now());
     this.#unanswered.pieces--;
     this.#unanswered.records -= records;
     for (let index = 0, refused = 0; index < records; index++) {
@@ -78,12 +77,20 @@ class PortConnection implements ChannelConnection {
     this.flush();
   }
 
-  /** Passes the feed's records on, until it ends. */
+  /** Passes the feed's records on, until it ends. It pulls only when the listeners have had the previous piece. */
   async follow(): Promise<void> {
+    const { clock, turns } = this.#ports;
     const reader = new RecordReader();
     try {
       for (let items = await this.#stream.next(); items !== undefined; items = await this.#stream.next()) {
-        for (const record of reader.read(items[0] as Uint8Array)) if (!this.#isClosed) this.#receiver.receive(record);
+        let untilMs = clock.now() + sliceMs;
+        for (const record of reader.read(items[0] as Uint8Array)) {
+          if (this.#isClosed) return;
+          this.#receiver.receive(record);
+          if (clock.now() < untilMs) continue;
+          await new Promise<void>((resolve) => turns.defer(resolve));
+          untilMs = clock.now() + sliceMs;
+        }
       }
       this.#fail(new CoterieError('ERR_CLOSED', { message: 'the member has closed the connection for channels' }));
     } catch (error) {
@@ -107,7 +114,7 @@ class PortConnection implements ChannelConnection {
 /** Connects through an engine's `channelFeed` and `channelSend`. See {@link ChannelSource.connect}. */
 export async function connectOverPort(
   engine: PortEngine,
-  clock: Clock,
+  ports: TurnPorts,
   receiver: ChannelReceiver,
   signal: AbortSignal,
 ): Promise<ChannelConnection> {
@@ -121,15 +128,15 @@ export async function connectOverPort(
     throwIfAborted(signal);
     throw new CoterieError('ERR_CLOSED', { message: 'the member has stopped' });
   }
-  const connection = new PortConnection(engine, clock, receiver, stream, feed);
+  const connection = new PortConnection(engine, ports, receiver, stream, feed);
   void connection.follow();
   return connection;
 }
 
 /** The source of an engine that offers only the calls of a port. @param timeoutMs the engine's, if it has its own */
-export function portSource(engine: PortEngine, clock: Clock, timeoutMs?: number): ChannelSource {
+export function portSource(engine: PortEngine, ports: TurnPorts, timeoutMs?: number): ChannelSource {
   return {
-    connect: (receiver, signal) => connectOverPort(engine, clock, receiver, signal),
+    connect: (receiver, signal) => connectOverPort(engine, ports, receiver, signal),
     timeoutMs: timeoutMs ?? defaultTimeoutMs,
     patient: timeoutMs === undefined,
   };

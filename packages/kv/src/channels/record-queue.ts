@@ -10,6 +10,11 @@ interface Chunk {
   readonly startsRecord: boolean;
 }
 
+/** Whether all queues share this value, instead of having a copy each. */
+export function isQueuedByReference(value: Uint8Array): boolean {
+  return value.length >= inlineBytes && 2 * value.length >= value.buffer.byteLength;
+}
+
 /**
  * Encodes records into a stream of bytes, which is taken in pieces of any size.
  *
@@ -45,8 +50,7 @@ export class RecordQueue {
     }
     this.#to = at;
     this.#seal();
-    const bytes = 2 * value.length >= value.buffer.byteLength ? value : Buffer.from(value);
-    this.#chunks.push({ bytes, startsRecord: false });
+    this.#chunks.push({ bytes: isQueuedByReference(value) ? value : Buffer.from(value), startsRecord: false });
   }
 
   /** Removes up to `bytesMax` bytes. The caller owns the result, which begins with `headBytes` for it to fill in. */

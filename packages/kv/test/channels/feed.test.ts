@@ -43,7 +43,7 @@ async function openFeed(hub: ChannelHub, guard?: Partial<FeedGuard>) {
   const feeds = new ChannelFeeds(
     async () => hub,
     systemClock,
-    () => ({ authorize: nothing, hold, ...guard }),
+    () => ({ authorize: nothing, hold, share: nothing, ...guard }),
   );
   const stream = feeds.open();
   const feed = (await stream.next())![0] as number;
@@ -62,7 +62,8 @@ async function openFeed(hub: ChannelHub, guard?: Partial<FeedGuard>) {
   return { feeds, stream, memory, send, sendBytes, readUntil };
 }
 
-const newHub = (others?: OtherMembers) => new ChannelHub(systemScheduler, () => 0, others);
+const newHub = (others?: OtherMembers) =>
+  new ChannelHub({ clock: systemClock, turns: systemScheduler }, () => 0, others);
 
 test.each<[string, (end: Awaited<ReturnType<typeof openFeed>>) => Promise<unknown>]>([
   ['a missing piece', (end) => end.sendBytes(encode(message('c')), 1_000)],
@@ -154,7 +155,7 @@ test('publishers take turns at a slow link, and each keeps its order', async () 
   for (const name of 'ab') sent.push((await openFeed(hub)).send(...[1, 2, 3].map((n) => message(name + String(n)))));
   for (let round = 0; round < 6; round++) {
     members.credit = 1;
-    hub.resume();
+    hub.turns.resume();
   }
   await Promise.all(sent);
   expect(forwarded).toEqual(['a1', 'b1', 'a2', 'b2', 'a3', 'b3']);

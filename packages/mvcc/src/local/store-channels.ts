@@ -27,7 +27,7 @@ export class StoreChannels implements ChannelSource {
   constructor({ clock, turns, requestTimeoutMs, patient }: StoreChannelsParts, revision: () => number) {
     this.timeoutMs = requestTimeoutMs;
     this.patient = patient;
-    this.hub = new ChannelHub(turns, revision);
+    this.hub = new ChannelHub({ clock, turns }, revision);
     this.feeds = new ChannelFeeds(async () => this.hub, clock);
     this.#turns = turns;
   }

@@ -2,6 +2,7 @@ import { CoterieError, hasCode } from '@coterie/errors';
 import type { CallControl } from '@coterie/kv';
 import { featureLevels } from '@coterie/kv/commands';
 import { remaining, type Deadlines, type MemberChange, type MemberInfo } from '@coterie/session';
+import { flushChannels } from '../lifecycle/flush-channels.js';
 import type { PeerLifecycle } from '../lifecycle/peer-lifecycle.js';
 import type { PeerParts } from '../lifecycle/peer-parts.js';
 import { prepareToStop } from '../lifecycle/prepare-to-stop.js';
@@ -78,6 +79,11 @@ export class MembershipCalls {
   async leave(control: CallControl): Promise<null> {
     const lifecycle = this.#lifecycle;
     await prepareToStop(this.#running?.replica, this.#parts, this.#deadlines, this.#parts.closeTimeoutMs / 4);
+    const { links } = lifecycle.channels;
+    const { clock } = this.#parts.ports;
+    // The other members take no message from a member that they have removed.
+    if (links !== undefined)
+      await flushChannels(links, this.#deadlines, { clock, startMs: clock.now(), limitMs: this.#parts.closeTimeoutMs });
     lifecycle.leaving = true;
     try {
       return await this.change({ kind: 'remove', name: this.#parts.name }, control);

@@ -131,6 +131,8 @@ class Lane {
 /** What the connections of one account share: slots for reads, and memory for open requests. */
 export class AccountLoad {
   readonly lanes: Readonly<Record<Kind, Lane>>;
+  /** The values of the messages that its feeds have queued. */
+  readonly messages = new Map<Uint8Array, { feeds: number; readonly release: () => void }>();
   readonly #max: SharedLimits & { readonly accountBytes: number };
   readonly #used = { accountBytes: 0, watches: 0, revisionWaiters: 0 };
   /** One error serves a whole flood: a stack trace costs more than a request. */
@@ -205,6 +207,20 @@ export class ClientReads {
   /** Counts the queues and subscriptions of a feed. `fitsChannels` has allowed them, so this never refuses. */
   holdChannels(bytes: number): () => void {
     return this.#account.hold(bytes, Infinity);
+  }
+
+  /** Counts a message's value once for the account. @returns what releases it, or undefined if it does not fit */
+  shareMessage(value: Uint8Array): (() => void) | undefined {
+    const { messages } = this.#account;
+    if (!messages.has(value) && !this.fitsChannels(value.length)) return undefined;
+    const held = messages.get(value) ?? { feeds: 0, release: this.holdChannels(value.length) };
+    messages.set(value, held);
+    held.feeds++;
+    return () => {
+      if (--held.feeds > 0) return;
+      messages.delete(value);
+      held.release();
+    };
   }
 
   inTurn<T>(kind: Kind, read: () => Promise<T>): Promise<T> {

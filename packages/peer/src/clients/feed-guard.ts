@@ -20,6 +20,7 @@ export function feedGuard(rights: Rights | undefined, reads: ClientReads): FeedG
       const role = kind === recordKinds.message ? 'write' : 'read';
       rights?.check([{ role, range: rangeOfChannels(name, kind === recordKinds.prefix) }]);
     },
+    share: (value) => reads.shareMessage(value),
     hold: (bytes) => {
       const wanted = bytes - (bytes % stepBytes);
       if (wanted === heldBytes) return true;

@@ -1,4 +1,5 @@
 import type { Backlog } from '@coterie/kv/parts';
+import type { Clock } from '@coterie/raft';
 import type { Deadlines } from '@coterie/session';
 import type { ChannelLinks } from '../network/channels/channel-links.js';
 import { closedError } from '../replica/peer-errors.js';
@@ -7,12 +8,28 @@ const pollMs = 5;
 /** A wait ends when no queue has moved for this many polls. Only stopped members or processes are left then. */
 const stalledPolls = 100;
 
+/** Messages may use a close's time up to this share. The rest is kept for the disk. */
+const flushShare = 3 / 4;
+/** The steps of a close that follow the flush take at most this share of their limit together. */
+const laterShare = 3 / 4;
+
+/** The time that a close has. */
+export interface CloseTime {
+  readonly clock: Pick<Clock, 'now'>;
+  readonly startMs: number;
+  readonly limitMs: number;
+}
+
 /**
- * Lets the connected processes take their messages and leave, and then waits until the other members have theirs. Takes
- * at most `limitMs`, and never rejects.
+ * Lets the connected processes take their messages and leave, and then waits until the other members have theirs. Never
+ * rejects.
+ *
+ * @returns the limit for the later steps of the close
  */
-export async function flushChannels(links: ChannelLinks, deadlines: Deadlines, limitMs: number): Promise<void> {
+export async function flushChannels(links: ChannelLinks, deadlines: Deadlines, time: CloseTime): Promise<number> {
   const { hub } = links;
+  const spentMs = (): number => time.clock.now() - time.startMs;
+  const limitMs = Math.max(1, time.limitMs * flushShare - spentMs());
   const whileMoving = async (backlogs: readonly Backlog[], isDone: () => boolean): Promise<void> => {
     let delivered = -1;
     let stalled = 0;
@@ -35,4 +52,6 @@ export async function flushChannels(links: ChannelLinks, deadlines: Deadlines, l
     );
   };
   await deadlines.within(flush(), limitMs);
+  const leftMs = Math.max(time.limitMs - spentMs(), time.limitMs * (1 - flushShare));
+  return Math.min(time.limitMs, leftMs / laterShare);
 }

@@ -414,14 +414,15 @@ export class PeerLifecycle {
   async #close(): Promise<null> {
     const closed = closedError();
     const deadlines = this.#deadlines;
-    const { storage, closeTimeoutMs } = this.#parts;
+    const { storage, closeTimeoutMs, ports } = this.#parts;
     const retirement = this.#stage.name === 'running' ? this.#stage.retirement : undefined;
     const spentMs = retirement && (await retire(retirement, this.#parts, deadlines, closeTimeoutMs / 2));
-    const limitMs = closeTimeoutMs - (spentMs ?? 0);
+    let limitMs = closeTimeoutMs - (spentMs ?? 0);
+    const time = { clock: ports.clock, startMs: ports.clock.now(), limitMs };
     const serving = this.#stage.name === 'running' ? this.#stage.replica : undefined;
     await prepareToStop(serving, this.#parts, deadlines, limitMs / 4);
     if (serving !== undefined) await deadlines.within(serving.machine.checkpointIfWorth(), limitMs / 8);
-    if (this.channels.links !== undefined) await flushChannels(this.channels.links, deadlines, limitMs / 4);
+    if (this.channels.links !== undefined) limitMs = await flushChannels(this.channels.links, deadlines, time);
     const stopped = this.#stage.name === 'stopped' ? this.#stage : this.#end(undefined, closed);
     const { replica } = stopped;
     const network = [this.#transport.close(), this.#discovery?.close(deadlines, limitMs / 8)];

@@ -101,9 +101,10 @@ export class ThreadedPeer {
       write: (request, control) => (isUrgent(request) ? urgent : gateway).write(request, control),
       lease: (request, control) => urgent.lease(request, control),
     };
+    const turnPorts = { clock: systemClock, turns: systemTurns };
     this.engine = {
       ...this.#remote,
-      ...{ [channelSourceSymbol]: portSource(this.#remote, systemClock, options.requestTimeoutMs) },
+      ...{ [channelSourceSymbol]: portSource(this.#remote, turnPorts, options.requestTimeoutMs) },
       write: boundedWriter(thread, resolveKvLimits(limits.kv)),
       watch: (request) => this.#held(this.#remote.watch(request)),
       ready: (_, control) => this.#ready(control),

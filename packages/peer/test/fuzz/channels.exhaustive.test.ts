@@ -93,7 +93,7 @@ const targets: readonly FuzzTarget[] = [
     share: 50,
     samples: [encode(ofHandle), encode([message('a')])],
     check: async (bytes) => {
-      const hub = new ChannelHub(systemScheduler, () => 0);
+      const hub = new ChannelHub({ clock: systemClock, turns: systemScheduler }, () => 0);
       const feeds = new ChannelFeeds(async () => hub, systemClock);
       const stream = feeds.open();
       const feed = (await stream.next())![0] as number;

@@ -40,6 +40,8 @@ export class HandleChannels implements CloseListener {
   #isBusy = false;
   #onSent: (() => void) | undefined;
   #overloaded: CoterieError | undefined;
+  /** Set once the close hooks have run. A loop of calls would otherwise keep the close waiting. */
+  #closing: CoterieError | undefined;
 
   constructor(source: ChannelSource, pacer: Pacer, lifecycle: KvLifecycle, logger: Logger) {
     this.#source = source;
@@ -61,7 +63,7 @@ export class HandleChannels implements CloseListener {
   // ------------------------------------------------------------------------------------------------------------- calls
 
   publish(message: ChannelRecord, control: CallControl): Promise<void> {
-    if (!this.#outbox.fits(message)) return this.#refuseLater();
+    if (!this.#takes(message)) return this.#refuseLater();
     const call = this.#begin(message, control);
     this.#outbox.add(call);
     const { signal } = control;
@@ -74,7 +76,7 @@ export class HandleChannels implements CloseListener {
       const message = `this handle has ${channelLimits.subscriptions} subscriptions already (limit subscriptions)`;
       throw new CoterieError('ERR_OVERLOADED', { message });
     }
-    if (!this.#outbox.fits(recordOf(parts, 0))) await this.#refuseLater();
+    if (!this.#takes(recordOf(parts, 0))) await this.#refuseLater();
     const subscriber = this.#subscribers.add(parts);
     const call = (subscriber.starting = this.#begin(recordOf(parts, subscriber.id), control));
     if (this.#attempt?.connection !== undefined) this.#outbox.add(call);
@@ -91,6 +93,10 @@ export class HandleChannels implements CloseListener {
       close,
       [Symbol.asyncDispose]: close,
     };
+  }
+
+  #takes(record: ChannelRecord): boolean {
+    return this.#closing === undefined && this.#outbox.fits(record);
   }
 
   #begin(record: ChannelRecord, control: CallControl): PendingCall {
@@ -124,7 +130,8 @@ export class HandleChannels implements CloseListener {
   #refuseLater(): Promise<never> {
     const limit = channelLimits.unsentMessageBytes;
     const message = `messages with ${limit} bytes are waiting to be sent (limit unsentMessageBytes)`;
-    const error = (this.#overloaded ??= new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied' }));
+    this.#overloaded ??= new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied' });
+    const error = this.#closing ?? this.#overloaded;
     return new Promise((_, reject) => this.#pacer.scheduler.defer(() => reject(error)));
   }
 
@@ -240,6 +247,7 @@ export class HandleChannels implements CloseListener {
   /** A member without capacity may refuse a new subscription, but must not end one that moves to it. */
   #refused(subscriber: Subscriber, error: CoterieError): void {
     if (subscriber.starting !== undefined || !error.retryable) {
+      this.#subscribers.logEnd(subscriber, error);
       void this.#end(subscriber, error);
       return;
     }
@@ -253,7 +261,10 @@ export class HandleChannels implements CloseListener {
     const mayPass = error.retryable || hasCode(error, 'ERR_FEATURE_LEVEL');
     if (mayPass) this.#retryLater();
     this.#giveUp([...this.#pending()], error);
-    if (!mayPass) for (const subscriber of this.#subscribers.all()) void this.#end(subscriber, error);
+    for (const subscriber of mayPass ? [] : this.#subscribers.all()) {
+      this.#subscribers.logEnd(subscriber, error);
+      void this.#end(subscriber, error);
+    }
   }
 
   #retryLater(): void {
@@ -277,8 +288,9 @@ export class HandleChannels implements CloseListener {
 
   // --------------------------------------------------------------------------------------------------------------- end
 
-  /** Resolves when the hub has accepted all calls. */
+  /** Refuses further calls, and resolves when the hub has accepted the earlier ones. */
   #sent(): Promise<void> {
+    this.#closing = new CoterieError('ERR_CLOSED', { message: 'the store is closed', outcome: 'not-applied' });
     return this.#outbox.isEmpty ? Promise.resolve() : new Promise((resolve) => (this.#onSent = resolve));
   }
 

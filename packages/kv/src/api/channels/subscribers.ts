@@ -5,8 +5,8 @@ import type { Logger } from '../logger.js';
 import type { KvClock } from '../runtime/system-time.js';
 import { shownName, Subscriber, type SubscriberParts } from './subscriber.js';
 
-/** A handle logs at most one gap in this time. */
-const gapWarningMs = 10_000;
+/** In this time, a handle logs at most one gap, and one subscription that has ended. */
+const logIntervalMs = 10_000;
 
 /** The subscriptions of one handle. It passes messages on, and turns the hub's notices into starts and gaps. */
 export class Subscribers {
@@ -21,7 +21,7 @@ export class Subscribers {
   /** The calls of `subscribe` that have not settled. */
   #starting = 0;
   #lastId = 0;
-  #warnedMs = -Infinity;
+  readonly #loggedMs = { gap: -Infinity, end: -Infinity };
 
   constructor(
     logger: Logger,
@@ -90,6 +90,13 @@ export class Subscribers {
     for (const subscriber of this.#all.values()) this.#unconfirmed.add(subscriber);
   }
 
+  /** A subscription that has started has no caller to reject, and the application may not listen to its signal. */
+  logEnd({ starting, parts }: Subscriber, { code, message }: CoterieError): void {
+    if (starting !== undefined || code === 'ERR_CLOSED' || !this.#mayLog('end')) return;
+    const fields = { warning: 'STOPPED', channel: shownName(parts.interest.name), code, error: message };
+    this.#logger.error(fields, 'a subscription has ended, and receives no more messages');
+  }
+
   #deliver(message: ChannelRecord): void {
     const lastId = this.#lastId;
     // A subscription that a listener adds must not get the message that it was added for.
@@ -104,6 +111,7 @@ export class Subscribers {
       const { starting, wasInterrupted } = subscriber;
       if (starting === undefined) {
         this.#report(subscriber, true);
+        if (!byAll) this.#report(subscriber, false);
         continue;
       }
       subscriber.starting = undefined;
@@ -140,11 +148,15 @@ export class Subscribers {
   }
 
   #report(subscriber: Subscriber, resumed: boolean): void {
-    if (subscriber.hasEnded || subscriber.reportGap(resumed)) return;
-    const nowMs = this.#clock.now();
-    if (nowMs - this.#warnedMs < gapWarningMs) return;
-    this.#warnedMs = nowMs;
+    if (subscriber.hasEnded || subscriber.reportGap(resumed) || !this.#mayLog('gap')) return;
     const channel = shownName(subscriber.parts.interest.name);
     this.#logger.warn({ warning: 'GAP', channel, resumed }, 'a subscription may have missed messages');
+  }
+
+  #mayLog(what: 'gap' | 'end'): boolean {
+    const nowMs = this.#clock.now();
+    if (nowMs - this.#loggedMs[what] < logIntervalMs) return false;
+    this.#loggedMs[what] = nowMs;
+    return true;
   }
 }

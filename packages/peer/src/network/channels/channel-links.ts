@@ -45,10 +45,15 @@ export class ChannelLinks implements OtherMembers {
   #unconfirmed: Unconfirmed[] = [];
 
   constructor(ports: ChannelPorts, send: (link: NodeId, piece: Uint8Array) => void) {
-    this.hub = new ChannelHub(ports.turns, () => ports.revision(), this);
+    this.hub = new ChannelHub(ports, () => ports.revision(), this);
     this.#ports = ports;
     this.#send = send;
-    this.#host = { hub: this.hub, table: new InterestTable(), nextRound: () => ++this.#round };
+    this.#host = {
+      hub: this.hub,
+      table: new InterestTable(),
+      nextRound: () => ++this.#round,
+      flush: () => this.flush(),
+    };
     this.#timer = ports.clock.setInterval(() => this.#tick(), tickMs);
   }
 
@@ -128,7 +133,7 @@ export class ChannelLinks implements OtherMembers {
   /** Continues what has waited for a member. */
   #proceed(): void {
     this.#startSubscriptions();
-    this.hub.resume();
+    this.hub.turns.resume();
   }
 
   #startSubscriptions(): void {

@@ -1,4 +1,12 @@
-import { FlightWindow, RecordQueue, RecordReader, type Backlog, type ChannelRecord } from '@coterie/kv/parts';
+import {
+  FlightWindow,
+  recordBytes,
+  RecordQueue,
+  RecordReader,
+  windowBytesMax,
+  type Backlog,
+  type ChannelRecord,
+} from '@coterie/kv/parts';
 import type { Clock, Random, TurnScheduler } from '@coterie/raft';
 
 /** The first byte of a piece. Releases up to 0.8.0 skip items of this kind. */
@@ -32,7 +40,8 @@ export interface SessionEvents {
   opened(): void;
   /** Records of an open session may have been lost, in either direction. */
   broke(): void;
-  received(record: ChannelRecord): void;
+  /** Returns false if the record has to wait. The owner then calls `deliver`. */
+  received(record: ChannelRecord): boolean;
 }
 
 /** The state of both streams between two epochs. */
@@ -41,8 +50,16 @@ class Streams {
   readonly window = new FlightWindow();
   readonly reader = new RecordReader();
   receivedBytes = 0;
+  /** The records from `handled` on wait for the hub. They are not acknowledged, so the sender's window limits them. */
+  records: ChannelRecord[] = [];
+  handled = 0;
+  /** The offset up to which the hub has handled the records, or they are still incomplete. */
+  handledBytes = 0;
   /** The offset that the other end was last told. */
   reportedBytes = 0;
+
+  /** The offset of the first record that is not handled. */
+  recordOffset = 0;
 
   constructor(readonly remoteEpoch: number) {}
 }
@@ -172,15 +189,33 @@ export class LinkSession implements Backlog {
     if (offset < streams.receivedBytes || piece.length === pieceHeadBytes) return;
     if (this.pendingBytes === 0) this.quietTicks = 0;
     streams.receivedBytes += piece.length - pieceHeadBytes;
-    let records: readonly ChannelRecord[];
     try {
-      records = streams.reader.read(piece.subarray(pieceHeadBytes));
+      for (const record of streams.reader.read(piece.subarray(pieceHeadBytes))) streams.records.push(record);
     } catch {
       this.restart();
       return;
     }
-    for (const record of records) if (this.#streams === streams) this.#events.received(record);
-    if (streams.receivedBytes - streams.reportedBytes >= promptBytes) this.#acknowledgeSoon();
+    if (streams.receivedBytes - streams.handledBytes > windowBytesMax) this.restart();
+    else this.deliver();
+  }
+
+  /** Passes the received records on, until one has to wait. */
+  deliver(): void {
+    const streams = this.#streams;
+    if (streams === undefined) return;
+    const { records } = streams;
+    for (; streams.handled < records.length; streams.handled++) {
+      const record = records[streams.handled]!;
+      if (this.#streams !== streams || !this.#events.received(record)) break;
+      streams.recordOffset += recordBytes(record);
+    }
+    const waits = streams.handled < records.length;
+    streams.handledBytes = waits ? Math.max(streams.handledBytes, streams.recordOffset) : streams.receivedBytes;
+    if (2 * streams.handled >= records.length) {
+      streams.records = records.slice(streams.handled);
+      streams.handled = 0;
+    }
+    if (streams.handledBytes - streams.reportedBytes >= promptBytes) this.#acknowledgeSoon();
   }
 
   /** After the replies that listeners have published, which carry the acknowledgement if there are any. */
@@ -194,7 +229,7 @@ export class LinkSession implements Backlog {
   }
 
   get #owesAck(): boolean {
-    return this.#streams !== undefined && this.#streams.receivedBytes > this.#streams.reportedBytes;
+    return this.#streams !== undefined && this.#streams.handledBytes > this.#streams.reportedBytes;
   }
 
   tick(): void {
@@ -240,8 +275,8 @@ export class LinkSession implements Backlog {
     piece.writeUInt32LE(this.#epoch, at.from);
     piece.writeUInt32LE(streams?.remoteEpoch ?? 0, at.to);
     piece.writeDoubleLE(offset, at.offset);
-    piece.writeDoubleLE(streams?.receivedBytes ?? 0, at.acknowledged);
-    if (streams !== undefined) streams.reportedBytes = streams.receivedBytes;
+    piece.writeDoubleLE(streams?.handledBytes ?? 0, at.acknowledged);
+    if (streams !== undefined) streams.reportedBytes = streams.handledBytes;
     this.#ticks.sinceSent = 0;
     this.#host.send(piece);
   }

@@ -8,6 +8,7 @@ import {
   type ChannelHub,
   type HandleRoute,
   type InterestTable,
+  type Waiter,
 } from '@coterie/kv/parts';
 import { LinkSession, type SessionHost } from './link-session.js';
 
@@ -23,13 +24,16 @@ export interface RouteHost {
   readonly table: InterestTable<MemberRoute>;
   /** Begins a round of confirmations. */
   nextRound(): number;
+  /** Ends a batch of records. */
+  flush(): void;
 }
 
 /**
  * What a hub knows about one other member: its interests, and what it has confirmed. It decides when this member's
  * subscribers are told of a gap in that member's messages.
  */
-export class MemberRoute {
+export class MemberRoute implements Waiter {
+  isBlocked = false;
   readonly session: LinkSession;
   /** `up` once the member has confirmed this one's interests in the current session. `starting` has not failed yet. */
   state: 'starting' | 'up' | 'down' = 'starting';
@@ -49,6 +53,8 @@ export class MemberRoute {
   #isFirstRequest = false;
   /** Whether the member had published before its first session with this one. */
   #wasMissed = false;
+  /** The size of this member's interests, with which the session began. They may exceed the limit of a queue. */
+  #openingBytes = 0;
   #ticks = 0;
 
   constructor(host: RouteHost, sessionHost: SessionHost) {
@@ -73,7 +79,7 @@ export class MemberRoute {
     const { session } = this;
     if (session.pendingBytes === 0 && this.#confirmed === this.#asked && this.state === 'up') session.quietTicks = 0;
     session.push(record);
-    if (this.isSilent && session.queuedBytes > channelLimits.channelQueueBytes) session.restart();
+    if (this.isSilent && session.queuedBytes > this.#openingBytes + channelLimits.channelQueueBytes) session.restart();
   }
 
   countOf(key: string): number {
@@ -108,6 +114,11 @@ export class MemberRoute {
 
   // ----------------------------------------------------------------------------------------------------------- session
 
+  resume(): void {
+    this.session.deliver();
+    this.#host.flush();
+  }
+
   tick(): void {
     this.session.tick();
     if (this.state === 'starting' && (this.isSilent || ++this.#ticks >= startTicksMax)) this.#beginGap();
@@ -135,6 +146,7 @@ export class MemberRoute {
     for (const interest of this.#host.hub.interests()) this.session.push(interest);
     this.#asked = this.#host.nextRound();
     this.session.push(new ChannelRecord(recordKinds.confirm, this.#asked));
+    this.#openingBytes = this.session.queuedBytes;
     this.#isFirstRequest = true;
     if (this.state === 'starting') this.session.quietTicks = 0;
   }
@@ -146,13 +158,15 @@ export class MemberRoute {
     if (this.state === 'up') this.#beginGap();
   }
 
-  #received(record: ChannelRecord): void {
+  #received(record: ChannelRecord): boolean {
     const { kind, number } = record;
+    if (!this.#host.hub.turns.take(this)) return false;
     if (kind === recordKinds.message) this.#host.hub.deliver(record, this.#confirmed);
     else if (isInterest(record)) this.#note(record);
     else if (kind === recordKinds.confirm) this.#answer(number);
     else if (kind === recordKinds.confirmed) this.#onConfirmed(number);
     else if (kind === recordKinds.missed && this.state === 'starting') this.#wasMissed = true;
+    return true;
   }
 
   #note({ kind, number, name }: ChannelRecord): void {

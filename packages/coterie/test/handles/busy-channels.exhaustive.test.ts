@@ -1,0 +1,91 @@
+import { describe, expect, test } from 'vitest';
+import type { CoterieKv } from '../../src/index.js';
+import { createTestCluster } from '../../src/testing/index.js';
+import { kinds, Site } from './handles.js';
+
+const patient = { timeout: 30_000, interval: 5 };
+const nothing = () => undefined;
+const quiet = { onGap: nothing };
+
+/** Works for a millisecond. */
+function spin(): void {
+  for (const untilMs = performance.now() + 1; performance.now() < untilMs;);
+}
+
+/** Resolves once messages of `from` reach `to`, so that no gap of the start can lose a later one. */
+async function connected(from: CoterieKv, to: CoterieKv): Promise<void> {
+  let heard = 0;
+  await to.subscribe('probe', () => heard++, quiet);
+  await expect.poll(() => from.publish('probe', '').then(() => heard), patient).toBeGreaterThan(0);
+}
+
+describe.each(kinds)('%s', (kind) => {
+  test('close() does not wait for a loop that keeps publishing', async () => {
+    await using site = await Site.of(1);
+    // Longer than the test may take.
+    const kv = await site.open(kind, { logger: false, closeTimeoutMs: 600_000 });
+    await kv.publish('c', '');
+    const publish = async () => {
+      for (;;) await kv.publish('c', '');
+    };
+    const [error] = await Promise.all([publish().catch((reason: unknown) => reason), kv.close()]);
+    expect(error).toMatchObject({ code: 'ERR_CLOSED', outcome: 'not-applied' });
+  });
+
+  test.each(kind === 'store' ? ['itself'] : ['itself', 'another member'])(
+    'a burst from %s reaches slow listeners over many event-loop iterations',
+    async (from) => {
+      await using site = await Site.of(from === 'itself' ? 1 : 2);
+      const other = from === 'itself' ? undefined : await site.other(1);
+      const kv = await site.open(kind, { logger: false });
+      const publisher = other ?? kv;
+      const values: string[] = [];
+      const run = { length: 0, longest: 0 };
+      const listener = ({ value }: { value: string }) => {
+        if (run.length++ === 0) setImmediate(() => (run.length = 0));
+        run.longest = Math.max(run.longest, run.length);
+        values.push(value);
+        spin();
+      };
+      await kv.subscribe('c', listener, quiet);
+      await connected(publisher, kv);
+      const sent = Array.from({ length: 300 }, (_, n) => String(n));
+      await Promise.all(sent.map((value) => publisher.publish('c', value)));
+      await expect.poll(() => values, patient).toEqual(sent);
+      // A slower machine fits fewer into an iteration.
+      expect(run.longest).toBeLessThan(20);
+    },
+  );
+});
+
+test.each(['peer', 'thread'] as const)('leave() of a %s sends what was published', async (kind) => {
+  await using site = await Site.of(2);
+  const other = await site.other(1);
+  const kv = await site.open(kind, { logger: false, closeTimeoutMs: 40_000 });
+  await kv.ready();
+  let heard = 0;
+  const slowListener = () => {
+    heard++;
+    spin();
+  };
+  await other.subscribe('c', slowListener, quiet);
+  await connected(kv, other);
+  await Promise.all(Array.from({ length: 2_000 }, () => kv.publish('c', 'x'.repeat(100))));
+  await kv.leave();
+  expect(heard).toBe(2_000);
+});
+
+test('a member whose subscribed names exceed the limit of a queue recovers from a break', async () => {
+  await using cluster = await createTestCluster({ size: 2 });
+  const [a, b] = cluster.peers;
+  const seen: string[] = [];
+  await a.subscribe('c', ({ value }) => seen.push(value), quiet);
+  await Promise.all(Array.from({ length: 8_400 }, (_, n) => a.subscribe(String(n).padEnd(4090, 'x'), nothing, quiet)));
+  cluster.isolate('b');
+  await cluster.advance(7_000);
+  cluster.heal();
+  await cluster.advance(3_000);
+  await b!.publish('c', 'after');
+  await cluster.advance(100);
+  expect(seen).toEqual(['after']);
+}, 30_000);

@@ -1,0 +1,79 @@
+import { systemClock, systemScheduler } from '@coterie/kv';
+import { ChannelFeeds, ChannelHub, ChannelRecord, RecordQueue, RecordReader, recordKinds } from '@coterie/kv/parts';
+import { VirtualTime } from '@coterie/raft/testing';
+import { Deadlines } from '@coterie/session';
+import { expect, test } from 'vitest';
+import { AccountLoad, ClientReads } from '../../src/clients/client-reads.js';
+import { feedGuard } from '../../src/clients/feed-guard.js';
+import { flushChannels } from '../../src/lifecycle/flush-channels.js';
+
+const MiB = 2 ** 20;
+const nothing = () => undefined;
+
+/** A hub with clients of one account, whose channels may use 8 MiB. Client n subscribes to `all` and to its number. */
+async function clientsOfOneAccount(count: number) {
+  const hub = new ChannelHub({ clock: systemClock, turns: systemScheduler }, () => 0);
+  const account = new AccountLoad(64 * MiB);
+  const open = async (n: number) => {
+    const reads = new ClientReads(account, { whyClosed: undefined });
+    const guard = () => feedGuard(undefined, reads);
+    const feeds = new ChannelFeeds(() => Promise.resolve(hub), systemClock, guard);
+    const stream = feeds.open();
+    const queue = new RecordQueue();
+    for (const [at, name] of ['all', String(n)].entries())
+      queue.push(new ChannelRecord(recordKinds.name, at + 1, name));
+    await feeds.send({ feed: (await stream.next())![0] as number, offset: 0, bytes: queue.take(Infinity) });
+    return stream;
+  };
+  const streams = await Promise.all(Array.from({ length: count }, (_, n) => open(n)));
+  const publish = (name: string, bytes: number) =>
+    hub.deliver(new ChannelRecord(recordKinds.message, 0, name, new Uint8Array(bytes)));
+  return { hub, streams, publish, isUnused: () => account.fits(16 * MiB, 1) };
+}
+
+test('a message counts once toward an account, however many of its clients wait for it', async () => {
+  const { hub, streams, publish, isUnused } = await clientsOfOneAccount(16);
+  publish('all', 4 * MiB);
+  expect(hub.counters.gaps.overflow).toBe(0);
+  for (const stream of streams) {
+    expect(isUnused()).toBe(false);
+    const reader = new RecordReader();
+    while (!reader.read((await stream.next())![0] as Uint8Array).some(({ name }) => name === 'all'));
+  }
+  expect(isUnused()).toBe(true);
+});
+
+test.each([100, MiB])('stopped clients cannot exceed their account with messages of %d bytes', async (bytes) => {
+  const { hub, streams, publish, isUnused } = await clientsOfOneAccount(16);
+  for (let sent = 0; sent < 32 * MiB; sent += bytes) publish(String((sent / bytes) % 16), bytes);
+  const queued = [...hub.routes].reduce((sum, { receiver }) => sum + receiver.backlog!.pendingBytes, 0);
+  expect(queued).toBeLessThanOrEqual(9 * MiB);
+  expect(queued).toBeGreaterThan(4 * MiB);
+  for (const stream of streams) stream.close();
+  expect(isUnused()).toBe(true);
+});
+
+test.each([
+  { needsMs: 0, endsMs: 0, leftMs: 4_000 },
+  { needsMs: 2_500, endsMs: 2_500, leftMs: 2_000 },
+  { needsMs: 60_000, endsMs: 3_000, leftMs: 1_333 },
+])('a close gives messages that need $needsMs ms most of its time', async ({ needsMs, endsMs, leftMs }) => {
+  const time = new VirtualTime();
+  const { clock } = time.process(() => false);
+  const backlog = {
+    get deliveredBytes() {
+      return Math.min(needsMs, time.now);
+    },
+    get pendingBytes() {
+      return needsMs - this.deliveredBytes;
+    },
+  };
+  const links = { hub: { drain: nothing, routes: new Set() }, backlogs: [backlog] };
+  const flushed = flushChannels(links as never, new Deadlines(clock), { clock, startMs: 0, limitMs: 4_000 });
+  let left: number | undefined;
+  void flushed.then((ms) => (left = ms));
+  do await new Promise(setImmediate);
+  while (left === undefined && time.step());
+  expect(time.now).toBeCloseTo(endsMs, -2);
+  expect(left).toBeCloseTo(leftMs, -2);
+});
