@@ -27,6 +27,8 @@ jobs:
       - uses: actions/setup-node@v5
         with:
           node-version: ${{ matrix.node }}
+          # The runner's cached release may be months old.
+          check-latest: true
       # There is no install step: each command installs and builds what it needs.
       - run: npm run demo
       - run: npm test

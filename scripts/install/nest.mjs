@@ -8,9 +8,9 @@ import { pinned } from './versions.mjs';
 /** What Nest 11 needs besides the libraries of the integrations. */
 export const nest11 = [
   ...pinned('@nestjs/terminus', '@nestjs/testing'),
-  '@types/jest@30',
+  '@types/jest@30.0.0',
   'ts-jest@29.4.15',
-  'typescript@5.9',
+  'typescript@5.9.3',
 ];
 
 export const nest12 = [
