@@ -149,3 +149,25 @@ test('a renewed subscription is told of a member that is still missing', async (
   for (const gate of [member.front, member.advertised]) gate.heal();
   await eventually(() => expect(seen).toEqual(['gap', 'gap', 'resumed', 'gap']));
 });
+
+test('a prefix is refused if it covers any name that the client may not read', async () => {
+  const port = await freePort();
+  const url = `ws://127.0.0.1:${port}`;
+  const [secret, own] = ['the-secret-of-the-members-0123456789', 'the-secret-of-the-client-0123456789ab'];
+  await using peer = await openPeer({
+    name: 'a',
+    listen: { port },
+    cluster: { id: 'allow', secret, peers: { a: url } },
+    clients: { app: { secret: own, allow: ({ touches }) => !touches('shop/finance/') } },
+  });
+  await using client = await connect({ urls: [url], name: 'app', cluster: { id: 'allow', secret: own } });
+  for (const what of [{ all: true }, { prefix: 'shop/' }, { prefix: 'shop/finance/1' }, 'shop/finance/1'] as const) {
+    await expect(client.subscribe(what, nothing)).rejects.toMatchObject({ code: 'ERR_PERMISSION' });
+    await expect(client.subscribers(what)).rejects.toMatchObject({ code: 'ERR_PERMISSION' });
+  }
+  for (const what of [{ prefix: 'shop/orders/' }, 'shop/']) {
+    await client.subscribe(what, nothing);
+    await client.subscribers(what);
+  }
+  expect(await peer.subscribers({ all: true })).toEqual([{ channel: 'shop/', count: 1 }]);
+});
