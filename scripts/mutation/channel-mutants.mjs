@@ -3,6 +3,7 @@
 /** As in `recordKinds`. */
 const gapBegan = 8;
 const gapEnded = 9;
+const missed = 10;
 
 /** @param {World['channels']} choice @returns {World} */
 const channels = (choice) => ({
@@ -140,5 +141,35 @@ export const channelMutants = [
     why: 'a cluster that uses no channels pays for their timers and pieces',
     seed: 1,
     world: channels({ scenario: 'unused' }),
+  },
+  {
+    name: 'pieces-outweigh-appends',
+    place: ['peer/network/channels/channel-lane', 'ChannelLane.observe'],
+    broken: () => () => undefined,
+    why: 'once a leader has published, its large append on a thin link causes an election',
+    seed: 1,
+    world: channels({ scenario: 'large append' }),
+  },
+  {
+    name: 'new-feed-gets-old-messages',
+    place: ['kv/channels/hub', 'ChannelHub.deliver'],
+    broken: (deliver) =>
+      function (message) {
+        deliver.call(this, message);
+      },
+    why: 'a client that moves to a lagging member receives messages twice',
+    seed: 1,
+    world: channels({ scenario: 'moving client' }),
+  },
+  {
+    name: 'first-session-hides-a-loss',
+    place: ['peer/network/channels/member-route', 'MemberRoute.push'],
+    broken: (push) =>
+      function (record) {
+        if (record.kind !== missed) push.call(this, record);
+      },
+    why: "a lagging member's subscribers silently miss the first messages of a new member",
+    seed: 1,
+    world: channels({ scenario: 'unknown member' }),
   },
 ];

@@ -19,7 +19,12 @@ it('reports lost messages as gaps, and replays exactly', { timeout: 60_000 }, as
 });
 
 it("keeps a client's subscriptions through two elections that are a second apart", { timeout: 60_000 }, async () => {
-  const { problems, counts } = await runSeed(1011, { channels: {} });
+  const { problems, counts } = await runSeed(1011, { channels: { scenario: 'calm' } });
   expect(problems).toEqual([]);
   expect(counts['leadership transfer']).toBeGreaterThan(1);
+});
+
+it.each(['large append', 'moving client', 'unknown member'] as const)('passes the scenario %s', async (scenario) => {
+  const { problems } = await runSeed(1, { channels: { ...small, scenario } });
+  expect(problems).toEqual([]);
 });

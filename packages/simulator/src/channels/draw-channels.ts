@@ -1,6 +1,16 @@
 import { SeededRandom } from '@coterie/raft/testing';
 
-export const channelScenarios = ['faults', 'calm', 'unused', 'thin link', 'former leader', 'stopped client'] as const;
+export const channelScenarios = [
+  'faults',
+  'calm',
+  'unused',
+  'thin link',
+  'former leader',
+  'stopped client',
+  'large append',
+  'moving client',
+  'unknown member',
+] as const;
 
 export const channelFaults = [
   'loss',

@@ -51,6 +51,18 @@ export async function formerLeader(world: ChannelsWorld): Promise<void> {
   links.heal();
 }
 
+/** A leader that has been publishing sends a large append on a thin link. That must still count as its heartbeat. */
+export async function largeAppend(world: ChannelsWorld): Promise<void> {
+  const { time, handles, leaderChanges } = world;
+  const leader = world.leader!;
+  const publisher = world.handlesOf(leader.running!)[0]!;
+  await Promise.all(handles.map((handle) => handle.subscribe('bulk').started));
+  for (let n = 0; n < 20; n++) await Promise.all([publisher.publish('bulk', 100).settled, world.sleep(100)]);
+  makeThin(world, leader, time.now + 8_000);
+  await Promise.all([publisher.kv.put('large', 'v'.repeat(900_000), { timeoutMs: 60_000 }), world.sleep(8_000)]);
+  if (world.leaderChanges !== leaderChanges) world.report('election: a large append has cost the leader its role');
+}
+
 /** A paused client is sent more than its queue holds. The publisher must not wait for it. */
 export async function stoppedClient(world: ChannelsWorld): Promise<void> {
   const { time, handles } = world;
@@ -72,6 +84,6 @@ async function publishLarge(world: ChannelsWorld, publisher: Handle): Promise<vo
   if (message.outcome !== 'accepted') world.report(`failed call: the large message of ${publisher.name}`);
 }
 
-function makeThin({ time }: ChannelsWorld, { machine }: Host, untilMs: number): void {
-  machine.suffer({ machines: [], part: 'linkRate', rate: thinRate, afterMs: 0, forMs: untilMs - time.now });
+export function makeThin({ time }: ChannelsWorld, { machine }: Host, untilMs: number, rate = thinRate): void {
+  machine.suffer({ machines: [], part: 'linkRate', rate, afterMs: 0, forMs: untilMs - time.now });
 }

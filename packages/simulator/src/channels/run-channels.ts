@@ -6,7 +6,8 @@ import { ChannelsWorld } from './channels-world.js';
 import { channelFaults, channelScenarios, drawChannels, type ChannelParameters } from './draw-channels.js';
 import { Faults } from './faults.js';
 import type { Handle } from './handle.js';
-import { formerLeader, stoppedClient, thinLink } from './hazards.js';
+import { formerLeader, largeAppend, stoppedClient, thinLink } from './hazards.js';
+import { movingClient, unknownMember } from './late-arrivals.js';
 import { lobby, Workload } from './workload.js';
 
 const runMsMax = 3_600_000;
@@ -25,7 +26,7 @@ const events = ['publish not-applied', 'publish unknown', 'reply', 'gap began', 
  * - after a round, a handle cannot write or reach all others, or its counts of subscribers are not exact;
  * - a run without faults has a gap or a failed call;
  * - a subscription is still counted after it or its handle was closed;
- * - channels have a timer or send a piece before their first use;
+ * - channels have a timer or send a piece before their first use, even if the metrics are read;
  * - channels hurt the store in one of the scenarios of `hazards.ts`.
  */
 export async function runChannels(seed: number, choice: Partial<ChannelParameters>): Promise<SimReport> {
@@ -78,10 +79,10 @@ class ChannelsRun {
     await this.#eventually(() => this.#whyUnready());
     // They start last, so that the first call of some is made on a follower.
     for (const host of world.hosts) if (host.role === 'client') world.start(host);
-    this.#checkUnused();
+    await this.#checkUnused();
     for (let round = 0; round < drawn.rounds; round++) await this.#round();
     if (drawn.scenario === 'unused') {
-      this.#checkUnused();
+      await this.#checkUnused();
       return;
     }
     if (!usage.hasTimer || (world.members.length > 1 && !usage.hasPiece))
@@ -112,6 +113,9 @@ class ChannelsRun {
     if (drawn.scenario === 'thin link') return thinLink(world);
     if (drawn.scenario === 'former leader') return formerLeader(world);
     if (drawn.scenario === 'stopped client') return stoppedClient(world);
+    if (drawn.scenario === 'large append') return largeAppend(world);
+    if (drawn.scenario === 'moving client') return movingClient(world);
+    if (drawn.scenario === 'unknown member') return unknownMember(world);
     const ms = random.pick([30, 300, 1_500, 4_000, 8_000]);
     const faults: Promise<void>[] = [];
     for (let left = drawn.faults.length === 0 ? 0 : random.pick([1, 1, 2, 4]); left > 0; left--) {
@@ -135,7 +139,9 @@ class ChannelsRun {
     }
   }
 
-  #checkUnused(): void {
+  /** Monitoring reads the counters of channels, which is no use of them. */
+  async #checkUnused(): Promise<void> {
+    await Promise.all(this.#world.members.map(({ running }) => running!.member!.metrics(null, {})));
     const { hasPiece, hasTimer } = this.#world.usage;
     if (hasPiece || hasTimer) this.#world.report(`cost without use: channels have a ${hasTimer ? 'timer' : 'piece'}`);
   }
