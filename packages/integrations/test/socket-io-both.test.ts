@@ -114,4 +114,12 @@ describe.each(['createAdapter', 'createChannelAdapter'])('%s', (name) => {
     await a.io.fetchSockets();
     expect(await a.io.sockets.adapter.serverCount()).toBe(1);
   });
+
+  test('a broadcast to several rooms reaches the servers that have only some of them', async () => {
+    const { a, ann, bob } = await twoServers();
+    a.io.to([ann.id, bob.id, 'empty']).emit('some');
+    a.io.emit('all');
+    await until(() => expect([ann, bob].map((client) => client.names().at(-1))).toEqual(['all', 'all']));
+    for (const client of [ann, bob]) expect(client.names()).toEqual(['some', 'all']);
+  });
 });
