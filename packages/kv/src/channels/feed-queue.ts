@@ -77,9 +77,10 @@ export class FeedQueue implements Backlog {
   }
 
   /** A stream has one pull at a time, so a piece is a whole window. */
-  take(): Uint8Array {
-    const piece = this.#queue.take(this.#window.freeBytes);
-    this.#window.add(piece.length, this.#clock.now());
+  take(): Uint8Array[] {
+    const bytes = Math.min(this.#queue.bytes, this.#window.freeBytes);
+    const piece = this.#queue.takeParts(bytes);
+    this.#window.add(bytes, this.#clock.now());
     if (this.#notices.length > 0) this.#notices = this.#notices.filter(({ end }) => end > this.#queue.takenBytes);
     this.#release(({ end }) => end <= this.#queue.takenBytes);
     return piece;

@@ -29,14 +29,19 @@ export interface FeedGuard {
   share(value: Uint8Array): (() => void) | undefined;
 }
 
-/** A received piece whose records wait for the hub. */
-interface Unhandled {
-  readonly records: readonly ChannelRecord[];
+/** A received piece whose records wait for the hub. A class, because V8 may allocate a literal in the old generation. */
+class Unhandled {
+  readonly refusals: [index: number, error: PlainError][] = [];
   readonly bytes: number;
-  readonly refusals: [index: number, error: PlainError][];
-  handled: number;
-  resolve(result: HandledPiece): void;
-  reject(error: CoterieError): void;
+  handled = 0;
+
+  constructor(
+    readonly records: readonly ChannelRecord[],
+    readonly resolve: (result: HandledPiece) => void,
+    readonly reject: (error: CoterieError) => void,
+  ) {
+    this.bytes = records.reduce((sum, record) => sum + recordBytes(record), 0);
+  }
 }
 
 /** The hub's end of a connection over a port. It trusts nothing that it receives. */
@@ -63,8 +68,8 @@ export class Feed implements ChannelReceiver {
 
   // ----------------------------------------------------------------------------------------------------- to the handle
 
-  /** The next piece. @throws CoterieError the reason for which the feed has ended */
-  async next(): Promise<Uint8Array> {
+  /** The next piece, in parts. @throws CoterieError the reason for which the feed has ended */
+  async next(): Promise<Uint8Array[]> {
     invariant(this.#wake === undefined, 'a feed is pulled once at a time');
     const { backlog } = this;
     backlog.acknowledge();
@@ -116,7 +121,9 @@ export class Feed implements ChannelReceiver {
     return new Promise((resolve, reject) => {
       try {
         if (this.#ended !== undefined) throw this.#ended;
-        this.#pieces.push({ ...this.#read(offset, bytes), refusals: [], handled: 0, resolve, reject });
+        if (offset !== this.#offset) throw malformedStream('a piece is missing');
+        this.#offset += bytes.length;
+        this.#admit(new Unhandled(this.#reader.read(bytes), resolve, reject));
       } catch (error) {
         this.lost(error as CoterieError);
         throw error;
@@ -125,11 +132,8 @@ export class Feed implements ChannelReceiver {
     });
   }
 
-  #read(offset: number, piece: Uint8Array): Pick<Unhandled, 'records' | 'bytes'> {
-    if (offset !== this.#offset) throw malformedStream('a piece is missing');
-    this.#offset += piece.length;
-    const records = this.#reader.read(piece);
-    const bytes = records.reduce((sum, record) => sum + recordBytes(record), 0);
+  #admit(piece: Unhandled): void {
+    const { records, bytes } = piece;
     const unhandled = this.#unhandled;
     unhandled.records += records.length;
     unhandled.bytes += bytes;
@@ -140,7 +144,7 @@ export class Feed implements ChannelReceiver {
     if (exceeds) throw malformedStream('the sender has exceeded its window');
     for (const record of records) this.#check(record);
     if (!this.#hold(0)) throw overloaded("this account's channels have used their share of memory", 'accountBytes');
-    return { records, bytes };
+    this.#pieces.push(piece);
   }
 
   #check(record: ChannelRecord): void {

@@ -30,8 +30,7 @@ export class ChannelFeeds {
       closing.abort();
       this.#end(id);
     };
-    const pull = async (): Promise<readonly (number | Uint8Array)[]> => {
-      if (feed !== undefined) return [await feed.next()];
+    const connect = async (): Promise<readonly number[]> => {
       const hub = await this.#hub(closing.signal);
       closing.signal.throwIfAborted();
       if (this.#guard !== undefined) for (const earlier of this.#feeds.keys()) this.#end(earlier);
@@ -44,7 +43,7 @@ export class ChannelFeeds {
       close();
       throw error;
     };
-    return { next: () => pull().catch(failed), close };
+    return { next: () => (feed?.next() ?? connect()).catch(failed), close };
   }
 
   send(piece: ChannelPiece): Promise<HandledPiece> {

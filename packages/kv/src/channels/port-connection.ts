@@ -55,8 +55,9 @@ class PortConnection implements ChannelConnection {
     const window = this.#window;
     while (this.#queue.bytes > 0 && window.freeBytes > 0 && this.#unanswered.pieces < unansweredPiecesMax) {
       if (this.#isClosed) return;
-      const piece = { feed: this.#feed, offset: window.sentBytes, bytes: this.#queue.take(window.pieceBytes) };
-      window.add(piece.bytes.length, this.#ports.clock.now());
+      const bytes = this.#queue.take(window.pieceBytes);
+      const piece = { feed: this.#feed, offset: window.sentBytes, bytes };
+      window.add(bytes.length, this.#ports.clock.now());
       const end = window.sentBytes;
       this.#unanswered.pieces++;
       this.#engine.channelSend!(piece, endless).then((result) => this.#answered(end, result), this.#fail);
@@ -84,7 +85,7 @@ class PortConnection implements ChannelConnection {
     try {
       for (let items = await this.#stream.next(); items !== undefined; items = await this.#stream.next()) {
         let untilMs = clock.now() + sliceMs;
-        for (const record of reader.read(items[0] as Uint8Array)) {
+        for (const record of reader.read(...(items as Uint8Array[]))) {
           if (this.#isClosed) return;
           this.#receiver.receive(record);
           if (clock.now() < untilMs) continue;

@@ -2,7 +2,7 @@ import { recordBytes, recordHeadBytes, type ChannelRecord } from './records.js';
 
 /** Smaller values are copied behind their head. A slab holds one with the longest name. */
 const inlineBytes = 4 * 1024;
-const slabBytes = 16 * 1024;
+const slabBytes = 64 * 1024;
 
 interface Chunk {
   readonly bytes: Uint8Array;
@@ -53,31 +53,29 @@ export class RecordQueue {
     this.#chunks.push({ bytes: isQueuedByReference(value) ? value : Buffer.from(value), startsRecord: false });
   }
 
-  /** Removes up to `bytesMax` bytes. The caller owns the result, which begins with `headBytes` for it to fill in. */
-  take(bytesMax: number, headBytes = 0): Buffer {
+  /** Like `takeParts`, but in one piece. */
+  take(bytesMax: number): Uint8Array {
+    const parts = this.takeParts(bytesMax);
+    return parts.length === 1 ? parts[0]! : Buffer.concat(parts);
+  }
+
+  /** Removes up to `bytesMax` bytes, as views that the queue never writes to again. */
+  takeParts(bytesMax: number): Uint8Array[] {
     this.#seal();
     const length = Math.min(bytesMax, this.bytes);
-    const piece = Buffer.allocUnsafe(headBytes + length);
     const chunks = this.#chunks;
+    const views: Uint8Array[] = [];
     let whole = 0;
-    for (let at = headBytes; at < piece.length;) {
+    for (let left = length; left > 0; left -= views.at(-1)!.length) {
       const { bytes } = chunks[whole]!;
-      const left = piece.length - at;
-      if (bytes.length <= left) {
-        piece.set(bytes, at);
-        whole++;
-      } else {
-        piece.set(bytes.subarray(0, left), at);
-        chunks[whole] = { bytes: bytes.subarray(left), startsRecord: false };
-      }
-      at += bytes.length;
+      views.push(bytes.length <= left ? bytes : bytes.subarray(0, left));
+      if (bytes.length <= left) whole++;
+      else chunks[whole] = { bytes: bytes.subarray(left), startsRecord: false };
     }
     chunks.splice(0, whole);
     this.bytes -= length;
     this.takenBytes += length;
-    // No chunk refers to the slab any more.
-    if (this.bytes === 0) this.#from = this.#to = 0;
-    return piece;
+    return views;
   }
 
   /** Drops the queued records. What shares a chunk with a partly taken record stays, so the stream remains valid. */

@@ -56,7 +56,7 @@ async function openFeed(hub: ChannelHub, guard?: Partial<FeedGuard>) {
   const send = (...records: ChannelRecord[]) => sendBytes(encode(...records));
   async function readUntil(isLast: (record: ChannelRecord) => boolean) {
     const records: ChannelRecord[] = [];
-    while (!records.some(isLast)) records.push(...reader.read((await stream.next())![0] as Uint8Array));
+    while (!records.some(isLast)) records.push(...reader.read(...((await stream.next()) as Uint8Array[])));
     return records;
   }
   return { feeds, stream, memory, send, sendBytes, readUntil };

@@ -28,7 +28,7 @@ test('records arrive whole and in order however the stream is cut, and a discard
         if (each === 'discard') {
           queue.discard();
           keptFrom = sent!.length;
-        } else if ('take' in each) received!.push(...reader.read(queue.take(each.take, 3).subarray(3)));
+        } else if ('take' in each) received!.push(...reader.read(...queue.takeParts(each.take)));
         else {
           sent!.push(new ChannelRecord(1, sent!.length, each.name, Buffer.alloc(each.size, `${sent!.length}.`)));
           queue.push(sent!.at(-1)!);

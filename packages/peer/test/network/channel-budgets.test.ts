@@ -38,7 +38,7 @@ test('a message counts once toward an account, however many of its clients wait 
   for (const stream of streams) {
     expect(isUnused()).toBe(false);
     const reader = new RecordReader();
-    while (!reader.read((await stream.next())![0] as Uint8Array).some(({ name }) => name === 'all'));
+    while (!reader.read(...((await stream.next()) as Uint8Array[])).some(({ name }) => name === 'all'));
   }
   expect(isUnused()).toBe(true);
 });

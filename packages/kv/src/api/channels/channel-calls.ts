@@ -34,7 +34,8 @@ export function publish(
   try {
     context.lifecycle.assertOpen();
     const name = codec.key(channel, 'channel');
-    const bytes = codec.values.encode(value, 'value');
+    const { values } = codec;
+    const bytes = values.encodePooled?.(value, 'value') ?? values.encode(value, 'value');
     const limit = channelLimits.messageBytes;
     if (bytes.length > limit) {
       const message = `value has ${bytes.length} bytes; the limit messageBytes is ${limit}`;

@@ -136,7 +136,8 @@ export class HandleChannels implements CloseListener {
   }
 
   *#pending(): Generator<PendingCall> {
-    for (const call of this.#outbox) if (!call.isSettled && (call.isPublish || call.record.number === 0)) yield call;
+    for (const call of this.#outbox.all())
+      if (!call.isSettled && (call.isPublish || call.record.number === 0)) yield call;
     for (const { starting } of this.#subscribers.unconfirmed) if (starting !== undefined) yield starting;
   }
 

@@ -2,6 +2,7 @@ import type { CoterieError } from '@coterie/errors';
 import type { ChannelConnection } from '../../channels/connection.js';
 import { channelLimits } from '../../channels/limits.js';
 import { recordBytes, type ChannelRecord } from '../../channels/records.js';
+import { CallList } from './call-list.js';
 import { errorsFor, type PendingCall } from './pending-calls.js';
 
 /** What a call counts for beside its record, so that the limit also bounds the number of tiny messages. */
@@ -11,10 +12,9 @@ const callBytes = 256;
 export class Outbox {
   /** How many records have been accepted. */
   acceptedCount = 0;
-  readonly #unsent = new Set<PendingCall>();
-  /** The sent calls from `#answered` on await their answer. A connection limits their number. */
-  #sent: PendingCall[] = [];
-  #answered = 0;
+  readonly #unsent = new CallList();
+  /** The calls that await their answer. A connection limits their number. */
+  readonly #sent = new CallList();
   #bytes = 0;
 
   get isEmpty(): boolean {
@@ -30,46 +30,42 @@ export class Outbox {
     return this.#bytes + recordBytes(record) <= channelLimits.unsentMessageBytes;
   }
 
-  add(call: PendingCall): void {
-    this.#unsent.add(call);
+  add(call: PendingCall, before?: PendingCall): void {
+    this.#unsent.add(call, before);
     this.#bytes += callBytes + recordBytes(call.record);
   }
 
   /** Removes a call, unless it has been sent. */
   withdraw(call: PendingCall): void {
-    if (!call.isSent && this.#unsent.delete(call)) this.#release(call);
+    if (this.#unsent.delete(call)) this.#release(call);
   }
 
-  *[Symbol.iterator](): Generator<PendingCall> {
-    yield* this.#sent.slice(this.#answered);
-    yield* this.#unsent;
+  all(): PendingCall[] {
+    return [...this.#sent.toArray(), ...this.#unsent.toArray()];
   }
 
   /** Sends as much as the connection takes. Calls that listeners make meanwhile wait for the next time. */
   sendTo(connection: ChannelConnection): void {
-    let left = this.#unsent.size;
-    for (const call of this.#unsent) {
-      if (left-- === 0) break;
+    const unsent = this.#unsent;
+    for (let left = unsent.size; left > 0 && unsent.first !== undefined; left--) {
+      const call = unsent.first;
       // First, because a direct connection answers at once.
+      unsent.delete(call);
+      this.#sent.add(call);
       call.isSent = true;
-      this.#sent.push(call);
-      if (!connection.send(call.record)) {
-        call.isSent = false;
-        this.#sent.pop();
-        break;
-      }
-      this.#unsent.delete(call);
+      if (connection.send(call.record)) continue;
+      call.isSent = false;
+      this.#sent.delete(call);
+      unsent.add(call, unsent.first);
+      break;
     }
     connection.flush();
   }
 
   /** Settles the oldest sent call. A subscription starts only with its confirmation. */
   accepted(refusal: CoterieError | undefined): void {
-    const call = this.#sent[this.#answered++]!;
-    if (2 * this.#answered >= this.#sent.length) {
-      this.#sent = this.#sent.slice(this.#answered);
-      this.#answered = 0;
-    }
+    const call = this.#sent.first!;
+    this.#sent.delete(call);
     this.acceptedCount++;
     this.#release(call);
     if (call.isPublish || call.record.number === 0) call.settle(refusal);
@@ -78,22 +74,18 @@ export class Outbox {
   /** Fails the sent messages. Drops the records of subscriptions, because a new connection repeats them all. */
   disconnected(reason: CoterieError): void {
     const errorOf = errorsFor(reason);
-    for (const call of this) {
+    for (const call of this.all()) {
       if (call.isPublish && !call.isSent) continue;
-      this.#unsent.delete(call);
+      (call.isSent ? this.#sent : this.#unsent).delete(call);
       this.#release(call);
       if (call.isPublish || call.record.number === 0) call.settle(errorOf(call));
     }
-    this.#sent = [];
-    this.#answered = 0;
   }
 
   /** Puts these calls before the others. */
   prepend(calls: readonly PendingCall[]): void {
-    const others = [...this.#unsent];
-    this.#unsent.clear();
-    for (const call of calls) this.add(call);
-    for (const call of others) this.#unsent.add(call);
+    const { first } = this.#unsent;
+    for (const call of calls) this.add(call, first);
   }
 
   #release({ record }: PendingCall): void {

@@ -18,6 +18,10 @@ export class PendingCall {
   isSettled = false;
   /** Removes the listener of its signal. */
   unlisten: (() => void) | undefined;
+  /** Its place in a `CallList`. */
+  list: object | undefined;
+  previous: PendingCall | undefined;
+  next: PendingCall | undefined;
   #resolve!: () => void;
   #reject!: (error: CoterieError) => void;
 

@@ -12,6 +12,8 @@ export interface KeyCodec {
 /** A view's value encoding. */
 export interface ValueCodec {
   encode(value: unknown, argument: string): Uint8Array;
+  /** A cheaper `encode` for a value that is not kept, because the result may share its buffer with others. */
+  encodePooled?(value: unknown, argument: string): Uint8Array;
   decode(bytes: Uint8Array): unknown;
 }
 
@@ -84,6 +86,12 @@ const utf8Values: ValueCodec = { encode: textToBytes, decode: (bytes) => utf8Dec
 // `new Uint8Array(view)` copies from any realm and from shared memory. A Buffer's `slice` would not copy.
 const byteValues: ValueCodec = {
   encode: (value, argument) => new Uint8Array(bytesOf(value, argument)),
+  encodePooled(value, argument) {
+    const bytes = bytesOf(value, argument);
+    const copy = Buffer.allocUnsafe(bytes.length);
+    copy.set(bytes);
+    return copy;
+  },
   decode: (bytes) => new Uint8Array(bytes),
 };
 const jsonValues: ValueCodec = {

@@ -14,6 +14,7 @@ export const channelsKind = 5;
 
 /** u8 kind, f64 cluster uid, u32 epochs of the sender and the receiver, f64 offset, f64 acknowledged offset. */
 export const pieceHeadBytes = 33;
+const emptyHead = new Uint8Array(pieceHeadBytes);
 const at = { uid: 1, from: 9, to: 13, offset: 17, acknowledged: 25 } as const;
 
 /** The interval at which `tick` is called. Silence is counted in ticks, so that a local stall is not taken for it. */
@@ -132,7 +133,7 @@ export class LinkSession implements Backlog {
     const { queue, window } = streams;
     while (queue.bytes > 0 && window.freeBytes > 0) {
       const offset = window.sentBytes;
-      const piece = queue.take(window.pieceBytes, pieceHeadBytes);
+      const piece = Buffer.concat([emptyHead, ...queue.takeParts(window.pieceBytes)]);
       window.add(piece.length - pieceHeadBytes, this.#host.clock.now());
       this.#send(piece, offset);
     }
