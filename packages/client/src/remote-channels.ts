@@ -85,6 +85,10 @@ class PinnedConnection implements ChannelConnection, ChannelReceiver {
     else this.#receiver.receive(record);
   }
 
+  takeDeferredMs(): number {
+    return this.#receiver.takeDeferredMs?.() ?? 0;
+  }
+
   accepted(refusal?: CoterieError): void {
     this.#unanswered--;
     this.#receiver.accepted(refusal);

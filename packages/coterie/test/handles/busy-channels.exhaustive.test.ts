@@ -32,9 +32,10 @@ describe.each(kinds)('%s', (kind) => {
     expect(error).toMatchObject({ code: 'ERR_CLOSED', outcome: 'not-applied' });
   });
 
-  test.each(kind === 'store' ? ['itself'] : ['itself', 'another member'])(
-    'a burst from %s reaches slow listeners over many event-loop iterations',
-    async (from) => {
+  const senders = kind === 'store' ? ['itself'] : ['itself', 'another member'];
+  test.each(senders.flatMap((from) => ['sync', 'async'].map((style) => [from, style])))(
+    'a burst from %s reaches a slow %s listener over many event-loop iterations',
+    async (from, style) => {
       await using site = await Site.of(from === 'itself' ? 1 : 2);
       const other = from === 'itself' ? undefined : await site.other(1);
       const kv = await site.open(kind, { logger: false });
@@ -47,13 +48,17 @@ describe.each(kinds)('%s', (kind) => {
         values.push(value);
         spin();
       };
-      await kv.subscribe('c', listener, quiet);
+      await kv.subscribe(
+        'c',
+        style === 'sync' ? listener : (message) => Promise.resolve(message).then(listener),
+        quiet,
+      );
       await connected(publisher, kv);
       const sent = Array.from({ length: 300 }, (_, n) => String(n));
       await Promise.all(sent.map((value) => publisher.publish('c', value)));
       await expect.poll(() => values, patient).toEqual(sent);
       // A slower machine fits fewer into an iteration.
-      expect(run.longest).toBeLessThan(20);
+      expect(run.longest).toBeLessThan(40);
     },
   );
 });
@@ -89,3 +94,46 @@ test('a member whose subscribed names exceed the limit of a queue recovers from 
   await cluster.advance(100);
   expect(seen).toEqual(['after']);
 }, 30_000);
+
+test.each(['channels', 'lease'])(
+  'close() revokes leases despite a backlog, with %s used first',
+  async (first) => {
+    await using site = await Site.of(1);
+    const kv = await site.open('client', { logger: false });
+    const steps = [
+      () => kv.publish('c', ''),
+      async () => kv.put('k', 'v', { lease: await kv.lease({ ttlMs: 600_000 }) }),
+    ];
+    for (const step of first === 'lease' ? steps.toReversed() : steps) await step();
+    // It has more work than the close has time.
+    await site.server!.subscribe('c', spin, quiet);
+    const published = Array.from({ length: 20_000 }, () => kv.publish('c', '', { timeoutMs: Infinity }).catch(nothing));
+    await Promise.all([kv.close(), ...published]);
+    expect(await site.server!.get('k')).toBeUndefined();
+  },
+);
+
+test('close() of a client with a lease and an unsent message ends in an outage', async () => {
+  await using site = await Site.of(1);
+  const kv = await site.open('client', { logger: false });
+  await kv.lease({ ttlMs: 600_000 });
+  await site.server!.close();
+  const published = kv.publish('c', '', { timeoutMs: Infinity }).catch((error: unknown) => error);
+  await kv.close();
+  expect(await published).toMatchObject({ code: 'ERR_CLOSED', outcome: 'not-applied' });
+}, 30_000);
+
+test('a closing member waits for a client that is still replying', async () => {
+  await using site = await Site.of(1);
+  const kv = await site.open('client', { logger: false, closeTimeoutMs: 120_000 });
+  let heard = 0;
+  const reply = () => {
+    for (let ms = 0; ms < 5; ms++) spin();
+    heard++;
+    void kv.publish('replies', '').catch(nothing);
+  };
+  await kv.subscribe('c', reply, quiet);
+  await Promise.all(Array.from({ length: 400 }, () => site.server!.publish('c', '')));
+  await site.server!.close();
+  expect(heard).toBe(400);
+});

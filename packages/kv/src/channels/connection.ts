@@ -20,6 +20,8 @@ export interface ChannelReceiver {
   resume(): void;
   /** The connection has ended. Unanswered records may or may not have been handled. */
   lost(error: CoterieError): void;
+  /** Estimates the work that listeners have left for microtasks since the last call, which no clock has seen yet. */
+  takeDeferredMs?(): number;
   /** What has been received, but has yet to reach the handle. */
   readonly backlog?: Backlog;
 }

@@ -2,7 +2,7 @@ import { CoterieError, invariant, toPlainError, type PlainError } from '@coterie
 import { notSent } from '../api/outcome.js';
 import type { KvClock } from '../api/runtime/system-time.js';
 import type { ChannelPiece, HandledPiece } from '../engine/engine.js';
-import type { ChannelReceiver } from './connection.js';
+import type { Backlog, ChannelReceiver } from './connection.js';
 import { FeedQueue } from './feed-queue.js';
 import { unansweredPiecesMax, unansweredRecordsMax, windowBytesMax } from './flight-window.js';
 import { memoryOf } from './handle-route.js';
@@ -45,8 +45,9 @@ class Unhandled {
 }
 
 /** The hub's end of a connection over a port. It trusts nothing that it receives. */
-export class Feed implements ChannelReceiver {
-  readonly backlog: FeedQueue;
+export class Feed implements ChannelReceiver, Backlog {
+  readonly backlog: Backlog = this;
+  readonly #queue: FeedQueue;
   readonly #hub: ChannelHub;
   readonly #connection: DirectConnection;
   readonly #guard: FeedGuard | undefined;
@@ -60,10 +61,19 @@ export class Feed implements ChannelReceiver {
 
   /** @throws CoterieError the reason for which the hub has stopped */
   constructor(hub: ChannelHub, clock: Pick<KvClock, 'now'>, guard: FeedGuard | undefined) {
-    this.backlog = new FeedQueue(clock);
+    this.#queue = new FeedQueue(clock);
     this.#hub = hub;
     this.#guard = guard;
     this.#connection = hub.connect(this);
+  }
+
+  get pendingBytes(): number {
+    return this.#queue.pendingBytes;
+  }
+
+  /** In both directions: a handle with slow listeners pulls rarely, but its replies show that it runs. */
+  get deliveredBytes(): number {
+    return this.#queue.deliveredBytes + this.#offset;
   }
 
   // ----------------------------------------------------------------------------------------------------- to the handle
@@ -71,29 +81,29 @@ export class Feed implements ChannelReceiver {
   /** The next piece, in parts. @throws CoterieError the reason for which the feed has ended */
   async next(): Promise<Uint8Array[]> {
     invariant(this.#wake === undefined, 'a feed is pulled once at a time');
-    const { backlog } = this;
-    backlog.acknowledge();
+    const queue = this.#queue;
+    queue.acknowledge();
     // This resumes in a microtask, so the piece has all records of the hub's current batch.
-    if (backlog.queuedBytes === 0 && this.#ended === undefined)
+    if (queue.queuedBytes === 0 && this.#ended === undefined)
       await new Promise<void>((resolve) => (this.#wake = resolve));
     if (this.#ended !== undefined) throw this.#ended;
-    const waited = backlog.notices >= noticesToWait;
-    const piece = backlog.take();
+    const waited = queue.notices >= noticesToWait;
+    const piece = queue.take();
     this.#hold(0);
     if (waited) this.resume();
     return piece;
   }
 
   receive(record: ChannelRecord): void {
-    const { backlog } = this;
-    if (record.kind !== recordKinds.message) backlog.push(record);
+    const queue = this.#queue;
+    if (record.kind !== recordKinds.message) queue.push(record);
     else if (!this.#enqueue(record)) {
-      backlog.dropMessages();
+      queue.dropMessages();
       this.#hub.counters.gaps.overflow++;
       this.#hold(0);
       this.#enqueue(record);
     }
-    if (backlog.notices > noticesMax) this.lost(overloaded('this process does not read its channels', 'subscriptions'));
+    if (queue.notices > noticesMax) this.lost(overloaded('this process does not read its channels', 'subscriptions'));
     this.#wakePull();
   }
 
@@ -101,10 +111,10 @@ export class Feed implements ChannelReceiver {
   #enqueue(message: ChannelRecord): boolean {
     const { value } = message;
     const bytes = recordBytes(message);
-    if (this.backlog.queuedBytes + bytes > channelLimits.channelQueueBytes) return false;
+    if (this.#queue.queuedBytes + bytes > channelLimits.channelQueueBytes) return false;
     const release = isQueuedByReference(value) ? this.#guard?.share(value) : undefined;
     const fits = this.#hold(release === undefined ? bytes : bytes - value.length);
-    if (fits) this.backlog.push(message, release);
+    if (fits) this.#queue.push(message, release);
     else release?.();
     return fits;
   }
@@ -171,7 +181,7 @@ export class Feed implements ChannelReceiver {
   /** @returns false if a record has to wait */
   #handle(piece: Unhandled): boolean {
     for (; piece.handled < piece.records.length; piece.handled++) {
-      if (this.#ended !== undefined || this.backlog.notices >= noticesToWait) return false;
+      if (this.#ended !== undefined || this.#queue.notices >= noticesToWait) return false;
       const record = piece.records[piece.handled]!;
       const refusal = this.#whyRefuse(record);
       if (!(refusal === undefined ? this.#connection.send(record) : this.#connection.refuse())) return false;
@@ -207,7 +217,7 @@ export class Feed implements ChannelReceiver {
   #hold(moreBytes: number): boolean {
     if (this.#guard === undefined || this.#ended !== undefined) return true;
     const incoming = this.#reader.partialBytes + this.#unhandled.bytes;
-    return this.#guard.hold(incoming + this.#connection.route.heldBytes + this.backlog.ownBytes + moreBytes);
+    return this.#guard.hold(incoming + this.#connection.route.heldBytes + this.#queue.ownBytes + moreBytes);
   }
 
   /** Idempotent. */
@@ -215,7 +225,7 @@ export class Feed implements ChannelReceiver {
     if (this.#ended !== undefined) return;
     this.#ended = error;
     this.#connection.close();
-    this.backlog.close();
+    this.#queue.close();
     this.#guard?.hold(0);
     for (const piece of this.#pieces.splice(0)) piece.reject(error);
     this.#wakePull();

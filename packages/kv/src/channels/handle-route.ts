@@ -7,6 +7,7 @@ const interestBytes = 512;
 
 /** What a hub knows about one connected handle. */
 export class HandleRoute implements Waiter {
+  readonly isMember = false;
   readonly receiver: ChannelReceiver;
   readonly interests = new Map<string, Interest>();
   /** About the memory of the interests. */

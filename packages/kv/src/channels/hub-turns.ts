@@ -11,6 +11,8 @@ export interface TurnPorts {
 
 /** A source of records that can be made to wait: a handle, or another member. */
 export interface Waiter {
+  /** Whether it is another member, which takes this one for silent if it has to wait for long. */
+  readonly isMember: boolean;
   /** Whether a record waits for `resume`. */
   isBlocked: boolean;
   /** Offers the waiting records again, before it returns. */
@@ -24,6 +26,8 @@ export class HubTurns {
   readonly #waiting = new Set<Waiter>();
   /** It adds up over iterations, so that a single message does not pay for a timer. */
   #spentMs = 0;
+  /** Members go first in every second slice, however many handles wait. */
+  #favorsMembers = false;
 
   constructor(turns: KvScheduler) {
     this.#turns = turns;
@@ -49,7 +53,9 @@ export class HubTurns {
   /** Lets the sources that have had to wait try again. */
   resume(): void {
     if (this.#waiting.size === 0) return;
-    for (const waiter of [...this.#waiting]) {
+    const waiting = [...this.#waiting];
+    if (this.#favorsMembers) waiting.sort((a, b) => Number(b.isMember) - Number(a.isMember));
+    for (const waiter of waiting) {
       if (this.#spentMs >= sliceMs) return;
       waiter.isBlocked = false;
       waiter.resume();
@@ -63,6 +69,7 @@ export class HubTurns {
 
   readonly #nextSlice = (): void => {
     this.#spentMs = 0;
+    this.#favorsMembers = !this.#favorsMembers;
     this.resume();
   };
 }

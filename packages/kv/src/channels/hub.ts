@@ -101,13 +101,15 @@ export class ChannelHub {
     const routes = this.#table.match(message.name);
     if (routes.size === 0) return;
     const startMs = this.#clock.now();
+    let deferredMs = 0;
     for (const route of routes) {
       if (round < route.firstRound) continue;
       delivered.messages++;
       delivered.bytes += message.value.length;
       route.receiver.receive(message);
+      deferredMs += route.receiver.takeDeferredMs?.() ?? 0;
     }
-    this.turns.spend(this.#clock.now() - startMs);
+    this.turns.spend(this.#clock.now() - startMs + deferredMs);
   }
 
   /** Starts a handle's subscriptions up to `id`. @param byAll false if a silent member may not know them */

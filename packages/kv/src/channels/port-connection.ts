@@ -88,6 +88,7 @@ class PortConnection implements ChannelConnection {
         for (const record of reader.read(...(items as Uint8Array[]))) {
           if (this.#isClosed) return;
           this.#receiver.receive(record);
+          untilMs -= this.#receiver.takeDeferredMs?.() ?? 0;
           if (clock.now() < untilMs) continue;
           await new Promise<void>((resolve) => turns.defer(resolve));
           untilMs = clock.now() + sliceMs;

@@ -8,8 +8,8 @@ const pollMs = 5;
 /** A wait ends when no queue has moved for this many polls. Only stopped members or processes are left then. */
 const stalledPolls = 100;
 
-/** Messages may use a close's time up to this share. The rest is kept for the disk. */
-const flushShare = 3 / 4;
+/** Messages may use a close's time up to this share. Before that, the handle may have spent half of it on them. */
+const flushShare = 0.45;
 /** The steps of a close that follow the flush take at most this share of their limit together. */
 const laterShare = 3 / 4;
 

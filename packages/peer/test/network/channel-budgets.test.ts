@@ -55,9 +55,9 @@ test.each([100, MiB])('stopped clients cannot exceed their account with messages
 
 test.each([
   { needsMs: 0, endsMs: 0, leftMs: 4_000 },
-  { needsMs: 2_500, endsMs: 2_500, leftMs: 2_000 },
-  { needsMs: 60_000, endsMs: 3_000, leftMs: 1_333 },
-])('a close gives messages that need $needsMs ms most of its time', async ({ needsMs, endsMs, leftMs }) => {
+  { needsMs: 1_600, endsMs: 1_600, leftMs: 3_200 },
+  { needsMs: 60_000, endsMs: 1_800, leftMs: 2_933 },
+])('a close gives messages that need $needsMs ms under half of its time', async ({ needsMs, endsMs, leftMs }) => {
   const time = new VirtualTime();
   const { clock } = time.process(() => false);
   const backlog = {

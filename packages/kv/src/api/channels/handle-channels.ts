@@ -53,7 +53,11 @@ export class HandleChannels implements CloseListener {
       expire: (calls, timeoutMs) => this.#expire(calls, timeoutMs),
     });
     lifecycle.enter(this);
-    lifecycle.lastly(() => this.#sent());
+    lifecycle.lastly(async () => {
+      this.#closing = new CoterieError('ERR_CLOSED', { message: 'the store is closed', outcome: 'not-applied' });
+      // Behind the revocation of leases, because a backlog can use up the time.
+      lifecycle.lastly((signal) => this.#sent(signal));
+    });
   }
 
   get revision(): number {
@@ -221,6 +225,7 @@ export class HandleChannels implements CloseListener {
         this.#subscribers.receive(record);
         if (isStarting && !this.#subscribers.isStarting) this.#schedule();
       },
+      takeDeferredMs: () => this.#subscribers.takeDeferredMs(),
       accepted: (refusal) => {
         if (this.#attempt !== attempt) return;
         this.#outbox.accepted(refusal);
@@ -289,10 +294,10 @@ export class HandleChannels implements CloseListener {
 
   // --------------------------------------------------------------------------------------------------------------- end
 
-  /** Refuses further calls, and resolves when the hub has accepted the earlier ones. */
-  #sent(): Promise<void> {
-    this.#closing = new CoterieError('ERR_CLOSED', { message: 'the store is closed', outcome: 'not-applied' });
-    return this.#outbox.isEmpty ? Promise.resolve() : new Promise((resolve) => (this.#onSent = resolve));
+  /** Resolves when the hub has accepted all calls. @param timeout may have aborted already */
+  async #sent(timeout: AbortSignal | undefined): Promise<void> {
+    if (!this.#outbox.isEmpty && timeout?.aborted !== true)
+      await new Promise<void>((resolve) => (this.#onSent = resolve));
   }
 
   storeClosed(): void {

@@ -57,10 +57,11 @@ export class Subscriber {
     this.#controller.abort(this.#ended ?? new CoterieError('ERR_CLOSED', { message: 'the subscription is closed' }));
   }
 
-  deliver({ name, value, number: revision }: ChannelRecord): void {
+  /** @returns whether the listener has returned a promise */
+  deliver({ name, value, number: revision }: ChannelRecord): boolean {
     const { codec, listener } = this.parts;
     // A view cannot name the channel whose name is its namespace.
-    if (name.length === codec.namespace.length) return;
+    if (name.length === codec.namespace.length) return false;
     let message: ChannelMessage<unknown, unknown>;
     try {
       const channel = codec.keys.decode(name.slice(codec.namespace.length));
@@ -69,9 +70,9 @@ export class Subscriber {
       const remedy = 'Publish and subscribe with the same encoding';
       const fields = { channel: shownName(name), code: 'ERR_DECODING', error: describeThrown(error), remedy };
       this.#logger.error(fields, "a message cannot be decoded with this view's encoding, and was skipped");
-      return;
+      return false;
     }
-    this.#call(listener, message);
+    return this.#call(listener, message);
   }
 
   /** @returns false if the application has no `onGap` */
@@ -81,12 +82,15 @@ export class Subscriber {
     return onGap !== undefined;
   }
 
-  #call<T>(fn: (argument: T) => unknown, argument: T): void {
+  #call<T>(fn: (argument: T) => unknown, argument: T): boolean {
     try {
       const result = inRootContext(() => fn(argument)) as Partial<PromiseLike<unknown>> | null | undefined;
-      if (typeof result?.then === 'function') result.then(undefined, (error: unknown) => this.#failed(error));
+      if (typeof result?.then !== 'function') return false;
+      result.then(undefined, (error: unknown) => this.#failed(error));
+      return true;
     } catch (error) {
       this.#failed(error);
+      return false;
     }
   }
 

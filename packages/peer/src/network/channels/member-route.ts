@@ -33,6 +33,7 @@ export interface RouteHost {
  * subscribers are told of a gap in that member's messages.
  */
 export class MemberRoute implements Waiter {
+  readonly isMember = true;
   isBlocked = false;
   readonly session: LinkSession;
   /** `up` once the member has confirmed this one's interests in the current session. `starting` has not failed yet. */

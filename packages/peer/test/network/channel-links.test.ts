@@ -1,0 +1,70 @@
+import { ChannelRecord, recordKinds } from '@coterie/kv/parts';
+import { SeededRandom, VirtualTime } from '@coterie/raft/testing';
+import { expect, test } from 'vitest';
+import { ChannelLinks } from '../../src/network/channels/channel-links.js';
+
+const nothing = () => undefined;
+const message = (name: string) => new ChannelRecord(recordKinds.message, 0, name, new Uint8Array(100));
+
+/** Two linked members in virtual time. Each message costs the second one 10 ms, in which it does nothing else. */
+function slowPair() {
+  const time = new VirtualTime();
+  const { clock } = time.process(() => false);
+  const work = { totalMs: 0, dueMs: 0 };
+  const defer = (fn: () => void) => {
+    time.schedule(work.dueMs, fn);
+    work.dueMs = 0;
+  };
+  const ports = [
+    { clock, turns: { defer: (fn: () => void) => time.schedule(0, fn) } },
+    { clock: { ...clock, now: () => time.now + work.totalMs }, turns: { defer } },
+  ];
+  const members: ChannelLinks[] = ports.map((own, at) => {
+    const send = (_: number, piece: Uint8Array) => time.schedule(1, () => members[1 - at]!.receive(1, piece));
+    return new ChannelLinks({ ...own, random: new SeededRandom(at), revision: () => 0 }, send);
+  });
+  for (const member of members) member.setMembers(7, [1]);
+  const advance = (ms: number) => {
+    for (const untilMs = time.now + ms; time.step(untilMs););
+  };
+  /** A handle that sends its records as fast as the hub takes them. */
+  const connect = (at: number, records: ChannelRecord[]) => {
+    const notices: number[] = [];
+    const receive = ({ kind }: ChannelRecord) => {
+      if (kind !== recordKinds.message) notices.push(kind);
+      else [work.totalMs, work.dueMs] = [work.totalMs + 10, work.dueMs + 10];
+    };
+    const resume = () => {
+      while (records.length > 0 && connection.send(records.at(-1)!)) records.pop();
+      connection.flush();
+    };
+    const connection = members[at]!.hub.connect({ receive, resume, accepted: nothing, lost: nothing });
+    resume();
+    return { notices, unsent: records };
+  };
+  const subscribe = (at: number, name: string) => connect(at, [new ChannelRecord(recordKinds.name, 1, name)]);
+  const flood = (at: number, count: number) => connect(at, Array<ChannelRecord>(count).fill(message('c')));
+  subscribe(1, 'c');
+  advance(100);
+  return { advance, subscribe, flood };
+}
+
+test('a subscription behind a long backlog starts after 5 s, with a gap that ends later', () => {
+  const { advance, subscribe, flood } = slowPair();
+  flood(0, 2_000);
+  const { notices } = subscribe(0, 'other');
+  advance(4_800);
+  expect(notices).toEqual([]);
+  advance(300);
+  expect(notices).toEqual([recordKinds.confirmedInPart]);
+  advance(20_000);
+  expect(notices).toEqual([recordKinds.confirmedInPart, recordKinds.gapEnded]);
+});
+
+test('a member with many busy publishers of its own still slows a remote one, instead of seeming silent', () => {
+  const { advance, flood } = slowPair();
+  for (let n = 0; n < 100; n++) flood(1, 1_000);
+  const { unsent } = flood(0, 20_000);
+  advance(10_000);
+  expect(unsent.length).toBeGreaterThan(5_000);
+});
