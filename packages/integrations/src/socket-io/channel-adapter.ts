@@ -110,7 +110,7 @@ export function channelAdapterClass(
       return this.#channels.send(this.uid, type, sendable, to);
     }
 
-    // The base class serves its own sockets only after an `await`, so later calls on a socket would overtake these four.
+    // The base class serves its own sockets only after an `await`, so later calls would overtake these four.
 
     override broadcast(packet: object, opts: BroadcastOptions): Promise<void> {
       this.#share(messageTypes.broadcast, opts, { packet });
@@ -211,7 +211,7 @@ export function channelAdapterClass(
     }
 
     /**
-     * Corrects the list of servers from the subscribers of their channels. Heartbeats alone do not show when the list is
+     * Corrects the list of servers from the subscribers of their channels. Heartbeats alone do not show when it is
      * complete, and take 10 s to reveal a crash.
      */
     async #findServers(announce: boolean): Promise<void> {

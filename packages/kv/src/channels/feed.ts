@@ -29,7 +29,7 @@ export interface FeedGuard {
   share(value: Uint8Array): (() => void) | undefined;
 }
 
-/** A received piece whose records wait for the hub. A class, because V8 may allocate a literal in the old generation. */
+/** A received piece whose records wait for the hub. A class, because V8 may pretenure a literal's objects. */
 class Unhandled {
   readonly refusals: [index: number, error: PlainError][] = [];
   readonly bytes: number;
