@@ -17,6 +17,7 @@ const generators: Record<string, (string | RegExp)[]> = {
   'simulator.md#recipes': [/ sim -- --recipes/],
   'simulator.md#the-membership-world': [/ sim -- --world membership/],
   'simulator.md#the-operations-world': [/ sim -- --world operations/],
+  'simulator.md#the-channels-world': [/ sim -- --world channels/],
   'simulator.md#the-sequences-world': [/ sim -- --world sequences/],
   'testing.md#chaos-tests': ['examples/test/chaos/run.long'],
   'testing.md#the-soak-test': [/^npm run -s soak/],
