@@ -1,10 +1,10 @@
 import { invalid } from '@coterie/errors';
 import { checkMethods, type AnyKv, type CoterieKv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
-import * as library from 'socket.io-adapter';
+import type { Adapter } from 'socket.io-adapter';
 import { adapterView } from '../adapters/text-store.js';
 import type { Namespace } from './adapter.js';
-import { channelAdapterClass } from './channel-adapter.js';
+import { clusterAdapter, CoterieChannelAdapter } from './channel-adapter.js';
 import { checkNamespace, recoveryOf } from './internals.js';
 import { reporter } from './report.js';
 
@@ -18,25 +18,22 @@ import { reporter } from './report.js';
  * @throws CoterieError ERR_INVALID_ARGUMENT, also if `socket.io-adapter` is too old
  * @experimental
  */
-export function createChannelAdapter(kv: AnyKv): (namespace: unknown) => library.Adapter;
-export function createChannelAdapter(kv: AnyKv, options?: unknown): (namespace: unknown) => library.Adapter {
+export function createChannelAdapter(kv: AnyKv): (namespace: unknown) => Adapter;
+export function createChannelAdapter(kv: AnyKv, options?: unknown): (namespace: unknown) => Adapter {
   const view = adapterView(kv, {}, {}, '~socket.io/');
   checkMethods('kv', view, ['publish', 'subscribe', 'subscribers']);
   // An ignored `prefix` of `createAdapter` would connect applications that were separate.
   if (options !== undefined)
     throw invalid('options', 'are not accepted: pass kv.namespace(prefix), and set the logger where you open kv');
-  // A named import would fail on older releases, also for the users of `createAdapter`.
-  const { ClusterAdapterWithHeartbeat: Base } = library as Partial<typeof library>;
-  if (Base === undefined)
+  if (clusterAdapter === undefined)
     throw invalid('socket.io-adapter', 'lacks ClusterAdapterWithHeartbeat: install Socket.IO 4.8 or newer');
   const report = reporter(kv);
-  const ChannelAdapter = channelAdapterClass(Base, view as CoterieKv, report);
   // Socket.IO calls it with `new`, which an arrow function refuses.
-  return function adapterOf(given: unknown): library.Adapter {
+  return function adapterOf(given: unknown): Adapter {
     const namespace = given as Namespace;
     checkNamespace(namespace);
     if (namespace.name === '/' && recoveryOf(namespace.server))
       report('connectionStateRecovery has no effect', 'it needs createAdapter instead of createChannelAdapter');
-    return inRootContext(() => new ChannelAdapter(namespace));
+    return inRootContext(() => new CoterieChannelAdapter(namespace, view as CoterieKv, report));
   };
 }
