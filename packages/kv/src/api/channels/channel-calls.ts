@@ -45,6 +45,7 @@ export function publish(
     const channels = context.channels();
     return channels.publish(new ChannelRecord(recordKinds.message, channels.revision, name, bytes), control);
   } catch (error) {
+    // eslint-disable-next-line @typescript-eslint/prefer-promise-reject-errors -- what the checks threw
     return Promise.reject(notSent(error));
   }
 }
