@@ -95,23 +95,20 @@ test('a member whose subscribed names exceed the limit of a queue recovers from 
   expect(seen).toEqual(['after']);
 }, 30_000);
 
-test.each(['channels', 'lease'])(
-  'close() revokes leases despite a backlog, with %s used first',
-  async (first) => {
-    await using site = await Site.of(1);
-    const kv = await site.open('client', { logger: false });
-    const steps = [
-      () => kv.publish('c', ''),
-      async () => kv.put('k', 'v', { lease: await kv.lease({ ttlMs: 600_000 }) }),
-    ];
-    for (const step of first === 'lease' ? steps.toReversed() : steps) await step();
-    // It has more work than the close has time.
-    await site.server!.subscribe('c', spin, quiet);
-    const published = Array.from({ length: 20_000 }, () => kv.publish('c', '', { timeoutMs: Infinity }).catch(nothing));
-    await Promise.all([kv.close(), ...published]);
-    expect(await site.server!.get('k')).toBeUndefined();
-  },
-);
+test.each(['channels', 'lease'])('close() revokes leases despite a backlog, with %s used first', async (first) => {
+  await using site = await Site.of(1);
+  const kv = await site.open('client', { logger: false });
+  const steps = [
+    () => kv.publish('c', ''),
+    async () => kv.put('k', 'v', { lease: await kv.lease({ ttlMs: 600_000 }) }),
+  ];
+  for (const step of first === 'lease' ? steps.toReversed() : steps) await step();
+  // It has more work than the close has time.
+  await site.server!.subscribe('c', spin, quiet);
+  const published = Array.from({ length: 20_000 }, () => kv.publish('c', '', { timeoutMs: Infinity }).catch(nothing));
+  await Promise.all([kv.close(), ...published]);
+  expect(await site.server!.get('k')).toBeUndefined();
+});
 
 test('close() of a client with a lease and an unsent message ends in an outage', async () => {
   await using site = await Site.of(1);
