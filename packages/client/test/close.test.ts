@@ -1,7 +1,10 @@
 import { freePort } from '@coterie/examples/free-ports';
+import { loggerFor } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
 import { openPeer, type Peer } from '@coterie/peer';
+import { MemberDialler } from '@coterie/transport-ws';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { openClient } from '../src/connect.js';
 import { connect, type Client } from '../src/index.js';
 
 let url = '';
@@ -18,6 +21,15 @@ afterAll(() => peer.close());
 
 const connected = (): Promise<Client> => connect({ urls: [url], cluster: { id: 'closing' } });
 
+/** Like `connected`, but its close has time for thousands of writes on any machine. `connect` allows 5 s. */
+function patientClient(): Promise<Client> {
+  const times = { requestTimeoutMs: 60_000, idleTimeoutMs: 60_000, dialTimeoutMs: 60_000, keepAliveMs: 60_000 };
+  const parts = { ...times, urls: [url], logger: loggerFor(false) };
+  const dialler = new MemberDialler({ ...parts, clusterId: 'closing', insecure: false, secrets: [] });
+  const lasting = () => undefined;
+  return openClient({ ...parts, dialler, lasting, policy: undefined, patient: true, closeTimeoutMs: 120_000 });
+}
+
 it('writes that were begun before a close are done, also those of a client that has just connected', async () => {
   const client = await connected();
   const put = client.put('first', 'v');
@@ -27,7 +39,7 @@ it('writes that were begun before a close are done, also those of a client that 
 });
 
 it('a close waits for writes that had no room yet', async () => {
-  const client = await connected();
+  const client = await patientClient();
   const count = replicatedLimits.openOperations + 200;
   const puts = Array.from({ length: count }, (_, at) => client.put(`many/${at % 100}`, 'v'));
   const settled = Promise.allSettled(puts);
