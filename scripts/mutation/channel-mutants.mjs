@@ -23,7 +23,7 @@ export const channelMutants = [
         return Math.max(0, 2 ** 20 - this.sentBytes + this.acknowledgedBytes);
       },
     why: 'on a thin link, writes and heartbeats wait behind a large message',
-    seed: 93200250,
+    seed: 1,
     world: channels({ scenario: 'thin link' }),
   },
   {
@@ -35,7 +35,7 @@ export const channelMutants = [
         return true;
       },
     why: 'a former leader that keeps publishing prevents an election',
-    seed: 93200235,
+    seed: 1,
     world: channels({ scenario: 'former leader' }),
   },
   {

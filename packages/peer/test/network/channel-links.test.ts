@@ -49,16 +49,14 @@ function slowPair() {
   return { advance, subscribe, flood };
 }
 
-test('a subscription behind a long backlog starts after 5 s, with a gap that ends later', () => {
+test('a subscription behind a long backlog waits for it, and starts without a gap', () => {
   const { advance, subscribe, flood } = slowPair();
   flood(0, 2_000);
   const { notices } = subscribe(0, 'other');
   advance(4_800);
   expect(notices).toEqual([]);
-  advance(300);
-  expect(notices).toEqual([recordKinds.confirmedInPart]);
   advance(20_000);
-  expect(notices).toEqual([recordKinds.confirmedInPart, recordKinds.gapEnded]);
+  expect(notices).toEqual([recordKinds.confirmed]);
 });
 
 test('a member with many busy publishers of its own still slows a remote one, instead of seeming silent', () => {

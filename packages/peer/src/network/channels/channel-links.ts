@@ -14,9 +14,6 @@ import type { Clock, NodeId, Random, TurnScheduler } from '@coterie/raft';
 import { tickMs } from './link-session.js';
 import { MemberRoute, silentTicks, type RouteHost } from './member-route.js';
 
-/** A confirmation may be queued behind a long backlog. Subscriptions start without it in half the default timeout. */
-const confirmTicksMax = 50;
-
 /** What channels need from a peer. */
 export interface ChannelPorts {
   readonly clock: Clock;
@@ -31,8 +28,6 @@ interface Unconfirmed {
   readonly handle: HandleRoute;
   readonly id: number;
   readonly round: number;
-  /** The tick at which they stop waiting. */
-  readonly untilTick: number;
 }
 
 /** Connects a member's hub to those of the others. It exists only once a member of the cluster has used channels. */
@@ -45,7 +40,6 @@ export class ChannelLinks implements OtherMembers {
   readonly #timer: unknown;
   /** Undefined while this peer is no member. Its routes are then stopped. */
   #uid: number | undefined;
-  #ticks = 0;
   #ticksAsMember = 0;
   #round = 0;
   #unconfirmed: Unconfirmed[] = [];
@@ -131,7 +125,6 @@ export class ChannelLinks implements OtherMembers {
 
   #tick(): void {
     if (this.#uid === undefined) return;
-    this.#ticks++;
     this.#ticksAsMember++;
     for (const route of this.#routes.values()) route.tick();
     this.#proceed();
@@ -145,9 +138,9 @@ export class ChannelLinks implements OtherMembers {
 
   #startSubscriptions(): void {
     while (this.#unconfirmed.length > 0 && this.#uid !== undefined) {
-      const { handle, id, round, untilTick } = this.#unconfirmed[0]!;
+      const { handle, id, round } = this.#unconfirmed[0]!;
       const routes = [...this.#routes.values()];
-      if (this.#ticks < untilTick && routes.some((route) => route.isAwaited(round))) return;
+      if (routes.some((route) => route.isAwaited(round))) return;
       this.#unconfirmed.shift();
       const skipped = routes.filter((route) => !route.hasConfirmed(round));
       for (const route of skipped) route.skipped(handle, round);
@@ -179,7 +172,7 @@ export class ChannelLinks implements OtherMembers {
   confirm(handle: HandleRoute, id: number): number {
     const round = ++this.#round;
     for (const route of this.#routes.values()) route.ask(round);
-    this.#unconfirmed.push({ handle, id, round, untilTick: this.#ticks + confirmTicksMax });
+    this.#unconfirmed.push({ handle, id, round });
     return round;
   }
 
