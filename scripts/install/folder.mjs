@@ -4,7 +4,6 @@ import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { lockedOverrides } from './versions.mjs';
 
 /** The checkout. */
 export const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -53,8 +52,6 @@ export class Folder {
     this.environment = environmentOf(runtime);
     this.path = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-outside-'));
     this.npm('init', '--yes');
-    const manifest = JSON.parse(fs.readFileSync(path.join(this.path, 'package.json'), 'utf8'));
-    this.write('package.json', JSON.stringify({ ...manifest, overrides: lockedOverrides() }));
   }
 
   /** @param {string} name @param {string} text */

@@ -30,15 +30,3 @@ export const latest = (...names) => (takesNewest ? names.map((name) => `${name}@
 
 /** A recent version of a tool, or with `--newest` the newest one. @param {keyof typeof fixed} name */
 export const recentVersion = (name) => (takesNewest ? 'latest' : fixed[name]);
-
-/** A project's `overrides`, which hold the ranges that our packages declare at the locked versions. */
-export function lockedOverrides() {
-  if (takesNewest) return {};
-  const ours = Object.entries(locked).filter(([at]) => /^(packages\/[^/]+)?$/.test(at));
-  /** @type {Record<string, Record<string, string>>} */
-  const overrides = {};
-  for (const [, { name, dependencies = {} }] of ours)
-    for (const [dependency, range] of Object.entries(dependencies))
-      if (range.startsWith('^')) (overrides[name] ??= {})[dependency] = lockedVersion(dependency);
-  return overrides;
-}
