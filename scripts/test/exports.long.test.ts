@@ -15,6 +15,9 @@ const additions: string[] = [
   ...['coterie', 'coterie/mvcc', '@coterie/mvcc'].flatMap((entry) =>
     ['Count', 'Gap', 'Message', 'Options', 'Selection', 'Subscription'].map((name) => `${entry}: Channel${name}`),
   ),
+  ...['CoterieQueue', 'ListedJob', 'QueueCountsOptions', 'QueueDrainOptions', 'QueueListOptions', 'QueueListState'].map(
+    (name) => `coterie: ${name}`,
+  ),
 ];
 
 /** The names in the packages that users install. */

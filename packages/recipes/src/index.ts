@@ -95,9 +95,12 @@ export type { Acquired } from './locks/release.js';
 export type { RwLock, WriteLock } from './locks/rw-lock.js';
 export type { PermitOptions, Semaphore } from './locks/semaphore.js';
 export type { ExtendedQueueJob, QueueJob } from './queues/attempt.js';
-export { createQueue, type ExtendedQueue, type Queue, type QueueCounts } from './queues/create-queue.js';
+export type { QueueCounts, QueueCountsOptions } from './queues/count-jobs.js';
+export { createQueue, type CoterieQueue, type ExtendedQueue, type Queue } from './queues/create-queue.js';
+export type { QueueDrainOptions } from './queues/drain-jobs.js';
 export type { FailedJob } from './queues/failed-jobs.js';
 export type { QueueJobStatus } from './queues/job-status.js';
+export type { ListedJob, QueueListOptions, QueueListState } from './queues/list-jobs.js';
 export type { AddedJob } from './queues/producer.js';
 export type {
   FailedJobOptions,

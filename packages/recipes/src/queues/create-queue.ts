@@ -9,9 +9,12 @@ import { systemRandomBytes } from '../kernel/system-random.js';
 import { placeIn, unfenced } from '../kernel/unfenced.js';
 import type { ExtendedQueueJob, Handler, QueueJob } from './attempt.js';
 import { cancelJob } from './cancel-job.js';
+import { countJobs, type QueueCounts, type QueueCountsOptions } from './count-jobs.js';
+import { drainJobs, type QueueDrainOptions } from './drain-jobs.js';
 import { listFailed, removeFailed, retryFailed, type FailedJob } from './failed-jobs.js';
 import { pausedKey, type QueuePlace } from './job-record.js';
 import { awaitResult, getJob, type QueueJobStatus } from './job-status.js';
+import { listJobs, type ListedJob, type QueueListOptions, type QueueListState } from './list-jobs.js';
 import { Producer, type AddedJob } from './producer.js';
 import { defaultRetries, delayMsMax, retriesOf, workerSettings } from './queue-options.js';
 import type {
@@ -22,15 +25,6 @@ import type {
   QueueWorkerOptions,
 } from './queue-options.js';
 import { Worker, type QueueWorker } from './worker.js';
-
-/** The number of jobs in each state, at one revision. */
-export interface QueueCounts {
-  readonly waiting: number;
-  /** Includes jobs that wait for their next attempt. */
-  readonly delayed: number;
-  readonly active: number;
-  readonly failed: number;
-}
 
 /** A durable queue of JSON jobs. The type of their data is not checked at run time. */
 export interface Queue<T> {
@@ -84,8 +78,8 @@ export interface Queue<T> {
 }
 
 /**
- * A {@link Queue} with results of the type `R`. `createQueue` returns one. `Queue` lacks these methods, so that an
- * application's own implementations of it stay valid.
+ * A {@link Queue} with results of the type `R`. `Queue` lacks these methods, so that an application's own
+ * implementations of it stay valid.
  */
 export interface ExtendedQueue<T, R = unknown> extends Queue<T> {
   /**
@@ -113,19 +107,34 @@ export interface ExtendedQueue<T, R = unknown> extends Queue<T> {
   result(id: string, opts?: CallOptions): Promise<R>;
 }
 
+/** What `createQueue` returns. Releases add methods to this type, so do not implement it. */
+export interface CoterieQueue<T, R = unknown> extends ExtendedQueue<T, R> {
+  /**
+   * Returns a page of the jobs in one state, by priority and then by age. Waiting jobs start in that order. Pages are
+   * not a snapshot: a job that moves between two calls can be missed, or listed twice.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT; and the errors of any read
+   */
+  list(state: QueueListState, opts?: QueueListOptions): Promise<ListedJob<T>[]>;
+  /**
+   * Counts the jobs in each state. Without `limit`, its cost grows with the number of jobs, and it updates the metrics.
+   *
+   * @throws CoterieError ERR_INVALID_ARGUMENT; and the errors of any read
+   */
+  counts(opts?: QueueCountsOptions): Promise<QueueCounts>;
+  /**
+   * Removes the waiting jobs, and frees their ids. Running jobs stay, and so do jobs that are added after the call.
+   * It takes several transactions, so workers can still claim jobs that it has not reached. After an error, the jobs
+   * that it has removed stay removed.
+   *
+   * @returns the number of removed jobs
+   * @throws CoterieError ERR_INVALID_ARGUMENT; and the errors of any read or write
+   */
+  drain(opts?: QueueDrainOptions): Promise<number>;
+}
+
 const weekMs = 7 * 86_400_000;
 const textView = (kv: AnyKv): Kv => kv.withEncoding({ key: 'utf8', value: 'utf8' });
-
-async function countJobs({ kv, prefix, meter }: QueuePlace, opts: CallOptions | undefined): Promise<QueueCounts> {
-  const limits = callOptions(opts);
-  const count = (state: string, revision?: number): Promise<{ count: number; revision: number }> =>
-    kv.range({ prefix: `${prefix}${state}/` }, { ...limits, countOnly: true, revision });
-  const { count: active, revision } = await count('running');
-  const others = await Promise.all(['waiting', 'delayed', 'failed'].map((state) => count(state, revision)));
-  const [waiting, delayed, failed] = others.map((each) => each.count) as [number, number, number];
-  meter.countsRevision = revision;
-  return { ...(meter.counts = { waiting, delayed, active, failed }) };
-}
 
 /**
  * Creates a handle of a job queue. It uses no resources until `process` is called.
@@ -142,7 +151,7 @@ async function countJobs({ kv, prefix, meter }: QueuePlace, opts: CallOptions | 
  * }
  * ```
  */
-export function createQueue<T = unknown, R = unknown>(kv: AnyKv, opts: OrSilent<QueueOptions>): ExtendedQueue<T, R> {
+export function createQueue<T = unknown, R = unknown>(kv: AnyKv, opts: OrSilent<QueueOptions>): CoterieQueue<T, R> {
   checkKv(kv);
   const retentions = ['failedRetentionMs', 'resultRetentionMs'] as const;
   const given = optionsOf(opts, ['name', 'attempts', 'backoff', ...retentions, 'logger', 'clock', 'randomBytes']);
@@ -183,7 +192,9 @@ export function createQueue<T = unknown, R = unknown>(kv: AnyKv, opts: OrSilent<
     get: (id, options) => getJob(place, id, options) as Promise<QueueJobStatus<T, R> | undefined>,
     result: (id, options) => awaitResult(place, id, options) as Promise<R>,
     cancel: (id, options) => cancelJob(place, id, options),
+    list: (state, options) => listJobs(place, state, options),
     counts: (options) => countJobs(place, options),
+    drain: (options) => drainJobs(place, options),
     async pause(options) {
       await place.kv.put(pausedKey(place), '', callOptions(options));
     },

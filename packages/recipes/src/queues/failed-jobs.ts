@@ -6,7 +6,7 @@ import { integerIn } from '../kernel/numbers.js';
 import { decodeJob, failedPrefix, idKey, priorityOfFailed, resultKey, type QueuePlace } from './job-record.js';
 import { decodeOutcome, jsonOrText } from './outcome-record.js';
 import { addOperation } from './producer.js';
-import { checkJobId, type FailedJobOptions, type FailedJobsOptions } from './queue-options.js';
+import { checkJobId, pageJobs, type FailedJobOptions, type FailedJobsOptions } from './queue-options.js';
 
 /** A job that has used up its attempts, or has kept killing its workers. */
 export interface FailedJob<T> {
@@ -22,14 +22,11 @@ export interface FailedJob<T> {
   readonly cursor: string;
 }
 
-/** Jobs of the largest size then fit in one read. */
-const pageJobsMax = 200;
-
 export async function listFailed<T>(place: QueuePlace, opts: FailedJobsOptions | undefined): Promise<FailedJob<T>[]> {
-  const { limit = 100, after = '', ...limits } = callOptions(opts, ['limit', 'after']);
+  const { limit = pageJobs.usual, after = '', ...limits } = callOptions(opts, ['limit', 'after']);
   if (typeof after !== 'string') throw invalidWrite('after', 'must be the cursor of a failed job');
   const prefix = `${place.prefix}failed/`;
-  const read = { ...limits, limit: integerIn(limit, 'limit', 1, pageJobsMax) };
+  const read = { ...limits, limit: integerIn(limit, 'limit', 1, pageJobs.max) };
   const { entries } = await place.kv.range({ prefix, gt: prefix + after }, read);
   return entries.map(({ key, value }) => {
     const { head, text } = decodeJob(value);

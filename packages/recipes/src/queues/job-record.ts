@@ -28,6 +28,7 @@ export interface QueuePlace extends Background {
 }
 
 const priorityDigits = 6;
+const indexDigits = 4;
 
 /** Sorts right before the waiting jobs, so that one read or watch covers both. */
 export const pausedKey = ({ prefix }: QueuePlace): string => `${prefix}waiting-paused`;
@@ -41,6 +42,9 @@ export const failedPrefix = ({ prefix }: QueuePlace, id: string): string => `${p
 export const failedKey = (place: QueuePlace, id: string, order: string): string =>
   failedPrefix(place, id) + order.slice(priorityDigits) + order.slice(0, priorityDigits);
 export const priorityOfFailed = (key: string): number => jobPriority(key.slice(-priorityDigits)) || 0;
+/** The revision that added a job, or put it at the end of the queue for another attempt. */
+export const revisionOfOrder = (order: string): number =>
+  Number.parseInt(order.slice(priorityDigits, -indexDigits), 16);
 
 /** What is stored beside a job's data. */
 export interface JobHead extends Retries {

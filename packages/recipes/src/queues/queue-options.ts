@@ -113,6 +113,8 @@ const hourMs = 3_600_000;
 export const defaultRetries: Retries = { attempts: 1, backoffMs: [1_000, hourMs] };
 export const delayMsMax = 10 * yearMs;
 export const idBytesMax = 256;
+/** The size of a page of jobs. Jobs of the largest size then fit in one read. */
+export const pageJobs = { usual: 100, max: 200 } as const;
 const priorityMax = 2 ** 21 - 1;
 
 const delayOf = (value: unknown, argument: string): number => Math.ceil(numberIn(value, argument, 0, delayMsMax));

@@ -1,0 +1,130 @@
+import { CoterieError } from '@coterie/errors';
+import { op, type AnyOp, type CallOptions, type Entry } from '@coterie/kv';
+import { jobOrder, jobPriority, parseJobKey } from '@coterie/kv/commands';
+import { callOptions, checkFlag } from '../kernel/arguments.js';
+import { Deadline } from '../kernel/call.js';
+import { batchIsRefused } from '../kernel/errors.js';
+import { unescaped } from '../kernel/names.js';
+import { idKey, revisionOfOrder, type QueuePlace } from './job-record.js';
+import { isGenerated } from './producer.js';
+
+/** Options of a queue's `drain`. `timeoutMs` applies to the whole call. */
+export interface QueueDrainOptions extends CallOptions {
+  /** Also removes the delayed jobs, including those that wait for their next attempt. Default false. */
+  delayed?: boolean | undefined;
+}
+
+type StoredJob = Pick<Entry, 'key' | 'modRevision'>;
+
+const pageKeys = 1_000;
+/** Jobs of the largest size then take 25 MiB of one revision, which is less than a worker's claim can. */
+const batchJobsMax = 100;
+
+export async function drainJobs(place: QueuePlace, opts: QueueDrainOptions | undefined): Promise<number> {
+  const { delayed = false, ...limits } = callOptions(opts, ['delayed']);
+  checkFlag(delayed, 'delayed');
+  const call = new Deadline(limits, place.clock);
+  // A transaction takes its place among the caller's writes. A plain read could miss an `add` that was not awaited.
+  const { revision } = await place.kv.txn({ success: [] }, call.rest());
+  const drain = new Drain(place, call, revision, delayed);
+  try {
+    // Delayed jobs first: one that becomes due meanwhile is then found among the waiting ones.
+    if (delayed) await drain.empty('delayed');
+    await drain.empty('waiting');
+  } catch (error) {
+    throw partly(error, drain.removed);
+  }
+  return drain.removed;
+}
+
+/**
+ * Removes the jobs that a queue had at one revision.
+ *
+ * It reads the current keys, because its own deletes can push that revision out of the history. It deletes job by job,
+ * because a range delete would leave their ids in use.
+ */
+class Drain {
+  removed = 0;
+  readonly #place: QueuePlace;
+  readonly #call: Deadline;
+  readonly #start: number;
+  readonly #includesDelayed: boolean;
+  #batchJobs = batchJobsMax;
+
+  constructor(place: QueuePlace, call: Deadline, start: number, includesDelayed: boolean) {
+    this.#place = place;
+    this.#call = call;
+    this.#start = start;
+    this.#includesDelayed = includesDelayed;
+  }
+
+  /** No producer can prolong it: it skips the new jobs of each priority, and ends at the key that is last now. */
+  async empty(state: 'waiting' | 'delayed'): Promise<void> {
+    const { kv } = this.#place;
+    const prefix = `${this.#place.prefix}${state}/`;
+    const end = await kv.range({ prefix }, { ...this.#call.rest(), keysOnly: true, reverse: true, limit: 1 });
+    const lte = end.entries[0]?.key;
+    if (lte === undefined) return;
+    for (let gte = prefix; ;) {
+      const { entries, more } = await kv.range({ gte, lte }, { ...this.#call.rest(), keysOnly: true, limit: pageKeys });
+      await this.#remove(entries.filter((entry) => this.#isSelected(entry)));
+      if (!more) return;
+      gte = this.#keyAfter(entries.at(-1)!, prefix);
+    }
+  }
+
+  /** A delayed job that has become due is written again, but keeps the revision of its `add` in its key. */
+  #isSelected({ key, modRevision }: StoredJob): boolean {
+    if (modRevision <= this.#start) return true;
+    const job = parseJobKey(key);
+    return this.#includesDelayed && job !== undefined && revisionOfOrder(job.order) <= this.#start;
+  }
+
+  /** The jobs of one priority sort by age, so only new ones follow a new one. */
+  #keyAfter({ key, modRevision }: StoredJob, prefix: string): string {
+    const job = parseJobKey(key);
+    const isNew = job !== undefined && Math.min(modRevision, revisionOfOrder(job.order)) > this.#start;
+    return isNew ? prefix + jobOrder(jobPriority(job.order) + 1) : `${key}\0`;
+  }
+
+  async #remove(jobs: StoredJob[]): Promise<void> {
+    while (jobs.length > 0) {
+      const success = jobs.slice(0, this.#batchJobs).map((job) => this.#removal(job));
+      try {
+        const { results } = await this.#place.kv.txn({ success }, this.#call.rest());
+        this.removed += results.filter((result) => (result as { succeeded: boolean }).succeeded).length;
+        jobs.splice(0, success.length);
+      } catch (error) {
+        // Keys are long, or the application has lowered its limits.
+        if (!batchIsRefused(error) || success.length === 1) throw error;
+        this.#batchJobs = success.length >> 1;
+      }
+    }
+  }
+
+  /** Does nothing if the job was claimed or canceled since it was read. Its id may belong to another job by then. */
+  #removal({ key, modRevision }: StoredJob): AnyOp {
+    const { kv } = this.#place;
+    const compare = [kv.cmp.modRevision(key, '==', modRevision)];
+    return op.txn({ compare, success: [kv.op.delete(key), ...this.#freeId(key)] });
+  }
+
+  #freeId(key: string): AnyOp[] {
+    const job = parseJobKey(key);
+    if (job === undefined) return [];
+    const { kv } = this.#place;
+    const taken = idKey(this.#place, unescaped(job.id));
+    const success = [kv.op.delete(taken)];
+    if (!isGenerated(job.id)) return success;
+    // A generated id need not be in the index, and the application may then have given it to a second job.
+    return [op.txn({ compare: [kv.cmp.modRevision(taken, '==', revisionOfOrder(job.order))], success })];
+  }
+}
+
+/** Earlier transactions stay applied, so the call as a whole must not claim that nothing was. */
+function partly(error: unknown, removed: number): unknown {
+  if (removed === 0 || !(error instanceof CoterieError)) return error;
+  const { code, message, stack: _stack, ...fields } = error;
+  const text = `drain failed after it had removed at least ${removed} jobs: ${message}`;
+  return new CoterieError(code, { ...fields, message: text, cause: error, outcome: 'unknown' });
+}
