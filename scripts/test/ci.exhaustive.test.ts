@@ -59,8 +59,8 @@ case "$*" in
   view*) echo "$3.0.0" | sed 's/node@\\(.*\\)/"\\1"/' ;;
   'install --prefix'*) mkdir -p "$3/node_modules/node/bin" && cp "$0" "$3/node_modules/node/bin/node" ;;
   --version) echo "$0" | sed 's|.*/node-|v|; s|/.*||' ;;
-  'vitest list'*) printf '[long] %s.long.test.ts\\n' chosen other ;;
-  *--shard*) printf ' chosen.long.test.ts (3 tests)\\n  Tests  2 passed | 1 skipped (3)\\n' ;;
+  'vitest list'*) for name in kv peer wal; do seq -f "[long] packages/$name/test/%g.long.test.ts" 10; done ;;
+  *[0-9].long.test.ts) echo '  Tests  2 passed | 1 skipped (3)' ;;
   *) echo '  Tests  1 passed (1)' ;;
 esac
 `;
@@ -71,7 +71,7 @@ const projects = config.test?.projects as { test: { name: string; include: strin
 function includes(command: string, file: string): boolean {
   const words = (command === 'npm test' ? '--project=shared --project=alone' : command).split(' ');
   const filters = words.filter((word) => word.endsWith('.test.ts'));
-  if (command.includes('--shard') || (filters.length > 0 && !filters.includes(file))) return false;
+  if (filters.length > 0 && !filters.includes(file)) return false;
   const matches = (globs: string[] = []) => globs.some((glob) => path.matchesGlob(file, glob));
   return projects.some(
     ({ test }) => words.includes(`--project=${test.name}`) && matches(test.include) && !matches(test.exclude),
@@ -126,7 +126,7 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', { timeout: 180_000 }, () => {
     expect(usual.status).toBe(0);
     expect(usual.commands).toEqual(expect.arrayContaining(['npm test', 'npm run -s check']));
     expect(usual.commands.filter((command) => /--newest|^\.ci\/node /.test(command))).toEqual([]);
-    expect(usual.summary).toMatch(/^not run: other\.long\.test\.ts\nskipped: /);
+    expect(usual.summary).toMatch(/^(not run: \S+\.long\.test\.ts\n){12}skipped: /);
     expect(usual.summary).toContain("skipped: 1 tests in the step 'long tests");
     expect(usual.summary).toMatch(new RegExp(`\n${usual.commands.length + 1} passed, 0 failed\n$`));
   });
@@ -154,11 +154,26 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', { timeout: 180_000 }, () => {
     expect(new Set(sharded).size).toBe(sharded.length);
     expect(commands).toEqual(expect.arrayContaining([22, 24, 26].map((major) => `.ci/node ${major} npm test`)));
     expect(commands).toContain('npm run -s outside -- --newest');
-    expect(commands.filter((command) => /--shard|--quick/.test(command))).toEqual([]);
+    expect(commands.filter((command) => command.includes('--quick'))).toEqual([]);
   });
 
   /** Cases for git, which make this the current commit. */
   const at = (commit: string) => `rev-parse* | describe*) echo ${commit}; exit ;;`;
+
+  it('prefers the long tests that recent commits changed, and then those of their packages', () => {
+    const sample = (commit: string, changed: string) => {
+      const { stdout } = ci(`${at(commit)} log*) printf '%s\\n' ${changed}; exit ;;`);
+      return /^=== long tests, sample: .*--project=long (.*)$/m.exec(stdout)![1]!.split(' ');
+    };
+    const changed = 'packages/wal/src/log.ts packages/kv/src/limits.ts packages/peer/test/7.long.test.ts';
+    expect(sample('0000010', changed)[0]).toBe('packages/peer/test/7.long.test.ts');
+    const [first, second] = ['0000010', '0000020'].map((commit) => sample(commit, 'packages/wal/src/log.ts'));
+    for (const files of [first!, second!]) {
+      expect(files).toHaveLength(18);
+      expect(files.filter((file) => file.startsWith('packages/wal/'))).toHaveLength(10);
+    }
+    expect(new Set(first)).not.toEqual(new Set(second));
+  });
 
   it('resumes with the failed steps and the same seeds, and shows where each step passed', () => {
     const first = ci(`${at('0000010')} *' chaos '*) exit 1 ;;`, '--all');
