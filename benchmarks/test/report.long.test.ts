@@ -100,13 +100,14 @@ describe('the benchmark report', () => {
     expect(pages.map(read)).toEqual(first);
   });
 
-  it('shows the margins of ratios in both pages, and the cold and large rows in the README', async () => {
+  it('marks an unresolved ratio in both pages, and has a cold and a large row in the README', async () => {
     const ratios = [{ against: 'etcd-go', value: 3, marginPercent: 24.2, unresolved: true }] as const;
     const marked = (row: Row): boolean => row.system === 'coterie' && labelOf(row) === 'Put, 64 clients';
     store({ rows: rows.map((row) => (marked(row) ? { ...row, ratios, unresolved: true } : row)) });
     await publish(root);
-    expect(read('README.md')).toMatch(/Put, 64 clients +\| +30,000 \(3\.0× ±25%\) \| +15,000 \(1\.5×\)/);
-    expect(read('README.md').match(/^\| (Put|.*[Rr]ange).*1,000,000 keys/gm)).toHaveLength(3);
+    expect(read('README.md')).toMatch(/Put, 64 clients +\| +30,000 \(3\.0× unresolved\) \| +15,000 \(1\.5×\)/);
+    expect(read('README.md')).toMatch(/range of 100, 1,000,000 keys, 64 clients +\| +30,000/);
+    expect(read('docs/operations/performance.md').match(/^\| (Put|.*[Rr]ange).*1,000,000 keys/gm)).toHaveLength(3);
     expect(read('README.md')).toMatch(/Cold put, 1 client +\| +30,000/);
     expect(read('docs/operations/performance.md')).toContain('in-process 3.0× ±25% unresolved<br>connect() 1.5× |');
     expect(read('docs/operations/performance.md').match(/A figure is unresolved if/g)).toHaveLength(1);
@@ -138,7 +139,7 @@ describe('the benchmark report', () => {
   });
 });
 
-describe("the README's table of the app suite", () => {
+describe("the performance page's table of the app suite", () => {
   const appRows = ['one-host', 'three-members'].flatMap((layout) =>
     ['redis', 'coterie', 'redis-recommended', 'coterie-recommended'].map((system): AppRow => {
       const isCoterie = system.startsWith('coterie');
@@ -157,18 +158,16 @@ describe("the README's table of the app suite", () => {
     }),
   );
 
-  beforeEach(() => {
-    store({});
-    const blocks = ['speed', 'app'].map((name) => `<!-- bench:${name} -->\n<!-- /bench -->\n`);
-    fs.writeFileSync(path.join(root, 'README.md'), blocks.join('\n'));
-  });
+  beforeEach(() => store({}));
 
   it('has a line for each system and layout', async () => {
     store({ rows: appRows }, 'app');
     await publish(root);
-    expect(read('README.md').match(/^\| (One host|Three members): /gm)).toHaveLength(8);
-    expect(read('README.md')).toMatch(/One host: Redis +\| +1,500 \| +3\.0 \| +9\.0 \| +- \|/);
-    expect(read('README.md')).toMatch(/members: Coterie, recommended +\| +1,200 \(0\.80×\) \|.* 0\.40 \|/);
+    expect(read('docs/operations/performance.md').match(/^\| (One host|Three members): /gm)).toHaveLength(8);
+    expect(read('docs/operations/performance.md')).toMatch(/One host: Redis +\| +1,500 \| +3\.0 \| +9\.0 \| +- \|/);
+    expect(read('docs/operations/performance.md')).toMatch(
+      /members: Coterie, recommended +\| +1,200 \(0\.80×\) \|.* 0\.40 \|/,
+    );
   });
 
   it.each([

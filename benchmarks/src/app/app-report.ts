@@ -58,7 +58,7 @@ function scheduledTable(rows: readonly AppRow[]): string {
   ]);
 }
 
-/** @returns why the README cannot show this run, or undefined if it can */
+/** @returns why the performance page cannot show this run, or undefined if it can */
 export function whyUnpublishable({ quick, seconds, rows }: Run): string | undefined {
   if (quick || (seconds !== undefined && seconds < 1)) return 'is a quick run';
   for (const layout of layouts) {
@@ -70,24 +70,25 @@ export function whyUnpublishable({ quick, seconds, rows }: Run): string | undefi
   return failuresOf(rows as readonly AppRow[]).length === 0 ? undefined : 'has failures';
 }
 
-/** The README's table, with the paragraphs before and after it. */
+/** The performance page's table, with the paragraphs before and after it. */
 export function appSummary(run: Run): { before: string; lines: string[][]; after: string } {
   const rows = run.rows as readonly AppRow[];
   const lines = rows.map(({ case: layout, system, opsPerSec, ratios: [ratio] = [], scheduled }) => [
     `${layouts.find(({ name }) => name === layout)!.title}: ${setups.find(({ name }) => name === system)!.title}`,
-    whole(opsPerSec) + (ratio ? ` (${ratio.value.toFixed(2)}×${ratio.unresolved ? ', unresolved' : ''})` : ''),
+    whole(opsPerSec) + (ratio ? ` (${ratio.value.toFixed(2)}×${ratio.unresolved ? ' unresolved' : ''})` : ''),
     fixed(scheduled.p50Ms, 1),
     fixed(scheduled.p99Ms, 1),
     fixed(scheduled.commitsPerRequest, 2),
   ]);
   const before = [
-    `An [Express shop](benchmarks/README.md#app) with sessions, a rate limit, a cache, jobs and locks.`,
+    `An [Express shop](../../benchmarks/README.md#app) with sessions, a rate limit, a cache, jobs and locks.`,
     `Throughput is measured with ${connections} connections, and the other columns at ${scheduledPerSec} requests/s.`,
     `It has ${whole(users)} users, and all processes share ${run.machine.cores} cores.`,
   ];
   const after = [
-    'Recommended options are `touchAfterMs: 600_000` and `slack: 10` for Coterie, and `disableTouch` for Redis.',
-    'Sessions last an hour. Ratios compare like options.',
+    'In the rows marked "recommended", both systems write less. Coterie has `touchAfterMs: 600_000` for sessions and',
+    '`slack: 10` for the rate limit, and the session store of Redis has `disableTouch`. Sessions last an hour.',
+    'Each ratio compares Coterie with the row of Redis above it.',
     'With its default settings, Redis acknowledges a write before it is on disk or on a replica.',
     ...legendOf(rows),
   ];

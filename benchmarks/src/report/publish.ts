@@ -16,7 +16,6 @@ import {
   notesOf,
   ratioAt,
   rowAt,
-  rowsOf,
   sections,
   sectionTable,
   systemsOf,
@@ -27,7 +26,14 @@ const storedOf = (suite: string): string => `benchmarks/results/${suite}.json`;
 const compared = ['coterie', 'coterie-remote', 'etcd-go'];
 const alsoRequired = ['coterie-budget', 'coterie-host', 'coterie-worker', 'redis'];
 /** The sections that the performance page shows. The HTML report has all of them. */
-const shownSections = ['puts', 'cold', 'host'];
+const shownSections = ['puts', 'cold', 'reads', 'large', 'host'];
+/** The README's rows, which include two in which Coterie is slower. */
+const readmeLabels = [
+  'Put, 64 clients',
+  'Linearizable get, 64 clients',
+  'Random range of 100, 1,000,000 keys, 64 clients',
+  'Cold put, 1 client',
+];
 /** By section: the path below `docs`, and the alternative text. */
 const charts: Readonly<Record<string, { readonly file: string; readonly alt: string }>> = {
   puts: { file: 'charts/put-throughput.svg', alt: 'Puts per second of Coterie and etcd, by number of clients' },
@@ -48,6 +54,7 @@ export async function publish(root: string): Promise<string[]> {
   const blocks: Record<string, string> = {
     run: `${describeRun(run)}${methodOf(run)} ${marginLegend}`,
     network: networkBlock(network),
+    ...appBlocks(root),
   };
   for (const section of sections.filter((each) => each !== networkSection)) {
     const chart = charts[section.id];
@@ -57,8 +64,7 @@ export async function publish(root: string): Promise<string[]> {
     const lines = sectionTable(rows, section);
     blocks[section.id] = lines.length === 0 ? 'This run has no such rows.' : image + markdownTable(lines);
   }
-  const readme = { speed: readmeBlock(run), ...appBlocks(root) };
-  const pages = { 'docs/operations/performance.md': blocks, 'README.md': readme };
+  const pages = { 'docs/operations/performance.md': blocks, 'README.md': { speed: readmeBlock(run) } };
   for (const [page, content] of Object.entries(pages)) {
     const filepath = path.join(root, page);
     const text = withBlocks(page, fs.readFileSync(filepath, 'utf8'), content);
@@ -88,7 +94,7 @@ function readRun(root: string, suite: string, systems: readonly string[], expect
   return run;
 }
 
-/** The README's block `app`, if a run of that suite is stored. */
+/** The performance page's block `app`, if a run of that suite is stored. */
 function appBlocks(root: string): Record<string, string> {
   const file = storedOf('app');
   if (!fs.existsSync(path.join(root, file))) return {};
@@ -117,13 +123,12 @@ function networkBlock(run: Run): string {
 
 function readmeBlock(run: Run): string {
   const { machine, etcd } = run;
-  const cases = ['put', 'get', 'put-large', 'range-large', 'cold-put', 'cold-get'];
-  const rows = rowsOf(run.rows as Row[], { cases }).filter(({ system }) => compared.includes(system));
+  const shown = (run.rows as Row[]).filter(({ system }) => compared.includes(system));
+  const rows = readmeLabels.flatMap((label) => shown.filter((row) => labelOf(row) === label));
   const notes = [
     ...(rows.some((row) => row.case.startsWith('cold-'))
-      ? ['Cold rows are the first 1,000 calls of new processes, on 1,000 keys.']
+      ? ['The cold row is the first 1,000 calls of new processes, on 1,000 keys.']
       : []),
-    'The percentage is the margin of error of the ratio.',
     ...rows.filter(({ note }) => note !== undefined).map(shortfallOf),
   ];
   return [
@@ -145,9 +150,8 @@ function readmeTable(rows: readonly Row[]): string {
   const shown = systemsOf(rows);
   const cellOf = (label: string, system: string): string => {
     const row = rowAt(rows, label, system)!;
-    const percent = baselineRatioOf(row)?.marginPercent;
-    const margin = percent === undefined ? '' : ` ±${Math.ceil(percent)}%`;
-    return whole(row.opsPerSec) + (system === 'etcd-go' ? '' : ` (${ratioAt(rows, label, system)}${margin})`);
+    const mark = baselineRatioOf(row)?.unresolved ? ' unresolved' : '';
+    return whole(row.opsPerSec) + (system === 'etcd-go' ? '' : ` (${ratioAt(rows, label, system)}${mark})`);
   };
   return markdownTable([
     ['Case', ...shown.map(({ title }) => title)],
