@@ -5,7 +5,7 @@ import { connect } from '../src/index.js';
 
 const secret = 'a secret that is long enough for a client';
 
-it('leaves a part of the watches and revision waiters of a member to other accounts', async () => {
+it("one account cannot use up all of a member's watches or revision waiters", async () => {
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
   const account = { secret, roles: { '': 'write' } } as const;
@@ -37,7 +37,7 @@ it('leaves a part of the watches and revision waiters of a member to other accou
   expect((await Promise.all(waiting)).map((entry) => entry?.value)).toEqual(Array(9).fill('after'));
 }, 30_000);
 
-it('returns complete results when more of them are ready than a member queues for one client', async () => {
+it("returns complete results when their total size exceeds a member's send queue for one client", async () => {
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
   const peer = await openPeer({ name: 'a', listen: { port }, cluster: { id: 'c', secret, peers: { a: url } } });

@@ -29,7 +29,7 @@ describe('behind one load-balancer address', () => {
   });
 });
 
-describe('a member of another history', () => {
+describe('a member with a different cluster history', () => {
   it.each<[string, Member, readonly [string | undefined, number]]>([
     ['is followed if it was restored', { name: 'b', uid: restoredUid, led: true }, ['b', 1]],
     ['is followed if release 0.3.0 restored it', { name: 'b', uid: 2, led: true, revision: 1_000_000_007 }, ['b', 1]],
@@ -44,14 +44,14 @@ describe('a member of another history', () => {
     expect(await world.after(6_000)).toEqual(expected);
   });
 
-  it('takes over from a member that was left running without a quorum, whose connection closes at once', async () => {
+  it('replaces a member that was left running without a quorum, and the old connection is closed', async () => {
     const world = new World({ a: { ...a, led: false }, b: { name: 'b', uid: 2, led: true, revision: 1_000_000_007 } });
     expect(await world.after(replaceAfterMs - 100)).toEqual(['a', 0]);
     expect(await world.after(3_000)).toEqual(['b', 1]);
     expect(world.open.size).toBe(1);
   });
 
-  it('that the client has left is never used again', async () => {
+  it('is never used again once the client has switched away from it', async () => {
     const world = new World({ a, b: { name: 'b', uid: restoredUid, led: true } });
     await world.after(100);
     world.stop();
@@ -111,7 +111,7 @@ describe('a wiped founder that has bootstrapped a cluster of its own', () => {
     return world;
   }
 
-  it('is passed over for a member at an address that the client was not given', async () => {
+  it('is skipped in favor of a member at an advertised address', async () => {
     const world = await afterWipe({ c: own('c', true) });
     expect(await world.after(500)).toEqual(['c', 0]);
   });
@@ -132,14 +132,14 @@ describe('a wiped founder that has bootstrapped a cluster of its own', () => {
     expect(await world.after(10_000)).toEqual(['b', 0]);
   });
 
-  it('is not followed if a voter with a disk has joined those without', async () => {
+  it('is not followed if a voter with a disk has joined the in-memory members', async () => {
     const world = await afterWipe({ b: own('b', true) }, { inMemory: true });
     expect(await world.after(1_000)).toEqual(['b', 0]);
     world.stop();
     expect(await world.after(2 * strayAfterMs)).toEqual([undefined, 0]);
   });
 
-  it('replaces members without disks, after a long wait while a minority is running', async () => {
+  it('replaces an in-memory cluster, but only after a long wait if a minority of it is still running', async () => {
     const world = await afterWipe({ b: { ...own('b', false), inMemory: true } }, { inMemory: true });
     expect(await world.after(strayAfterMs - 500)).toEqual(['b', 0]);
     expect(await world.after(4_000)).toEqual(['a', 1]);

@@ -36,7 +36,7 @@ test('subscriptions survive repeated reconnects, and each break is reported', as
   }
 });
 
-test('a lost connection gives a sent message the outcome unknown, and an outage says why', async () => {
+test('a publish in flight at a disconnect has an unknown outcome, and later errors name the member', async () => {
   const member = await gatedMember();
   const client = await clientOf([member]);
   const seen = await listen(member.peer);
@@ -139,7 +139,7 @@ test('an idle publisher is disconnected, and a subscriber is not', async () => {
   await eventually(() => expect(seen).toEqual(['1', '2']));
 });
 
-test('a renewed subscription is told of a member that is still missing', async () => {
+test('a resumed subscription gets another gap if a member is still unreachable', async () => {
   const member = await gatedMember();
   const client = await clientOf([member]);
   await member.peer.members.add('absent', `ws://127.0.0.1:${await freePort()}`, { learner: true });

@@ -30,7 +30,7 @@ function patientClient(): Promise<Client> {
   return openClient({ ...parts, dialler, lasting, policy: undefined, patient: true, closeTimeoutMs: 120_000 });
 }
 
-it('writes that were begun before a close are done, also those of a client that has just connected', async () => {
+it('close() completes pending writes, even on a client that has just connected', async () => {
   const client = await connected();
   const put = client.put('first', 'v');
   await client.close();
@@ -38,7 +38,7 @@ it('writes that were begun before a close are done, also those of a client that 
   expect(await peer.get('first')).toMatchObject({ value: 'v' });
 });
 
-it('a close waits for writes that had no room yet', async () => {
+it('close() waits for writes that are still queued behind the in-flight limit', async () => {
   const client = await patientClient();
   const count = replicatedLimits.openOperations + 200;
   const puts = Array.from({ length: count }, (_, at) => client.put(`many/${at % 100}`, 'v'));

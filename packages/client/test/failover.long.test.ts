@@ -49,7 +49,7 @@ afterEach(async () => {
 });
 
 describe('a remote client', () => {
-  it('writes on, each once and in order, while one member after the other is closed and comes back', async () => {
+  it('applies each write once and in order during a rolling restart', async () => {
     const remote = await client();
     let stop = false;
     let calls = 0;
@@ -71,7 +71,7 @@ describe('a remote client', () => {
     expect(calls).toBeGreaterThan(3);
   }, 60_000);
 
-  it('watches every change once and in order through the loss of the member it was told by', async () => {
+  it('delivers every watch event once and in order when the leader shuts down', async () => {
     const remote = await client();
     const writer = await client();
     const watch = remote.watch({ prefix: 'w/' }, { initial: true });
@@ -92,7 +92,7 @@ describe('a remote client', () => {
     for (const name of names) if (peers.get(name)!.status().state === 'closed') await start(name);
   }, 60_000);
 
-  it('keeps a lease, a lock and a leadership while its member changes', async () => {
+  it('keeps a lease, a lock and a leadership across a failover', async () => {
     const remote = await client();
     const lock = await createLocks(remote, { ttlMs: 5_000 }).mutex('m').acquire();
     const lead = await createElections(remote, { ttlMs: 5_000 }).election('e').campaign();
@@ -109,7 +109,7 @@ describe('a remote client', () => {
   }, 60_000);
 });
 
-it('leaves no session behind, and needs none to read', async () => {
+it('opens a session only for writes, and removes it on close', async () => {
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
   const { engine } = await openPeerEngine({ name: 'a', listen: { port }, cluster: { id: 'one', peers: { a: url } } });

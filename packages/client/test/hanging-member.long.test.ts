@@ -18,7 +18,7 @@ afterEach(async () => {
 });
 
 it.skipIf(lacks('signals'))(
-  'writes on, each once, while the leader hangs with its connections open, and after it has gone on',
+  "a client's writes are applied exactly once while the leader is suspended, and after it resumes",
   async () => {
     const ports = await Promise.all(['a', 'b', 'c'].map(freePort));
     const [a, b, c] = ports.map((port) => `ws://127.0.0.1:${port}`) as [string, string, string];

@@ -42,7 +42,7 @@ async function silentServer(): Promise<number> {
 }
 
 describe('a remote client', () => {
-  it('finds the one member that answers among addresses that do not', async () => {
+  it('finds the only live member among dead and unresponsive addresses', async () => {
     const port = await freePort();
     await member(port);
     for (let i = 0; i < 4; i++) {
@@ -51,7 +51,7 @@ describe('a remote client', () => {
     }
   }, 30_000);
 
-  it('goes on with thousands of watches after their member was started anew, and tells each change once', async () => {
+  it("resumes thousands of watches after their member restarts, and delivers each one's next change", async () => {
     const port = await freePort();
     const before = await member(port);
     const remote = await client(port);
@@ -69,7 +69,7 @@ describe('a remote client', () => {
     expect(keys.every((each, i) => each.length === 1 && each[0] === `k/${i % 3}`)).toBe(true);
   }, 60_000);
 
-  it('waits for its members without work, and calls end in their time', async () => {
+  it('does not busy-wait during an outage, and its calls time out', async () => {
     const port = await freePort();
     const peer = await member(port);
     const remote = await client(port);

@@ -49,7 +49,7 @@ it('only manage: true allows changes, and an account’s secret never admits a m
   ]);
 });
 
-it('without a cluster secret, a client cannot add a member that its certificate would pass for', async () => {
+it('without a cluster secret, a client cannot add a member that its own certificate is valid for', async () => {
   const file = (name: string) => fileURLToPath(new URL(`../../transport-ws/test/fixtures/${name}`, import.meta.url));
   const tls = (name: string) => ({
     certFile: file(`${name}.crt`),

@@ -20,7 +20,7 @@ describe('the pool of members', () => {
     expect(pool.closed).toBe(true);
   });
 
-  it('searches on if a connection is lost between its dial and its use', async () => {
+  it('dials again if a connection is lost between its dial and its first use', async () => {
     const member = { name: 'a', uid: 1, led: true, voters: ['a'] };
     const world = new World({ a: member });
     await world.after(100);

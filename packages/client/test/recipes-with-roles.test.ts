@@ -31,13 +31,13 @@ afterAll(async () => {
   await peer.close();
 });
 
-it('a client calls the service of one with another name', async () => {
+it('a client can call a singleton that a client with another name serves', async () => {
   const served = createSingletons(one).singleton('seats', { take: (_: object) => 'taken' });
   await served.call('take', {});
   expect(await createSingletons(other).singleton('seats').call('take', {})).toBe('taken');
 });
 
-it('a client takes the lock of another one away, who is told', async () => {
+it("a client can force-release another client's lock, which aborts the holder's signal", async () => {
   const held = await createLocks(one).mutex('job').acquire();
   const told = new Promise((resolve) => held.signal.addEventListener('abort', resolve));
   expect(await createLocks(other).release({ name: 'job', token: held.token })).toBe(true);
@@ -55,17 +55,17 @@ it('replicas with one name acknowledge drains separately', async () => {
   await vi.waitFor(async () => expect(await readers()).toBe(before + 1), { timeout: 20_000 });
 });
 
-it('who may not see instances is told so, and does not wait', async () => {
+it('a client without access to the registry gets ERR_PERMISSION instead of waiting', async () => {
   const service = createRegistry(stranger).service('payments');
   await expect(service.ready()).rejects.toMatchObject({ code: 'ERR_PERMISSION' });
   await expect(service.call(() => Promise.resolve())).rejects.toMatchObject({ code: 'ERR_PERMISSION' });
 });
 
-it('who may not see a barrier is told so, and does not wait', async () => {
+it('a client without access to a barrier gets ERR_PERMISSION instead of waiting', async () => {
   await expect(createBarriers(stranger).barrier('b').wait()).rejects.toMatchObject({ code: 'ERR_PERMISSION' });
 });
 
-it('a lease of another client that ends takes none of its own with it', async () => {
+it('a client keeps its own leases when a lease that it attached from another client is revoked', async () => {
   const ttlMs = 4_000;
   const foreign = await other.lease({ ttlMs });
   await other.put('~recipes/tied', 'v', { lease: foreign });
@@ -78,7 +78,7 @@ it('a lease of another client that ends takes none of its own with it', async ()
   expect(own.held).toBe(true);
 });
 
-it('a hook that leaves some keys out lets its client have leases, and keeps those keys safe from ranges', async () => {
+it('an allow hook that excludes some keys permits leases, and refuses ranges that include those keys', async () => {
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
   const allow: ClientAccount['allow'] = ({ within, touches }) => within('shop/') && !touches('shop/finance/');

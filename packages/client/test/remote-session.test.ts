@@ -16,7 +16,7 @@ function world(): { readonly session: RemoteSession; readonly tell: (events: rea
   return { session, tell: (events) => tell(events) };
 }
 
-it('asks for its first session without waiting for its events', async () => {
+it('sends its request to open a session without waiting for the first stream event', async () => {
   const sent: unknown[] = [];
   const stream = { next: () => new Promise(() => undefined), close: () => undefined };
   const engine = {
@@ -36,7 +36,7 @@ it('asks for its first session without waiting for its events', async () => {
   expect(sent).toEqual([{}, { commands }]);
 });
 
-it('says that the opening of a session was refused, so that it is tried again soon', async () => {
+it('reports a refused session open to the proposer, so that it can retry soon', async () => {
   const { session, tell } = world();
   const answers: unknown[] = [];
   const opened = (...answer: unknown[]) => answers.push(answer);

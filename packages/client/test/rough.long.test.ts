@@ -23,7 +23,7 @@ beforeAll(async () => {
 afterAll(() => peer.close());
 
 describe('a remote client', () => {
-  it('writes more at once than one frame may hold', async () => {
+  it('completes a burst of writes that exceeds the maximum frame size', async () => {
     const client = await connect({ urls: [url], cluster: { id: 'rough' } });
     const value = 'x'.repeat(900_000);
     const puts = Array.from({ length: 60 }, (_, i) => client.put(`large/${i}`, value, { timeoutMs: 60_000 }));
@@ -34,7 +34,7 @@ describe('a remote client', () => {
     await client.close();
   }, 90_000);
 
-  it('lets its process end after unref, and with close', async () => {
+  it('lets its process exit after unref() or close()', async () => {
     for (const end of ['client.unref()', 'await client.close()']) {
       const program = `
         import { connect } from '@coterie/client';
@@ -48,7 +48,7 @@ describe('a remote client', () => {
     }
   }, 30_000);
 
-  it('holds its process for an explicit renewal after unref', async () => {
+  it('keeps its process alive for an explicit renewal after unref()', async () => {
     const program = `
       import { connect } from '@coterie/client';
       const client = await connect({ urls: ['${url}'], cluster: { id: 'rough' } });
@@ -62,7 +62,7 @@ describe('a remote client', () => {
 });
 
 describe('a member', () => {
-  it('is not disturbed by a client that sends anything at all', async () => {
+  it('survives a client that sends malformed messages', async () => {
     const dialler = new MemberDialler({
       ...{ clusterId: 'rough', secrets: [], insecure: false, dialTimeoutMs: 2_000, keepAliveMs: 1_000, logger: silent },
     });
@@ -91,7 +91,7 @@ describe('a member', () => {
     expect((await peer.get('still'))?.value).toBe('here');
   }, 60_000);
 
-  it('takes no settings, and no command of a session that is not the client’s own', async () => {
+  it('refuses a client’s commands for another session, and its attempt to raise the feature level', async () => {
     const { engine } = await openPeerEngine({ name: 'a', cluster: { id: 'alone', solo: true } });
     await engine.ready(null, {});
     const desk = new ClientHandler(engine);
@@ -119,7 +119,7 @@ describe('a member', () => {
     await engine.close();
   });
 
-  it('opens a session that was asked for along with its events', async () => {
+  it('opens a session that a client requests before it has read the first stream event', async () => {
     const { engine } = await openPeerEngine({ name: 'a', cluster: { id: 'along', solo: true } });
     await engine.ready(null, {});
     const desk = new ClientHandler(engine);

@@ -3,7 +3,7 @@ import { openPeer, type Peer } from '@coterie/peer';
 import { expect, it } from 'vitest';
 import { connect } from '../src/index.js';
 
-it('a client whose secret was replaced while it was connected is told so by writes and by reads', async () => {
+it("reads and writes fail with ERR_UNAUTHENTICATED after a connected client's secret is replaced", async () => {
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
   const open = async (secret: string): Promise<Peer> => {

@@ -86,7 +86,7 @@ class Members {
 }
 
 describe('a member that hangs while its connection stays open', () => {
-  it('is left for one that answers, and tried again like any other', async () => {
+  it('is replaced by a responsive member, and can be used again later', async () => {
     const members = new Members(['a', 'b']);
     await members.connected();
     members.pool.enter('call');
@@ -100,7 +100,7 @@ describe('a member that hangs while its connection stays open', () => {
     members.pool.close();
   });
 
-  it('is kept while nobody waits for it', async () => {
+  it('is kept while no call is pending', async () => {
     const members = new Members(['a', 'b']);
     await members.connected();
     members.pool.enter('watch');
@@ -110,7 +110,7 @@ describe('a member that hangs while its connection stays open', () => {
     members.pool.close();
   });
 
-  it('is kept while no other one answers either, and the others are asked now and then only', async () => {
+  it('is kept while all other members hang too, and those are probed only occasionally', async () => {
     const members = new Members(['a', 'b', 'c']);
     await members.connected();
     members.pool.enter('call');
@@ -139,7 +139,7 @@ describe('the idle connection to the host of a shared peer', () => {
     { fault: 'silence', keptMs: 2_200, leftMs: 2_560 },
     { fault: 'a lost leader', keptMs: 490, leftMs: 560 },
   ];
-  it.each(limits)('is left within $leftMs ms of $fault', async ({ fault, keptMs, leftMs }) => {
+  it.each(limits)('is replaced by another member within $leftMs ms of $fault', async ({ fault, keptMs, leftMs }) => {
     for (let hangsMs = 1_000; hangsMs < 1_250; hangsMs += 20) {
       const members = new Members(['a', 'b'], 'a');
       await members.connected();
@@ -159,7 +159,7 @@ describe('the idle connection to the host of a shared peer', () => {
 });
 
 describe('a member that is busy with a call', () => {
-  it('keeps its connection until the answer has come, also when the client moves on to the leader', async () => {
+  it('keeps its connection until it responds, even if the client switches to the leader', async () => {
     const members = new Members(['a', 'b']);
     members.leader = 'b';
     await members.connected();
@@ -172,7 +172,7 @@ describe('a member that is busy with a call', () => {
     members.pool.close();
   });
 
-  it('is left for its silence once at most, although the call makes the next one as silent', async () => {
+  it('causes at most one failover, even if the call blocks the next member too', async () => {
     const members = new Members(['a', 'b', 'c']);
     await members.connected();
     members.pool.enter('call');
@@ -195,8 +195,8 @@ describe('a member that is busy with a call', () => {
   });
 });
 
-describe('a member that is well', () => {
-  it('is kept while a call takes long', async () => {
+describe('a healthy member', () => {
+  it('is kept during a slow call', async () => {
     const members = new Members(['a', 'b']);
     await members.connected();
     members.pool.enter('call');
@@ -205,7 +205,7 @@ describe('a member that is well', () => {
     members.pool.close();
   });
 
-  it('is kept where every answer takes long', async () => {
+  it('is kept on a high-latency connection', async () => {
     const members = new Members(['a', 'b']);
     members.answerMs = 400;
     void members.pool.link('the first connection', {});
@@ -216,7 +216,7 @@ describe('a member that is well', () => {
     members.pool.close();
   });
 
-  it('is kept while a long answer arrives', async () => {
+  it('is kept while a large response is still arriving', async () => {
     const members = new Members(['a', 'b']);
     await members.connected();
     members.pool.enter('call');
@@ -227,7 +227,7 @@ describe('a member that is well', () => {
     members.pool.close();
   });
 
-  it.each(['leap', 'stand'] as const)('is kept after this process stood still (clock: %s)', async (clock) => {
+  it.each(['leap', 'stand'] as const)('is kept after the client process was paused (clock: %s)', async (clock) => {
     const members = new Members(['a', 'b']);
     await members.connected();
     members.pool.enter('call');
@@ -241,7 +241,7 @@ describe('a member that is well', () => {
     members.pool.close();
   });
 
-  it('is left for the leader, but not by a process that ends soon', async () => {
+  it('is replaced by the leader after a delay, so that a short-lived process dials only once', async () => {
     const members = new Members(['a', 'b']);
     members.leader = 'b';
     await members.connected();
@@ -251,7 +251,7 @@ describe('a member that is well', () => {
     members.pool.close();
   });
 
-  it('is left for a leader that could not be reached at first', async () => {
+  it('is replaced by the leader once that becomes reachable', async () => {
     const members = new Members(['a', 'b']);
     members.leader = 'b';
     members.refusing.add('b');

@@ -7,7 +7,7 @@ import { createRegistry } from '@coterie/recipes';
 import { expect, it } from 'vitest';
 import { connect } from '../src/index.js';
 
-it('a watch from a revision that is still to come outlives a restart of its member', async () => {
+it('a watch from a future revision survives a restart of its member', async () => {
   const dir = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-later-'));
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
@@ -39,7 +39,7 @@ it('a watch from a revision that is still to come outlives a restart of its memb
   }
 });
 
-it('a watch ends, and reads go on, when a cluster in memory was started anew', async () => {
+it('after an in-memory cluster restarts empty, a watch fails with ERR_FUTURE_REVISION and reads work', async () => {
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
   const open = async (): Promise<Peer> => {
@@ -74,7 +74,7 @@ it('a watch ends, and reads go on, when a cluster in memory was started anew', a
   }
 });
 
-it("a registration obeys an operator's order after the cluster's revisions went back", async () => {
+it("a registration obeys an operator's maintenance order after the cluster restarts at a lower revision", async () => {
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
   const open = (): Promise<Peer> =>

@@ -236,7 +236,7 @@ describe('a compaction and a lost connection do not end an up-to-date watch', ()
   });
 });
 
-describe('a weak read on a lagging member does not go back behind', () => {
+describe('a weak read on a lagging member never returns data older than', () => {
   const ways: Record<string, (client: Client, a: GatedMember) => Promise<unknown>> = {
     'a change': async (client, a) => {
       const watch = client.watch('k');
@@ -267,7 +267,7 @@ describe('a weak read on a lagging member does not go back behind', () => {
     },
   };
 
-  it('the revision that it names, if the client has seen that', async () => {
+  it('the requested revision, if the client has already seen it', async () => {
     const { a, b, client } = await withLaggingLearner();
     const { revision } = await client.put('k', 'new');
     moveClient(a, b);
@@ -365,7 +365,7 @@ it.each([
   ['the revision is lower', 0],
   ['others have written past the revision', 30],
 ])(
-  'a client notices that all disks were put back to a copy, if %s',
+  'a client detects that all data directories were rolled back to a copy, if %s',
   async (_, others) => {
     const a = await gatedMember();
     const client = await clientOf([a]);

@@ -3,7 +3,7 @@ import { openPeer } from '@coterie/peer';
 import { expect, it } from 'vitest';
 import { connect } from '../src/index.js';
 
-it('an iteration ends like every read when no member is there', async () => {
+it('iterate fails with ERR_NO_LEADER, like get, when no member is reachable', async () => {
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
   const peer = await openPeer({ name: 'a', listen: { port }, cluster: { id: 'gone', peers: { a: url } } });

@@ -155,7 +155,7 @@ it.each([
   expect((await results).at(-1)?.status).toBe(status);
 });
 
-it('has a whole window again after its session has ended with writes in flight', async () => {
+it('regains its full write window after its session has ended with writes in flight', async () => {
   const { member, session, pass, put, warmUp } = world();
   await warmUp();
   put(48);
