@@ -44,7 +44,7 @@ test('10,000 keys take one revision', async () => {
   expect(onProgress).not.toHaveBeenCalled();
 });
 
-test('slices keep to the bounds and the namespace, list each key once, and need no free quota', async () => {
+test('batched deletes respect the range and the namespace, list each key once, and need no free quota', async () => {
   const peer = await solo();
   await fill(peer, 'n/', 10_003);
   const { revision } = await peer.put('o', 'kept');
@@ -104,7 +104,7 @@ test('a compaction after a burst of new keys does not end the call', async () =>
   expect(await clear(kv, { prefix: 'k/' })).toMatchObject({ deleted: 13_500 });
 });
 
-test('slices keep to the range, whether or not the view can decode its keys and encode them again', async () => {
+test("batched deletes stay within the range, even if the view's key encoding does not round-trip", async () => {
   const peer = await solo();
   await fill(peer, '0', 10_100);
   await peer.withEncoding({ key: 'bytes' }).put(Buffer.from('0005000\xff', 'latin1'), 'v');

@@ -103,14 +103,14 @@ describe.each([
 });
 
 // Only a follower whose apply lags reaches this limit. The core's own tests cover what happens then.
-test('a peer limits its unapplied entries by the budget', async () => {
+test('a peer derives its limit on unapplied entries from the memory budget', async () => {
   const ready = vi.spyOn(RaftCore.prototype, 'ready');
   await using peer = await peers['peer in memory']({ memoryBytes: 64 * MiB });
   await peer.ready();
   expect(ready.mock.contexts[0]).toHaveProperty('state.config.maxUnappliedBytes', 24 * MiB);
 });
 
-test('a store checkpoints by its budget', async () => {
+test('a store with a small memory budget writes a checkpoint early', async () => {
   await using kv = await openers.store({ memoryBytes: 64 * MiB });
   await write(kv, 30);
   expect(fs.readdirSync(dataDir, { recursive: true }).join()).toContain('.ldb');

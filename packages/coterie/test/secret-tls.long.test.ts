@@ -154,7 +154,7 @@ test.each([
 test.each([
   ['without a CA', { ...certificate('n1'), caFile: undefined }, false],
   ['with a CA, while it is lenient', certificate('n1'), true],
-])('a client moves first, or last: it connects to a member with a certificate %s', async (_, tls, lenient) => {
+])("a client with tls: 'secret' connects to a member with a certificate %s", async (_, tls, lenient) => {
   const [port = 0] = await freePorts(1);
   const url = `wss://127.0.0.1:${port}`;
   await open({ name: 'n1', listen: { port, tls }, cluster: { id: 'orders', secret, lenient, peers: { n1: url } } });

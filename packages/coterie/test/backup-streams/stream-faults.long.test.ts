@@ -132,7 +132,7 @@ describe('streams that do not close at their end', () => {
     expect(await keysIn(site, fs.createReadStream(`${site.dir}/out`))).toBe(1);
   });
 
-  test('an HTTP server can send a backup, and answer an upload that it cannot restore', async () => {
+  test('an HTTP server can stream a backup, and still respond to an upload whose restore fails', async () => {
     await using site = await Site.of(1);
     const store = site.keep(await openStore({ dir: emptyDir(site) }));
     let sent: Promise<unknown> | undefined;

@@ -30,7 +30,7 @@ beforeAll(async () => {
   subject = await record(subjectVersion, pattern, newPath());
 }, recordMsMax);
 
-test('every cell runs to its end', () => {
+test('every scenario runs to completion on the current build', () => {
   expect(Object.keys(subject)).not.toEqual([]);
   expect(broken(subject)).toEqual([]);
 });
@@ -60,7 +60,7 @@ describe.each(baselines.filter((version) => version !== subjectVersion))('compar
   });
 
   const isSampled = isComplete && baselines.slice(-sampledReleases).includes(version);
-  test.runIf(isSampled)('the release repeats a sample of its recording', { timeout: recordMsMax }, async () => {
+  test.runIf(isSampled)('that release reproduces a sample of its own recording', { timeout: recordMsMax }, async () => {
     const names = Object.keys(subject).filter((_, at) => at % sampleStep === 0);
     const again = await record(version, exactly(names), newPath());
     expect(Object.keys(again)).toEqual(names);
@@ -68,7 +68,7 @@ describe.each(baselines.filter((version) => version !== subjectVersion))('compar
   });
 });
 
-test('the last release is compared, and no entry is for a release that is not', () => {
+test('the last release is a baseline, and intended differences refer only to baselines', () => {
   expect(baselines).toContain(versions.at(-1));
   expect(intended.flatMap(({ releases }) => releases).filter((version) => !baselines.includes(version))).toEqual([]);
 });

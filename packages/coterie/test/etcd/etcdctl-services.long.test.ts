@@ -20,7 +20,7 @@ function background(command: string[]): Program {
   return program;
 }
 
-test.skipIf(lacks('etcdctl'))('a snapshot restores, also one without a quorum', { timeout: 180_000 }, async () => {
+test.skipIf(lacks('etcdctl'))('a snapshot restores, even if saved without a quorum', { timeout: 180_000 }, async () => {
   const cluster = await start(2);
   const leader = await cluster.leader();
   const coterie = leader.command.slice(0, 2);
@@ -42,7 +42,7 @@ test.skipIf(lacks('etcdctl'))('a snapshot restores, also one without a quorum', 
 test.skipIf(lacks('etcdctl', 'signals')).for([
   { command: ['lock', 'q'], enter: 'lock/lock' },
   { command: ['elect', 'q', 'value'], enter: 'election/campaign' },
-])('etcdctl and $enter take turns through two members', { timeout: 180_000 }, async ({ command, enter }) => {
+])('etcdctl and $enter queue in FIFO order across two members', { timeout: 180_000 }, async ({ command, enter }) => {
   const [here, there] = (await start(2)).urls as [string, string];
   const queued = (count: number): Promise<unknown> =>
     until(`${count} keys`, async () => {

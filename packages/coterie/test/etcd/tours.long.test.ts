@@ -21,14 +21,14 @@ async function compare(steps: (tour: Tour) => Promise<void>, size: number): Prom
 }
 
 test.skipIf(lacks({ etcd: hasEtcd() }, 'etcdctl', 'signals'))(
-  'etcdctl prints the same for three members',
+  'etcdctl prints the same output for three-member clusters of etcd and Coterie',
   { timeout: 240_000 },
   async () => {
     await compare(etcdctlTour, 3);
   },
 );
 
-test.skipIf(lacks({ etcd: hasEtcd() }, 'curl'))('curl prints the same', { timeout: 120_000 }, async () => {
+test.skipIf(lacks({ etcd: hasEtcd() }, 'curl'))('curl prints the same as for etcd', { timeout: 120_000 }, async () => {
   await compare(curlTour, 1);
 });
 

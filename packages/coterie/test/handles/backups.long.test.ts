@@ -15,7 +15,7 @@ async function timeOf(chunks: AsyncIterable<Uint8Array>): Promise<{ logTimeMs: n
   throw new Error('a backup has a state');
 }
 
-test.each(['store', 'peer'] as const)('a backup of a quiet %s does not extend a TTL', async (kind) => {
+test.each(['store', 'peer'] as const)('restoring a backup of an idle %s does not extend a TTL', async (kind) => {
   await using site = await Site.of(1);
   const [file, dir] = [`${site.dir}/backup`, `${site.dir}/restored`];
   const handle = await site.open(kind);
@@ -26,7 +26,7 @@ test.each(['store', 'peer'] as const)('a backup of a quiet %s does not extend a 
   expect(await (await site.open('store', { dataDir: dir })).ttl('k')).toBeLessThan(599_000);
 });
 
-test('an offline backup includes the time that a killed store had noted', async () => {
+test('an offline backup includes the log time that a killed store had saved in its TIME file', async () => {
   await using site = await Site.of(1);
   const [{ dataDir }, copy] = [site.options(0), `${site.dir}/copy`];
   await (await site.open('store')).put('k', 'v', { ttlMs: 15_000 });
@@ -38,7 +38,7 @@ test('an offline backup includes the time that a killed store had noted', async 
   expect(noted.logTimeMs).toBeGreaterThan((await backUpOffline(copy, {}, timeOf)).logTimeMs + 1000);
 });
 
-test.skipIf(lacks('shell'))("the manual's program works from any folder, and names only a whole backup", async () => {
+test.skipIf(lacks('shell'))("the manual's script works from any folder, and leaves no partial .backup", async () => {
   await using site = await Site.of(1);
   const page = fs.readFileSync(new URL('../../../../docs/operations/backup.md', import.meta.url), 'utf8');
   const [, program] = /`backup\.mjs`.*?```js.*?\n(.*?)```/s.exec(page)!;

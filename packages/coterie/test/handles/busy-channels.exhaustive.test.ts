@@ -80,7 +80,7 @@ test.each(['peer', 'thread'] as const)('leave() of a %s sends what was published
   expect(heard).toBe(2_000);
 });
 
-test('a member whose subscribed names exceed the limit of a queue recovers from a break', async () => {
+test("a member recovers from a partition although its channel names exceed the send queue's limit", async () => {
   await using cluster = await createTestCluster({ size: 2 });
   const [a, b] = cluster.peers;
   const seen: string[] = [];

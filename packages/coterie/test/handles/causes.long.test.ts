@@ -83,7 +83,7 @@ let warnings: ReturnType<typeof collectWarnings> | undefined;
 afterAll(() => warnings?.[Symbol.dispose]());
 
 test.for(['thread', 'shared host', 'shared worker'] as const)(
-  'an event loop that is blocked across a timeout does not hide the cause from a %s',
+  'the timeout error of a %s names its cause, even if the event loop is blocked at the deadline',
   async (kind, { expect }) => {
     await using site = await Site.of(2);
     const kv = await site.open(kind, { logger: false });

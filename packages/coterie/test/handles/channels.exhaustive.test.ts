@@ -29,7 +29,7 @@ describe.each(kinds)('%s', (kind) => {
   });
   afterAll(() => site[Symbol.asyncDispose]());
 
-  test('a view hears its names, prefixes and nothing else, once for each subscription', async () => {
+  test('a subscription receives only matching channels of its namespace, and each message once', async () => {
     const kv = fresh();
     const inner = kv.namespace('in/');
     const seen = await Promise.all([listen(kv, 'in/a'), listen(inner, { prefix: 'a' }), listen(inner, { all: true })]);
@@ -77,7 +77,7 @@ describe.each(kinds)('%s', (kind) => {
     await expect(kv.publish('c', new Uint8Array(16 * MiB + 1))).rejects.toMatchObject({ code: 'ERR_TOO_LARGE' });
   });
 
-  test('beyond 64 MiB of unsent messages, only the further ones are refused', async () => {
+  test('beyond 64 MiB of unsent messages, new publishes are refused and queued ones are still sent', async () => {
     const kv = bytesOf(fresh());
     const results = await Promise.allSettled(Array.from({ length: 65 }, () => kv.publish('c', new Uint8Array(MiB))));
     const refused = { status: 'rejected', reason: { code: 'ERR_OVERLOADED', outcome: 'not-applied' } };
@@ -133,7 +133,7 @@ describe.each(kinds)('%s', (kind) => {
     await expect.poll(() => seen, patient).toEqual(['1', '2', '3']);
   });
 
-  test('a signal withdraws a pending call, and later ends the subscription', async () => {
+  test('an abort signal cancels a pending publish or subscribe, and ends an open subscription', async () => {
     const kv = fresh();
     const seen = await listen(kv, 'c');
     const [early, late] = [new AbortController(), new AbortController()];
@@ -163,7 +163,7 @@ describe.each(kinds)('%s', (kind) => {
     for (const view of [lock.kv, lock.kv.namespace('n/')]) expect('publish' in view).toBe(false);
   });
 
-  test('subscriptions and counts have their limits', async () => {
+  test('open subscriptions and the result size of subscribers() are limited', async () => {
     await using own = await Site.of(1);
     const kv = await own.open(kind);
     const all = await Promise.all(Array.from({ length: 65_536 }, (_, n) => kv.subscribe(`c/${n}`, nothing)));
@@ -198,7 +198,7 @@ test.each(kinds.filter((kind) => kind !== 'store'))(
   },
 );
 
-test.each(['peer', 'thread'] as const)('a %s waits to become a member, and its removal ends all', async (kind) => {
+test.each(['peer', 'thread'] as const)('a %s waits until it has joined, and fails once removed', async (kind) => {
   await using site = await Site.of(3);
   const kv = await site.open(kind, { logger: false });
   for (const call of [kv.publish('c', '', { timeoutMs: 50 }), kv.subscribe('c', nothing, { timeoutMs: 50 })])
@@ -224,7 +224,7 @@ test("a shared peer's worker keeps its subscriptions through a takeover, with a 
   await expect.poll(() => [seen.at(-1), kv.peer?.name], patient).toEqual(['c=again', kv.name]);
 });
 
-test.each(['shared worker', 'client'] as const)('an orderly restart fails no publish of a %s', async (kind) => {
+test.each(['shared worker', 'client'] as const)('no publish of a %s fails during a graceful restart', async (kind) => {
   await using site = await Site.of(1);
   const kv = await site.open(kind, { logger: false, closeTimeoutMs: 20_000 });
   const seen = await listen(kv, 'c');

@@ -41,7 +41,7 @@ describe.skipIf(process.platform === 'win32')('a directory that is lost while it
       expect(fs.readdirSync(site.dir)).toEqual([]);
     });
 
-    test.each(['write', 'close'])('and replaced by a restore keeps both intact at the next %s', async (next) => {
+    test.each(['write', 'close'])('and replaced by a restore: the next %s damages neither directory', async (next) => {
       await using site = await Site.of(1);
       const [{ dataDir }, file, restored, moved] = [site.options(0), `${site.dir}/f`, `${site.dir}/r`, `${site.dir}/m`];
       const handle = await site.open(kind, { logger: false });
@@ -83,7 +83,7 @@ describe.skipIf(process.platform === 'win32')('a directory that is lost while it
     expect(await (await openCounter(site, `${site.dir}/moved`)).put('add')).toBe(commands + 1);
   });
 
-  test("by a shared peer does not get that peer's log time", async () => {
+  test('by a shared peer: no ANCHOR file is written into the new directory', async () => {
     await using site = await Site.of(1);
     const { dataDir } = site.options(0);
     const { peer } = await site.open('shared host', { logger: false });
@@ -98,7 +98,7 @@ describe.skipIf(process.platform === 'win32')('a directory that is lost while it
 });
 
 describe.each(['store', 'peer', 'thread', 'shared host', 'state machine'] as const)('a %s behind a link', (kind) => {
-  test.skipIf(process.platform === 'win32')("follows a link's `..` as the system does", async () => {
+  test.skipIf(process.platform === 'win32')('resolves `..` in a symlink as the operating system does', async () => {
     await using site = await Site.of(1);
     for (const dir of ['releases/1', 'releases/state', 'state'])
       fs.mkdirSync(`${site.dir}/${dir}`, { recursive: true });

@@ -18,7 +18,7 @@ async function probesOf(site: Site, kv: SharedPeer): Promise<() => Promise<numbe
   return () => Promise.all(['livez', 'readyz'].map(async (route) => (await fetch(`${url}/${route}`)).status));
 }
 
-test("a worker's calls on its member continue across a takeover, without a warning", async () => {
+test("a worker's ready, quotas, metrics and statusChanges survive a takeover, without a warning", async () => {
   using warnings = collectWarnings();
   await using site = await Site.of(1);
   const kv = await site.open('shared worker');
@@ -47,7 +47,7 @@ test('a backup that a takeover interrupts fails', async () => {
   expect(sink.writableFinished).toBe(false);
 });
 
-test("a worker's probes are its own member's while another member serves its calls", async () => {
+test("a worker's health probes fail once its local member is removed, although reads still succeed", async () => {
   await using site = await Site.of(3);
   const [kv, other] = await Promise.all([site.open('shared worker', { logger: false }), site.other(1), site.other(2)]);
   const probes = await probesOf(site, kv);
@@ -131,7 +131,7 @@ test('a lazy client with a wrong secret warns, and its calls fail with the cause
     await expect(call()).rejects.toMatchObject({ code: 'ERR_UNAUTHENTICATED' });
 });
 
-test('a secret of white space warns once per process', async () => {
+test('a secret that is only whitespace causes one warning per process', async () => {
   using warnings = collectWarnings();
   for (const kind of ['shared host', 'peer'] satisfies Kind[]) {
     await using site = await Site.of(1);
@@ -140,7 +140,7 @@ test('a secret of white space warns once per process', async () => {
   expect(warnings).toEqual([expect.stringMatching(/^COTERIE_WEAK_SECRET /)]);
 });
 
-test('a voter that stays down is named, although the cluster has a quorum', async () => {
+test('a warning names a voter that stays down, although the cluster has a quorum', async () => {
   using warnings = collectWarnings();
   await using site = await Site.of(3);
   const [kv, other] = await Promise.all([site.open('peer'), site.other(1), site.other(2)]);
@@ -151,7 +151,7 @@ test('a voter that stays down is named, although the cluster has a quorum', asyn
     .toEqual([expect.stringMatching(`^COTERIE_MEMBER .*start '${other.name}'`)]);
 });
 
-test('members that share a join list wait without a refusal, and have no problem once they have joined', async () => {
+test('members with the same join list warn only of a missing quorum, and report no problem after joining', async () => {
   using warnings = collectWarnings();
   await using site = await Site.of(3);
   const cluster = { peers: undefined, join: Object.values(site.peers) };
@@ -172,7 +172,7 @@ test('a member with a wrong secret warns of a refusal', async () => {
   await expect.poll(() => warnings, patient).toContainEqual(expect.stringMatching(/^COTERIE_REFUSED .*secret/));
 });
 
-test.each([false, true])('no warning after leave() asks for a fix, even in a takeover (thread: %s)', async (thread) => {
+test.each([false, true])('no warning after leave() suggests a fix, even in a takeover (thread: %s)', async (thread) => {
   using warnings = collectWarnings();
   await using site = await Site.of(2);
   const [kv] = await Promise.all([site.open('shared worker', { thread }), site.other(1)]);
@@ -186,7 +186,7 @@ test.each([false, true])('no warning after leave() asks for a fix, even in a tak
   expect(warnings.join()).not.toContain('Fix the cause');
 });
 
-test('a handle has the name that its host has generated', async () => {
+test("a shared peer's handles report the member name that the host generated", async () => {
   await using site = await Site.of(1);
   await site.other(0);
   const cluster = { peers: undefined, join: Object.values(site.peers) };

@@ -82,7 +82,7 @@ test('a member that joined is force-recovered, grown and followed by a client', 
   expect((await client.get('k', { timeoutMs: 30_000 }))?.value).toBe('recovered');
 });
 
-test('a wiped sole founder bootstraps again, and neither members nor clients mix the two', { timeout }, async () => {
+test('a wiped founder bootstraps a second cluster, which the old members and clients ignore', { timeout }, async () => {
   await using cluster = await ChangingCluster.of(['a', 'b', 'c']);
   await using client = await grown(cluster);
   const lock = await createLocks(client).mutex('m').acquire();

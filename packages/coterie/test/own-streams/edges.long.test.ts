@@ -94,7 +94,7 @@ describe.each(['tls', 'plain', 'lenient'])('streams, %s', (mode) => {
     }
   });
 
-  test('bounds what waits for a stream that takes no data, and still closes', async () => {
+  test('bounds the send buffer of a stalled stream, and still closes', async () => {
     const { network, a } = await pair({ highWaterBytes: 1 << 16, pingIntervalMs: 100_000, closeGraceMs: 50 });
     for (const end of network.open) end.silent = true;
     for (let sent = 0; sent < 40; sent++) a.transport.sendBytes(2, await sleep(1, new Uint8Array(1 << 15)));

@@ -50,7 +50,7 @@ test.each<[string, object]>([
   expect(() => new WsTransport({ listen: { port: 0 }, ...change })).toThrow(refusal(argument));
 });
 
-test('WsTransport does not take an address on streams for loopback', () => {
+test('WsTransport over custom streams refuses a ws:// address, even on loopback', () => {
   const transport = new WsTransport({ listen, tls: 'secret', secrets: [secret] });
   expect(() => transport.checkAddress('ws://127.0.0.1')).toThrow(refusal('url'));
 });

@@ -15,7 +15,7 @@ async function oldBuild({ dir }: Site): Promise<typeof current> {
   return (await import(/* @vite-ignore */ entry)) as typeof current;
 }
 
-test('a client of an old member is told why, and its subscriptions outlast a rollback', async () => {
+test("channel calls fail clearly after a member's downgrade, and subscriptions resume after its upgrade", async () => {
   await using site = await Site.of(1);
   const old = await oldBuild(site);
   const options = site.options(0, { logger: false });
@@ -41,7 +41,7 @@ test('a client of an old member is told why, and its subscriptions outlast a rol
   await expect.poll(() => seen, patient).toEqual([false, true, 'back']);
 });
 
-test('a process beside an old host is told why, and has channels after the takeover', async () => {
+test("publish fails clearly under a shared peer's old host, and works after the takeover", async () => {
   await using site = await Site.of(1);
   const options = site.options(0, { logger: false });
   await using host = await (await oldBuild(site)).openSharedPeer(options);

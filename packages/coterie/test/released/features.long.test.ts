@@ -52,7 +52,7 @@ describe.each(releasesWithJoins)('configuration, topics, TTLs and members of %s'
     expect(await seeFeatures(coterie, peers[3]!)).toEqual(features);
   });
 
-  test('its backup restores all of that', async () => {
+  test('a backup of that cluster is restored with all of this data', async () => {
     const options = {
       name: 'x',
       dataDir: path.join(folder, 'restored'),

@@ -53,7 +53,7 @@ describe.each(releases)('programs written for %s', (release) => {
     for (const modules of [today, released]) expect(programFaults(program, modules)).toEqual([]);
   });
 
-  test('compile: every function, class and option takes what it took', () => {
+  test('compile: every function, class and option still accepts the types that it accepted', () => {
     // These take a `PeerEngine` or a `Replica`, which have private fields: a program can only pass one of the same
     // build.
     const takeOwnClasses = ['ClientDesk new()', 'ClientHandler new()', 'PeerEngine fresh()'];

@@ -38,7 +38,7 @@ describe.each(releasesWithClients)('recipes and remote clients of %s', (release)
     return { peer, client: { urls: [url], cluster } };
   }
 
-  test('what a killed client held stays held until its leases end', async () => {
+  test('the locks and other recipe state of a killed client remain until its leases end', async () => {
     const { token, runId } = JSON.parse(fs.readFileSync(path.join(folder, 'data/recipes.json'), 'utf8'));
     await using peer = (await serve(current, path.join(folder, 'data/recipes'))).peer;
     const leases = await peer.leases();

@@ -96,7 +96,7 @@ function collect<T>(items: AsyncIterable<T>): { readonly seen: T[]; error?: unkn
 const lost = { code: 'ERR_LEASE_NOT_FOUND' };
 
 describe.each(ways)('after a %s', (how) => {
-  test('a client loses its leases and locks, its watches end, and its calls go on', async () => {
+  test('a client loses its leases and locks, its watches fail, and new calls succeed', async () => {
     const site = await Site.open();
     const client = await site.connect(current);
     const saved = await client.lease({ ttlMs: 600_000 });
@@ -147,7 +147,7 @@ describe.each(ways)('after a %s', (how) => {
     expect(await ids()).toEqual(before);
   });
 
-  test('the recipes of a client carry on', async () => {
+  test("a client's election, registry, cron job and configuration recover", async () => {
     const site = await Site.open();
     const client = await site.connect(current);
     await site.save();

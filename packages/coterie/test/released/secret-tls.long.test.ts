@@ -49,7 +49,7 @@ test.each([
   ['certificates', certificate, 'wss', /the TLS handshake failed/, /requires a client certificate/],
   ['no TLS', undefined, 'ws', /closed the connection|does not respond like a peer/, /the TLS handshake failed/],
 ])(
-  'a released member with %s and a member in secret mode stay apart, and both say why',
+  'a released member with %s and a member in secret mode do not connect, and both report why',
   async (_, tls, scheme, ofReleased, ofCurrent) => {
     const [n1 = 0, n2 = 0] = await freePorts(2);
     const traffic: Buffer[] = [];

@@ -52,7 +52,7 @@ test.each<[string, string | string[]]>([
   ).rejects.toMatchObject({ code: 'ERR_UNAUTHENTICATED' });
 });
 
-test('a named client cannot have the cluster secret with another line break', async () => {
+test("a named client's secret is refused if it is the cluster secret plus a newline", async () => {
   const cluster = { id: 'secrets', secret, peers: { a: 'ws://127.0.0.1:1' } };
   const clients = { billing: { secret: `${secret}\n`, roles: { 'billing/': 'write' } } } as const;
   await expect(current.openPeer({ name: 'a', listen: { port: 0 }, cluster, clients })).rejects.toMatchObject({

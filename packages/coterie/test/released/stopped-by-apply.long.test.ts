@@ -13,7 +13,7 @@ type Open = (build: typeof current, dir: string) => Promise<Kv & { close(): Prom
 test.each<[string, Open]>([
   ['peer', (build, dataDir) => build.openPeer({ name: 'a', dataDir, cluster: { id: 'swap', solo: true } })],
   ['store', (build, dir) => build.openStore({ dir })],
-])('a %s that 0.4.0 stopped by a swap in a full lease opens, with the swap applied', async (_, open) => {
+])('a %s that 0.4.0 halted on a put and delete in a full lease opens, with both applied', async (_, open) => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-stopped-'));
   onTestFinished(() => fs.rmSync(folder, { recursive: true, force: true }));
   installRelease('34cc108', folder);

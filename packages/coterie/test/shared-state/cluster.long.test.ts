@@ -115,7 +115,7 @@ test('a subscription that starts during an outage gets the messages that its pro
   expect(await receive(subscription, 1)).toEqual(['early']);
 });
 
-test('every process gets through on a key that the others take without pause', async () => {
+test('no process starves on a heavily contended rate limiter key', async () => {
   const kvs = [...peers.map((peer) => peer.namespace('shop/')), await clientOf('shop')];
   const counts = kvs.map(() => 0);
   const loops = kvs.map(async (kv, i) => {

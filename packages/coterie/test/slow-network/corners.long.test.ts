@@ -103,7 +103,7 @@ function burstBytes({ members = 3, writers, values, valueBytes }: Corner): numbe
   return values * (valueBytes + headerBytes) * (members - 1 + forwarded);
 }
 
-test.for(Object.entries(corners))('a slow link only slows: %s', { timeout: 180_000 }, async ([, corner]) => {
+test.for(Object.entries(corners))('a slow link causes no failure: %s', { timeout: 180_000 }, async ([, corner]) => {
   const { mbit, mbitOfC = mbit, members: size = 3, transfer } = corner;
   const network = new ShapedNetwork(corner.roundTripMs, (host) => (host === 'c' ? mbitOfC : mbit));
   const names = ['a', 'b', 'c', 'd', 'e'].slice(0, size);

@@ -35,7 +35,7 @@ test('a member that loses the quorum to a slow link names it in errors, its stat
   network.roundTripMs = 1;
 });
 
-test('a member that has answered before and is silent does not have a wrong address', async () => {
+test('a member that stops responding is reported as no-answer, not as a wrong address', async () => {
   const network = new ShapedNetwork(1, () => 100);
   const a = (await openCluster(network, ['a', 'b'], { closeTimeoutMs: 1000 }))['a']!;
   network.roundTripMs = 600_000;
@@ -45,7 +45,7 @@ test('a member that has answered before and is silent does not have a wrong addr
   expect(problem()!.reason).toBe('no-answer');
 });
 
-test('calls that time out behind a blocked event loop name it', async () => {
+test('timeout errors and the status name a blocked event loop as the cause', async () => {
   const network = new ShapedNetwork(100, () => 100);
   const a = (await openCluster(network, ['a', 'b'], { electionTimeoutMs: 3000 }))['a']!;
   await a.put('k', 'v');
@@ -61,7 +61,7 @@ test('calls that time out behind a blocked event loop name it', async () => {
   await eventually(() => expect(a.status().problems?.find(({ name }) => name === 'a')?.message).toMatch(slowLoop));
 });
 
-test('a pause that fails no call is no problem, and is not taken for a slow disk', async () => {
+test('an event-loop pause that fails no call is not reported as a problem or as a slow disk', async () => {
   const peer = await openThreaded({ dataDir: temporaryFolder(), thread: false, electionTimeoutMs: 5000 });
   await peer.put('k', 'v');
   const written = peer.put('k', 'w');
@@ -73,7 +73,7 @@ test('a pause that fails no call is no problem, and is not taken for a slow disk
   expect((await failure(peer.get('k', { ...brief, minRevision: 1000 }))).message).toMatch(slowLoop);
 });
 
-test('a write that times out on a slow disk names it, also from the engine thread', async () => {
+test('timeout errors and the status name a slow disk as the cause, also with an engine thread', async () => {
   const [preload, trigger] = [join(temporaryFolder(), 'slow-sync.cjs'), join(temporaryFolder(), 'slow')];
   const slowSync = `
     const fs = require('node:fs');

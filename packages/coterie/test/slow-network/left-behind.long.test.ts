@@ -19,7 +19,7 @@ const placeOf = (network: ShapedNetwork, name: string) =>
     logger: false,
   }) as const;
 
-test('the errors of a member that is left behind name its lag, also through a shared peer', async () => {
+test('the errors of a lagging member report its lag, also through a shared peer', async () => {
   const network = thinNetwork();
   const a = await openMember(network, 'a', { cluster: listed, leaderPriority: 1 });
   await openMember(network, 'b', { cluster: listed });
@@ -41,7 +41,7 @@ test('the errors of a member that is left behind name its lag, also through a sh
   }
 });
 
-test('so do those after a short burst, while the news of its commit still waits behind the data', async () => {
+test("a member's errors report its lag after a short burst, before it has received the new commit index", async () => {
   const { a, c } = await openCluster(thinNetwork(), ['a', 'b', 'c']);
   await c!.put('k', 'v');
   await Promise.all(Array.from({ length: 18 }, (_, n) => a!.put(`doc/${n}`, value)));
@@ -65,12 +65,12 @@ async function loadMachines(commands: number, limits: object) {
   return { c, lacking: commands - applied.c };
 }
 
-test('a state machine leaves a slow member behind, whose errors name its lag', async () => {
+test('a state machine does not wait for a slow member, whose errors report its lag', async () => {
   const { c, lacking } = await loadMachines(150, {});
   expect(lacking).toBeGreaterThan(20);
   await eventually(async () => expect((await failure(c.read())).message).toMatch(namesLag));
 });
 
-test('with lagBytes, a state machine waits for it', async () => {
+test("with lagBytes, a state machine throttles commands to limit a slow member's lag", async () => {
   expect((await loadMachines(40, { lagBytes: 256 * 1024 })).lacking).toBeLessThan(20);
 });

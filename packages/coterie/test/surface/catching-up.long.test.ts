@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { CutNetwork } from './cut-network.js';
 
-test('a peer that was away says how much it lacks until it has caught up', async () => {
+test('after a partition, status().catchingUp counts down the missing entries until none is left', async () => {
   await using network = await CutNetwork.open(['a', 'b', 'c']);
   const leader = network.peers.find((peer) => peer.status().role === 'leader')!;
   const late = network.peers.find((peer) => peer !== leader)!;
@@ -26,7 +26,7 @@ test('a peer that was away says how much it lacks until it has caught up', async
   expect(late.status().catchingUp).toBeUndefined();
 });
 
-test('so does one that lacks few entries with large values', async () => {
+test('status().catchingUp is also set when only a few large entries are missing', async () => {
   await using network = await CutNetwork.open(['a', 'b', 'c']);
   const leader = network.peers.find((peer) => peer.status().role === 'leader')!;
   const late = network.peers.find((peer) => peer !== leader)!;

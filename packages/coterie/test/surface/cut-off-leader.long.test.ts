@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { createLocks, type Kv } from '../../src/index.js';
 import { CutNetwork } from './cut-network.js';
 
-test('a leader that is cut off loses its own locks before anybody else gets them', async () => {
+test('a partitioned leader loses its locks before another peer acquires them', async () => {
   await using network = await CutNetwork.open(['a', 'b', 'c']);
   const leader = network.peers.find((peer) => peer.status().role === 'leader')!;
   const other = network.peers.find((peer) => peer !== leader)!;

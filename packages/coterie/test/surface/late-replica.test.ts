@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { createBarriers, createElections, createLocks } from '../../src/index.js';
 import { CutNetwork } from './cut-network.js';
 
-test('a peer that lags behind shows and awaits what is so now, and not what it has', async () => {
+test("observe() and barrier waits on a lagging peer use the cluster's current state, not a stale one", async () => {
   await using network = await CutNetwork.open(['a', 'b', 'c']);
   const leader = await network.leader();
   const late = network.peers.find((peer) => peer !== leader)!;

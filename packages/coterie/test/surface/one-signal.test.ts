@@ -51,7 +51,7 @@ const endless: [string, (opts: { signal: AbortSignal }) => AsyncIterator<unknown
 const times = Array.from({ length: 30 });
 
 // Node warns of a leak where a signal has more than ten listeners.
-describe('one signal for many calls at once has few listeners, and none when they are done', () => {
+describe('concurrent calls that share an AbortSignal add few listeners, and remove them when they finish', () => {
   it.each(calls)('%s', async (_name, call) => {
     const { signal } = new AbortController();
     let most = 0;
@@ -82,7 +82,7 @@ describe('one signal for many calls at once has few listeners, and none when the
   });
 });
 
-describe('a timeoutMs that cannot be is named, in every call', () => {
+describe('every call rejects an invalid timeoutMs, and accepts fractional and very large ones', () => {
   const bad = [-1, NaN, -Infinity, '5', null, 5n, {}] as unknown[] as number[];
   it.each(calls)('%s', async (_name, call) => {
     for (const timeoutMs of bad) {

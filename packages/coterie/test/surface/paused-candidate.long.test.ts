@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { createElections, openPeer } from '../../src/index.js';
 
-test('a pause beyond its time, right after it stood for leadership, does not keep a process from working', async () => {
+test('runWhileLeader still runs its work if the event loop blocks beyond the TTL during the campaign', async () => {
   await using peer = await openPeer({ name: 'a', cluster: { id: 'x', solo: true } });
   const election = createElections(peer, { ttlMs: 300 }).election('billing');
   for (let time = 0; time < 8; time++) {

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { createElections, createLocks } from '../../src/index.js';
 import { CutNetwork } from './cut-network.js';
 
-test('a lock holds across the peers of a cluster', async () => {
+test('a mutex gives mutual exclusion across the peers of a cluster', async () => {
   await using network = await CutNetwork.open(['a', 'b', 'c']);
   const { peers } = network;
   const work = peers.flatMap((peer) =>
@@ -21,7 +21,7 @@ test('a lock holds across the peers of a cluster', async () => {
   expect(entries).toEqual([]);
 });
 
-test('a leadership goes to the next peer when its peer closes, and not before its work has ended', async () => {
+test("when the elected peer closes, the next one takes over only after the leader's work has ended", async () => {
   await using network = await CutNetwork.open(['a', 'b', 'c']);
   const { peers } = network;
   const events: string[] = [];

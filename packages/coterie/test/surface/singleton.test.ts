@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { createSingletons, type Peer } from '../../src/index.js';
 import { CutNetwork } from './cut-network.js';
 
-test('a service runs on one peer at a time, is called from all, and moves when that one is cut off', async () => {
+test('a singleton runs on one peer at a time, is callable from all, and fails over in a partition', async () => {
   await using network = await CutNetwork.open(['a', 'b', 'c']);
   const running = new Set<string>();
   const began: string[] = [];

@@ -215,7 +215,7 @@ test.each(seeds)('without faults, the counts converge, also after refunds and re
   });
 });
 
-test.each(seeds)('each window has the bound, and refuses no client below its limit: seed %i', (seed) => {
+test.each(seeds)('no window exceeds limit plus slack, and no client below its limit is refused: seed %i', (seed) => {
   const world = new World(seed, 1_000);
   const { limit, slack, windowMs } = world;
   return world.play(async () => {

@@ -26,7 +26,7 @@ test('a closing peer completes its burst although another member has just gone s
   expect(results).toHaveLength(10);
 });
 
-test.each([{ waitingWrites: 2 }, { waitingBytes: 1_000 }])('the open limits add to %o', async (limits) => {
+test.each([{ waitingWrites: 2 }, { waitingBytes: 1_000 }])('a burst succeeds with the limits %o', async (limits) => {
   await using store = await openStore({ dir: fresh(), limits });
   expect(await burst(store)).toHaveLength(10);
 });

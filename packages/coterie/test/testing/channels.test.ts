@@ -56,7 +56,7 @@ test('a member that is down causes one gap for each subscription, and one more w
   expect([before, during]).toEqual([['gap', ...expected], expected]);
 });
 
-test('a subscription starts after 500 ms of silence, and only it hears of that', async () => {
+test('subscribe waits about 500 ms for a partitioned member, then reports a gap to the new subscription', async () => {
   await using cluster = await createTestCluster();
   const [a] = cluster.peers;
   const before = await listen(a);
@@ -73,7 +73,7 @@ test('a subscription starts after 500 ms of silence, and only it hears of that',
   expect([before, late]).toEqual([before, late].map(() => ['gap', 'resumed']));
 });
 
-test('a silent member holds a publisher up once, and costs a gap instead of memory', async () => {
+test('an unresponsive member delays a publisher only once, then gets a gap instead of buffered messages', async () => {
   await using cluster = await createTestCluster();
   const [a, b] = cluster.peers;
   const seen = await listen(b);

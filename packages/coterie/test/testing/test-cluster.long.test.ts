@@ -19,8 +19,8 @@ import {
 import { createTestCluster } from '../../src/testing/index.js';
 import { byRole, dayMs, hourMs, midnight, minuteMs, started } from './started-cluster.js';
 
-describe('time', () => {
-  test('stands still while a healthy cluster serves calls', async () => {
+describe('virtual time', () => {
+  test('does not advance while a healthy cluster serves calls', async () => {
     const { peers, now } = await started();
     for (let i = 0; i < 100; i++) await peers[i % 3]!.add('n', 1);
     await createLocks(peers[0])
@@ -44,7 +44,7 @@ describe('time', () => {
     expect(runs).toBe(4);
   });
 
-  test('stands still while an isolated peer retries in the background', async () => {
+  test('does not advance while an isolated peer retries in the background', async () => {
     const { peers, now, isolate, advance } = await started();
     await createLocks(peers[0]).mutex('m').acquire();
     await createCron(peers[0]).schedule('job', '* * * * *', () => undefined);
@@ -197,7 +197,7 @@ describe('an awaited call finishes without advance', () => {
   });
 });
 
-describe('the clock travels', () => {
+describe('the virtual clock applies', () => {
   test('through namespaces, encodings and fenced views', async () => {
     const { peers, advance } = await started();
     const lock = await createLocks(peers[0].namespace('app/')).mutex('m').acquire();
@@ -266,7 +266,7 @@ describe('faults', () => {
     expect((await peers[2].get('k', { consistency: 'serializable' }))?.value).toBe('v');
   });
 
-  test.each(['isolate', 'crash'] as const)('a restart ends when %s takes its quorum away', async (fault) => {
+  test.each(['isolate', 'crash'] as const)('restart() resolves although %s loses the quorum', async (fault) => {
     const cluster = await started();
     await Promise.all([cluster.crash('a'), cluster.crash('b')]);
     const [old] = cluster.peers;
@@ -309,7 +309,7 @@ describe('faults', () => {
   });
 });
 
-test('bad input is refused by name', async () => {
+test('errors for invalid input name the argument', async () => {
   const refused = (argument: string) => ({ code: 'ERR_INVALID_ARGUMENT', argument });
   for (const size of [0, 10, 1.5, '3'])
     await expect(createTestCluster({ size } as never)).rejects.toMatchObject(refused('size'));

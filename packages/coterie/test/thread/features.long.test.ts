@@ -139,7 +139,7 @@ it('the etcd gateway writes, reads and watches', async () => {
   expect(events).toContain('"events"');
 });
 
-it("lease operations of the application and the gateway pass writes that wait for the engine's thread", async () => {
+it('lease operations of the application and the gateway overtake writes queued for the engine thread', async () => {
   const peer = await openThreaded();
   const { id } = await peer.lease({ ttlMs: 60_000 });
   const { engine } = gatewayHostOf(peer);

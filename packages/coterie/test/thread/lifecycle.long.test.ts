@@ -190,7 +190,7 @@ describe('limits', () => {
   it.each([
     ['waitingWrites', { waitingWrites: 10 }, 1],
     ['waitingBytes', { waitingBytes: 1 << 20, openBytes: 1 << 20 }, 1000],
-  ])('%s bounds the writes that a hung worker has not taken', async (limit, limits, valueBytes) => {
+  ])('%s bounds the writes that are queued for a hung worker', async (limit, limits, valueBytes) => {
     const workerFile = onCommand('Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);');
     const { peer, worker } = await openWithWorker({ limits, thread: { workerFile }, closeTimeoutMs: 100 });
     worker.postMessage('now');

@@ -123,7 +123,7 @@ describe('a bundle', () => {
     expect(run([await bundle(program(main, built('index.js')), format, usual)])).toBe('v');
   });
 
-  it('without the condition module is told to name the worker file, and runs with it', async () => {
+  it('built without the "module" export condition asks for thread.workerFile, and runs with it', async () => {
     const workerFile = await bundle(built('engine-worker.js'), 'esm', usual);
     const main = `await open().catch((error) => console.log(error.argument, error.message.includes('engine-worker')));
       const peer = await open({ thread: { workerFile: ${JSON.stringify(workerFile)} } });
