@@ -146,7 +146,7 @@ describe('access', () => {
     );
   });
 
-  it('does not take a resumed TLS session for a client certificate', async () => {
+  it('does not mistake a resumed TLS session for a client certificate', async () => {
     const { port } = await serveEtcd(await openSolo(), { port: 0, tls });
     // The agent opens a connection for each request, and resumes the previous session.
     const target = {

@@ -25,7 +25,7 @@ describe('a write', () => {
   });
 });
 
-it('serves an open stream while small calls fill the share', async () => {
+it("serves an open stream while small calls have used up the account's memory share", async () => {
   const [budget, user] = [new Budget(bytesMax), {}];
   const stream = budget.open(user, { heldBytes: bytesMax }, () => undefined);
   budget.open(user, { heldBytes: 0 }, () => undefined).add((bytesMax * 2) / 3);
@@ -36,14 +36,14 @@ it('serves an open stream while small calls fill the share', async () => {
   expect(send).toHaveResolved();
 });
 
-describe('a call in a lane', () => {
+describe('a call that is queued for memory in a lane', () => {
   it('fails at its deadline', async () => {
     const open = account(10);
     void open().fetch('quorum', bytesMax, forever);
     await expect(open().fetch('quorum', 1, forever)).rejects.toMatchObject({ status: 'Unavailable' });
   });
 
-  it('makes way for the next one when it is abandoned', async () => {
+  it('unblocks the next call when it is abandoned', async () => {
     const open = account(60_000);
     void open().fetch('quorum', 1, forever);
     const large = open();

@@ -58,7 +58,7 @@ describe('a cluster with a gateway on every member', () => {
     }
   });
 
-  it.each(['/health', 'Check', 'Watch'])('passes %s after a failed leave() only with its vote', async (probe) => {
+  it.each(['/health', 'Check', 'Watch'])('passes %s after a failed leave() only as a voter', async (probe) => {
     await using cluster = new GrowingCluster({ electionTimeoutMs: 2_000, heartbeatMs: 400 });
     const [a, b, c] = await cluster.found(['a', 'b', 'c']);
     await a!.transferLeadership({ to: 'a' });

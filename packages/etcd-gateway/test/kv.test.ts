@@ -32,7 +32,7 @@ describe('KV', () => {
     expect(await range({ revision: 3 })).toMatchObject({ header: { revision: 6 }, count: 2 });
   });
 
-  it('counts the rest of a listing at its revision on every page, and reads past one engine page', async () => {
+  it('counts the remaining keys of a paginated range at its revision, also beyond one engine page', async () => {
     const { client, peer } = await serve({ limits: { sortEntries: 10_000 } });
     const name = (i: number): string => String(i).padStart(5, '0');
     for (let from = 0; from < 10_100; from += 100)
@@ -66,7 +66,7 @@ describe('KV', () => {
     });
   });
 
-  it('checks earlier revisions and kept values only in the branch that is taken', async () => {
+  it('validates read revisions and ignore_value only in the transaction branch that runs', async () => {
     const { client, peer } = await serve();
     await peer.put('a', 'first');
     await peer.put('a', 'second');

@@ -185,7 +185,7 @@ describe('the budget', () => {
   });
 });
 
-it("leaves a part of the member's watches to other accounts", async () => {
+it("keeps one account from using up all of the member's watches", async () => {
   const { gateway } = await serve({}, { clients, limits: { watches: 8 } });
   const streamOf = async (name: string) => (await new EtcdClient(gateway.port).login(name, secret)).stream();
   const [first, second, other] = [await streamOf('one'), await streamOf('one'), await streamOf('two')];
@@ -218,7 +218,7 @@ it('sends ranges that were encoded in pages, also sorted and in nested transacti
 });
 
 describe('a connection', () => {
-  it('is asked to go away before Node would end it for cancelled streams, and its calls continue', async () => {
+  it('gets a GOAWAY before Node would end it for cancelled streams, and its calls continue', async () => {
     const raw = new RawClient((await serve()).gateway.port);
     const kept = raw.open('KV/Put');
     const streams = Array.from({ length: 1_200 }, () => raw.open('Lease/LeaseKeepAlive').stream);
@@ -303,7 +303,7 @@ describe('a connection', () => {
     await expect.poll(() => last.closed, { timeout: 20_000 }).toBe(true);
   });
 
-  it('that has not authenticated makes way for a new one', async () => {
+  it('that has not authenticated is evicted for a new one at the connection limit', async () => {
     const { gateway, client } = await serve({ limits: { connections: 3 } }, { clients });
     await (await client.login('one', secret)).call('KV/Put', { key: 'a' });
     const watch = client.stream();

@@ -40,7 +40,7 @@ describe('Lock', () => {
   it.each([
     ['memoryBytes', 400_000],
     ['streams', 16],
-  ])('leaves a part of %s to short calls', async (limit, value) => {
+  ])('reserves a part of the limit %s for short calls, however many calls wait', async (limit, value) => {
     const { client } = await queue({ limits: { [limit]: value } });
     await client.call(lock, { name, lease: 1 });
     const waiters: Promise<unknown>[] = [];
@@ -53,7 +53,7 @@ describe('Lock', () => {
     expect(await waiters[0]).toMatchObject({ key: 'q/2' });
   });
 
-  it('grants in the order of arrival, again to the same lease, and after a key of a client recipe', async () => {
+  it("grants in FIFO order, is reentrant for one lease, and waits behind a client-side recipe's key", async () => {
     const { client, holds } = await queue();
     await client.call('KV/Put', { key: 'q/recipe' });
     const granted: unknown[] = [];
@@ -71,7 +71,7 @@ describe('Lock', () => {
     expect(granted).toMatchObject([at('q/3', 5), at('q/3', 6), at('q/1', 7)]);
   });
 
-  it('gives a request without a lease one of 60 s, unless the request is refused', async () => {
+  it('grants a 60 s lease to a request that has none, unless the request is refused', async () => {
     const { client } = await serve();
     const tooLarge = etcdStatus(3, 'request is too large');
     for (const length of [4_090, 5_000])
@@ -155,7 +155,7 @@ describe.each([
     return { ...served, call };
   }
 
-  it('deletes a key that becomes the oldest while its removal is on the way', async () => {
+  it('deletes its key after a cancellation, even if the key reaches the head of the queue meanwhile', async () => {
     const { peer, holds, call } = await waiting();
     void beforeNextWrite(peer, () => peer.delete('q/1'));
     call.cancel();
@@ -182,7 +182,7 @@ describe.each([
     await holds('2');
   });
 
-  it('deletes its key if it is canceled during the write, unless a retry may have it without a trace', async () => {
+  it('deletes its key if it is canceled during the write, unless a retry may already hold the key', async () => {
     const { peer, client, holds } = await queue();
     for (const lease of [1, 2]) {
       const { call } = client.stream(method);
@@ -270,7 +270,7 @@ describe('accounts', () => {
   const secret = 'a secret that is long enough for a client';
   const clients = { app: { secret, roles: { 'app/': 'write', 'q/': 'read' } } } as const;
 
-  it('need write on the name to take part, and read to see the leader', async () => {
+  it('need write access to the name to lock or campaign, and read access to see the leader', async () => {
     const { client, peer } = await serve({}, { clients });
     await peer.put('q/1', 'leader');
     await expect(client.call(election('Leader'), { name })).rejects.toMatchObject(etcdStatus(3, 'user name is empty'));

@@ -88,7 +88,7 @@ describe('the JSON API', () => {
   });
 });
 
-describe('the surface', () => {
+describe('the gRPC API', () => {
   it('reports an etcd version that enables watch progress in Kubernetes, and its own version beside it', async () => {
     const { client, gateway } = await serve({ fallback: (_, response) => response.end('"own page"') });
     expect(await client.call('Maintenance/Status')).toMatchObject({ version: '3.5.13', leader: 1 });
@@ -101,7 +101,7 @@ describe('the surface', () => {
     expect(await client.stream('grpc.health.v1.Health/Watch').ask({})).toEqual({ status: 1 });
   });
 
-  it('answers each call that it lacks with Unimplemented and a reason, and the manual lists them', async () => {
+  it('answers each unsupported call with Unimplemented and a reason, and the manual lists them', async () => {
     const { client, gateway } = await serve();
     const page = read('../../../docs/integrations/etcd.md');
     const same = (bytes: Buffer): Buffer => bytes;

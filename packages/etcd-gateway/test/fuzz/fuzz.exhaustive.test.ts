@@ -71,7 +71,7 @@ const targets = Object.entries(requests).flatMap(([name, samples]: [string, read
 });
 
 test.each(fuzzSuite(targets, inputs, seed))(
-  '$name is read or refused, in the same way for any chunks',
+  '$name is parsed or refused, with the same result for any chunk boundaries',
   { timeout: 3_600_000 },
   async ({ run }) => console.info(await run()),
 );
