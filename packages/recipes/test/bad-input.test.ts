@@ -115,13 +115,13 @@ async function allAccepted(calls: readonly Call[], values: readonly unknown[], a
 
 const next = (all: AsyncIterator<unknown>) => all.next();
 
-describe('what recipes refuse, by the name of the argument, and without a trace in the store', () => {
+describe('recipes refuse invalid arguments, name them in the error, and write nothing', () => {
   type Factory = (kv: Any, options?: Any) => unknown;
   // The HTTP handler takes a configuration, not a store.
   const takesKv = (name: string): boolean => name.startsWith('create') && name !== 'createConfigHandler';
   const factories = Object.entries(recipes).filter(([name]) => takesKv(name)) as [string, Factory][];
 
-  it('something else than a store', async () => {
+  it('a kv argument that is not a store', async () => {
     expect(await allAccepted(factories, [undefined, null, {}, 'peer'], 'kv')).toEqual([]);
   });
 
@@ -228,7 +228,7 @@ describe('what recipes refuse, by the name of the argument, and without a trace 
     expect(await allAccepted(ofFirstRelease, known, 'options')).toEqual([]);
   });
 
-  it('options of calls that do not end', async () => {
+  it('options of long-running calls, such as observe and watch', async () => {
     const election = createElections(kv).election('x');
     const calls: Call[] = [
       ['mutex.observe', (opts) => next(createLocks(kv).mutex('x').observe(opts))],
@@ -242,7 +242,7 @@ describe('what recipes refuse, by the name of the argument, and without a trace 
     expect(await allAccepted(calls, [...notOptions, { timeoutMs: 5 }], 'options')).toEqual([]);
   });
 
-  it('functions', async () => {
+  it('callbacks that are not functions', async () => {
     const locks = createLocks(kv);
     const calls: Call[] = [
       ['mutex.run', (fn) => locks.mutex('x').run(fn)],
@@ -308,7 +308,7 @@ describe('what recipes refuse, by the name of the argument, and without a trace 
   });
 });
 
-it('names are data: control characters, separators and other scripts are names of their own', async () => {
+it('names with control characters, separators or any Unicode are valid and do not collide', async () => {
   const names = ['a\u0000b', 'a\nb', 'a/b', 'a%2Fb', '..', '~recipes', 'é', 'e\u0301', '\u{1f600}', ' '];
   const held = await Promise.all(names.map((name) => createLocks(kv, { ttlMs }).mutex(name).tryAcquire()));
   expect(held.map((each) => each?.held)).toEqual(names.map(() => true));

@@ -7,7 +7,7 @@ import { failure } from './world.js';
 const open = (): Kv => createKv(new ModelEngine());
 
 describe('a counter', () => {
-  it('adds without losing anything', async () => {
+  it('loses no concurrent increment', async () => {
     const kv = open();
     const hits = createCounters(kv).counter('hits');
     expect(await hits.get()).toBe(0);
@@ -16,7 +16,7 @@ describe('a counter', () => {
     expect(await createCounters(kv).counter('hits').get()).toBe(99);
   });
 
-  it('keeps its bounds', async () => {
+  it('refuses an add beyond min or max', async () => {
     const stock = createCounters(open()).counter('stock');
     await stock.add(5, { max: 5 });
     const error = await failure(stock.add(-6, { min: 0 }));
@@ -33,7 +33,7 @@ describe('a counter', () => {
     expect([await kv.get('hits'), await kv.get('~recipes/counter/hits')]).toEqual([undefined, undefined]);
   });
 
-  it('says when something else is in its place', async () => {
+  it('fails with ERR_NOT_A_NUMBER if its key holds another value', async () => {
     const kv = open();
     await kv.put('~recipes/counter/hits', 'many');
     const hits = createCounters(kv).counter('hits');
@@ -41,7 +41,7 @@ describe('a counter', () => {
     expect((await failure(hits.add(1))).code).toBe('ERR_NOT_A_NUMBER');
   });
 
-  it('is an operation of a txn, its bound a compare', async () => {
+  it('can be added to in a txn, whose failure branch runs if a bound is exceeded', async () => {
     const kv = open();
     const { counter } = createCounters(kv);
     const open1 = counter('open');
@@ -55,14 +55,14 @@ describe('a counter', () => {
 });
 
 describe('a sequence', () => {
-  it('is unique, from 1 on, in commit order', async () => {
+  it('returns consecutive numbers from 1, in commit order', async () => {
     const kv = open();
     const invoice = createCounters(kv).sequence('invoice');
     const numbers = await Promise.all(Array.from({ length: 20 }, () => invoice.next()));
     expect(numbers).toEqual(Array.from({ length: 20 }, (_, i) => i + 1));
   });
 
-  it('takes a number only with its effect', async () => {
+  it('consumes a number only if its transaction succeeds', async () => {
     const kv = open();
     const invoice = createCounters(kv).sequence('invoice');
     const book = (id: string) =>
@@ -75,7 +75,7 @@ describe('a sequence', () => {
     expect(numbers).toEqual([1, 2, undefined, 3]);
   });
 
-  it('is apart from a counter and from ids of its name', async () => {
+  it('is independent of a counter with the same name', async () => {
     const kv = open();
     const { counter, sequence } = createCounters(kv);
     await counter('x').add(7);
@@ -84,7 +84,7 @@ describe('a sequence', () => {
 });
 
 // What was stored must stay within reach, and what a program gave then must not stop it now.
-it('takes the names and the options that release 0.1.0 took', async () => {
+it('accepts the names and options that release 0.1.0 accepted', async () => {
   const kv = open();
   const name = 'x'.repeat(2_000);
   await kv.put(`~recipes/counter/${name}`, '7');

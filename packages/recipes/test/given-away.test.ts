@@ -6,7 +6,7 @@ const ttlMs = 10_000;
 const options = ({ clock }: Process) => ({ clock, ttlMs });
 
 // The store gives it to others before its answer is here: that takes as long as the way back.
-test('a writer that lets readers in does not rely on its lock while it waits for the answer', async () => {
+test('a write lock stops counting as held as soon as its downgrade is sent', async () => {
   const { world, a, b } = threeProcesses();
   const writing = await createLocks(a.kv, options(a)).rw('page').write();
   const next = createLocks(b.kv, options(b)).rw('page').read();
@@ -20,7 +20,7 @@ test('a writer that lets readers in does not rely on its lock while it waits for
   expect([writing.held, reading.held]).toEqual([false, true]);
 });
 
-test('a leader that hands over does not rely on its leadership while it waits for the answer', async () => {
+test('a leadership stops counting as held as soon as its transfer is sent', async () => {
   const { world, a, b } = threeProcesses();
   const lead = await createElections(a.kv, options(a)).election('billing').campaign();
   const next = createElections(b.kv, options(b)).election('billing').campaign();
@@ -35,7 +35,7 @@ test('a leader that hands over does not rely on its leadership while it waits fo
 });
 
 test.each(['lost', 'answer-lost'] as const)(
-  'what was to be given away is given up when the fate of that is not known: %s',
+  'a write lock is released if the outcome of its downgrade is unknown: %s',
   async (fate) => {
     const { world, a, b } = threeProcesses();
     const writing = await createLocks(a.kv, options(a)).rw('page').write();
@@ -48,7 +48,7 @@ test.each(['lost', 'answer-lost'] as const)(
   },
 );
 
-test('a leader that cannot hand over goes on', async () => {
+test('a leader stays the leader if transferTo names no candidate', async () => {
   const { a } = threeProcesses();
   const lead = await createElections(a.kv, options(a)).election('billing').campaign();
   expect((await failure(lead.transferTo('b'))).code).toBe('ERR_CONFLICT');

@@ -62,7 +62,7 @@ describe('beside many holders', () => {
     expect(b.openWatches).toBe(name === 'its session ends' ? 0 : 1);
   });
 
-  test('an entry is not taken for gone, whichever microtask its wait starts in', async () => {
+  test('an entry is not mistaken for a deleted one, whichever microtask its wait starts in', async () => {
     const { kv, clock } = new World().process('a');
     const tickets = ticketsOf(kv);
     const queue: Queue = { name: 'queue', prefix: 'queue/', rule: ({ entries }) => entries };

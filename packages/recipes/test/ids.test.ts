@@ -48,14 +48,14 @@ async function settled(): Promise<void> {
 }
 
 describe('a block of ids', () => {
-  it('costs nothing until an id is asked for', async () => {
+  it('writes nothing until an id is requested', async () => {
     const { engine, kv } = setUp();
     const ids = createIds(kv).block('order');
     await settled();
     expect([engine.writes, ids.remaining, ids.name]).toEqual([0, 0, 'order']);
   });
 
-  it('gives ids at once when it is ready, from 1 on', async () => {
+  it('returns ids synchronously once it is ready, starting at 1', async () => {
     const { engine, kv } = setUp();
     const ids = createIds(kv).block('order', { size: 10 });
     await ids.ready();
@@ -63,7 +63,7 @@ describe('a block of ids', () => {
     expect([ids.remaining, engine.writes]).toEqual([3, 1]);
   });
 
-  it('says when none is at hand, and fetches', async () => {
+  it('throws ERR_OVERLOADED from next() when it is empty, and fetches a block', async () => {
     const { kv } = setUp();
     const ids = createIds(kv).block('order');
     expect(thrown(() => ids.next())).toMatchObject({ code: 'ERR_OVERLOADED', retryable: true });
@@ -71,7 +71,7 @@ describe('a block of ids', () => {
     expect(ids.next()).toBe(1);
   });
 
-  it('fetches the next block when a fifth is left, once', async () => {
+  it('prefetches the next block once, when 20 % of the ids are left', async () => {
     const { engine, kv } = setUp();
     const ids = createIds(kv).block('order', { size: 10 });
     await ids.ready();
@@ -89,7 +89,7 @@ describe('a block of ids', () => {
     expect(Array.from({ length: 11 }, () => ids.next())).toEqual([10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20]);
   });
 
-  it('is shared by nobody: names, namespaces and peers are apart', async () => {
+  it("never overlaps another peer's block, and counts separately per name and namespace", async () => {
     const { engine, kv } = setUp();
     const other = createKv(engine);
     const take = (each: Kv, name: string) => createIds(each).block(name, { size: 5 }).take();
@@ -103,14 +103,14 @@ describe('a block of ids', () => {
     expect(await createIds(json).block('a', { size: 5 }).take()).toBe(11);
   });
 
-  it('serves many who wait, each id once', async () => {
+  it('gives concurrent callers unique ids', async () => {
     const { kv } = setUp();
     const ids = createIds(kv).block('order', { size: 7 });
     const taken = await Promise.all(Array.from({ length: 100 }, () => ids.take()));
     expect(new Set(taken).size).toBe(100);
   });
 
-  it('ends at max, exactly', async () => {
+  it('returns every id up to max, then fails with ERR_CONFLICT', async () => {
     const { kv } = setUp();
     const a = createIds(kv).block('order', { size: 10, max: 25 });
     const b = createIds(kv).block('order', { size: 10, max: 25 });
@@ -126,8 +126,8 @@ describe('a block of ids', () => {
   });
 });
 
-describe('a block of ids when things go wrong', () => {
-  it('tells who waits, and goes on with the next call', async () => {
+describe('a block of ids whose writes fail', () => {
+  it('rejects the waiting call, and recovers on the next one', async () => {
     const { engine, kv } = setUp();
     const ids = createIds(kv).block('order', { size: 10 });
     engine.fates.push('lost');
@@ -136,7 +136,7 @@ describe('a block of ids when things go wrong', () => {
     expect(ids.next()).toBe(1);
   });
 
-  it('passes over a block whose taking is unknown', async () => {
+  it('skips a block whose reservation has an unknown outcome', async () => {
     const { engine, kv } = setUp();
     const ids = createIds(kv).block('order', { size: 10 });
     engine.fates.push('answer-lost');
@@ -144,7 +144,7 @@ describe('a block of ids when things go wrong', () => {
     expect(await ids.take()).toBe(11);
   });
 
-  it('keeps what is at hand when fetching ahead fails, and rejects nothing that nobody was given', async () => {
+  it('keeps its remaining ids when a prefetch fails, without an unhandled rejection', async () => {
     const { engine, kv } = setUp();
     const ids = createIds(kv).block('order', { size: 10 });
     await ids.ready();
@@ -159,7 +159,7 @@ describe('a block of ids when things go wrong', () => {
     expect(taken[10]).toBe(21);
   });
 
-  it('never gives an id twice, whatever happens to any write', async () => {
+  it('never returns an id twice, whichever writes or responses are lost', async () => {
     const fate = fc.constantFrom('answered', 'answer-lost', 'lost');
     const step = fc.record({ who: fc.nat(2), count: fc.integer({ min: 1, max: 9 }), renew: fc.boolean() });
     await fc.assert(
@@ -184,7 +184,7 @@ describe('a block of ids when things go wrong', () => {
     );
   });
 
-  it('waits as long as it is told', async () => {
+  it('stops waiting at the timeout or when the signal aborts', async () => {
     const { engine, kv } = setUp();
     engine.gate = new Promise(() => undefined);
     const ids = createIds(kv).block('order');
@@ -214,7 +214,7 @@ describe('a block of ids when things go wrong', () => {
 });
 
 describe('closing', () => {
-  it('refuses everything afterwards, and loses what is left', async () => {
+  it('rejects pending and later calls, and discards the remaining ids', async () => {
     const { engine, kv } = setUp();
     let open: (() => void) | undefined;
     engine.gate = new Promise((resolve) => (open = resolve));
@@ -232,7 +232,7 @@ describe('closing', () => {
     expect([1, 11]).toContain(later);
   });
 
-  it('comes with the store', async () => {
+  it('happens when the store closes', async () => {
     const { kv, lifecycle } = setUp();
     const ids = createIds(kv).block('order');
     await ids.ready();
@@ -243,7 +243,7 @@ describe('closing', () => {
     expect((await failure(late.ready())).code).toBe('ERR_CLOSED');
   });
 
-  it('is what `await using` does, and leaves no handler with the store', async () => {
+  it('happens at the end of `await using`, and leaves no failing close handler', async () => {
     const { kv, lifecycle } = setUp();
     let ids: IdBlock;
     {

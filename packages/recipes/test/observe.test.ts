@@ -2,7 +2,7 @@ import { createCron, createElections, createLocks, createSingletons } from '@cot
 import { expect, test } from 'vitest';
 import { World } from './world.js';
 
-test('return() ends what is observed at once, also while a next() waits', async () => {
+test('return() ends an observer at once, even while a next() is pending', async () => {
   const world = new World();
   const { kv, clock } = world.process('a');
   const job = await createCron(kv, { clock }).schedule('x', '0 0 1 1 *', () => undefined);
@@ -22,7 +22,7 @@ test('return() ends what is observed at once, also while a next() waits', async 
   await job.close();
 });
 
-test('what is observed goes on over a time without a leader', async () => {
+test('an observer continues after its watch is interrupted', async () => {
   const world = new World();
   const { kv, clock } = world.process('a');
   const process = world.process('b');

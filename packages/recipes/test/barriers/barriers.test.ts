@@ -14,7 +14,7 @@ async function has(world: World, promise: Promise<unknown>): Promise<boolean> {
 }
 
 describe('a barrier', () => {
-  test('holds others up until it is taken away', async () => {
+  test('blocks waiters until it is released', async () => {
     const { world, a, b } = threeProcesses();
     await barriersOf(b).barrier('x').wait();
     expect(await barriersOf(a).barrier('x').hold()).toBe(true);
@@ -27,7 +27,7 @@ describe('a barrier', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('of a process goes with it, and not before', async () => {
+  test("that is ephemeral opens only when its holder's session expires", async () => {
     const { world, a, b } = threeProcesses();
     await barriersOf(a).barrier('x').hold({ ephemeral: true });
     const waiting = barriersOf(b).barrier('x').wait();
@@ -38,7 +38,7 @@ describe('a barrier', () => {
     expect(await has(world, waiting)).toBe(true);
   });
 
-  test('of a process that somebody takes away leaves nothing to renew', async () => {
+  test('that is ephemeral leaves no lease once any process has released it', async () => {
     const { world, a, b } = threeProcesses();
     const barrier = barriersOf(a).barrier('x');
     for (const by of [a, b]) {
@@ -51,7 +51,7 @@ describe('a barrier', () => {
     }
   });
 
-  test('trap 20: a store that closes opens nothing', async () => {
+  test('trap 20: a wait rejects with ERR_CLOSED when the store closes', async () => {
     const { world, a, b } = threeProcesses();
     await barriersOf(a).barrier('x').hold();
     const waiting = failure(barriersOf(b).barrier('x').wait());
@@ -62,7 +62,7 @@ describe('a barrier', () => {
 });
 
 describe('a latch', () => {
-  test('trap 25: opens when all are done, each counted once', async () => {
+  test('trap 25: opens when all parties have counted down, and counts each once', async () => {
     const { world, a, b } = threeProcesses();
     const latch = barriersOf(a).latch('boot');
     const waiting = barriersOf(b).latch('boot').wait();
@@ -108,7 +108,7 @@ describe('a latch', () => {
     expect(await other).toBe(8);
   });
 
-  test("a party behind a lost lock is not counted by another call's write", async () => {
+  test('a countDown under a lost lock is not counted, even beside a concurrent valid one', async () => {
     const { a } = threeProcesses();
     const lock = await createLocks(a.kv, { clock: a.clock, ttlMs }).mutex('x').acquire();
     const [open, fenced] = [barriersOf(a).latch('boot'), createBarriers(lock.kv).latch('boot')];
@@ -122,7 +122,7 @@ describe('a latch', () => {
 describe('a double barrier', () => {
   const enter = (process: Process, count = 2) => barriersOf(process).doubleBarrier('job', count).enter();
 
-  test('trap 26: lets all begin together and end together, round after round', async () => {
+  test('trap 26: makes all parties enter together and leave together, in every round', async () => {
     const { world, a, b, c } = threeProcesses();
     for (let round = 0; round < 3; round++) {
       const first = enter(a);
@@ -137,7 +137,7 @@ describe('a double barrier', () => {
     expect(await has(world, enter(c))).toBe(false);
   });
 
-  test('trap 26: is not for one more than there may be', async () => {
+  test('trap 26: refuses a party beyond its count', async () => {
     const { world, a, b, c } = threeProcesses();
     const rounds = await Promise.all([enter(a), enter(b)]);
     expect((await failure(enter(c))).message).toMatch(/is full: 2 parties have already entered/);
@@ -146,7 +146,7 @@ describe('a double barrier', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('trap 26: begins no round while somebody of the last one is inside', async () => {
+  test('trap 26: starts no round until every party has left the previous one', async () => {
     const { world, a, b } = threeProcesses();
     const rounds = await Promise.all([enter(a), enter(b)]);
     await rounds[0].close();
@@ -158,7 +158,7 @@ describe('a double barrier', () => {
     expect(await has(world, again)).toBe(true);
   });
 
-  test('leaves nothing behind when its parties go without a word, or die', async () => {
+  test('leaves no keys when its parties close without leave(), or crash', async () => {
     const { world, a, b } = threeProcesses();
     for (const round of await Promise.all([enter(a), enter(b)])) await round.close();
     expect(await world.keys()).toEqual([]);
@@ -168,7 +168,7 @@ describe('a double barrier', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('trap 26: neither waits for the dead nor counts them', async () => {
+  test('trap 26: neither counts crashed parties nor waits for them', async () => {
     const { world, a, b, c } = threeProcesses();
     void enter(a).catch(() => undefined);
     await world.settle();
@@ -184,7 +184,7 @@ describe('a double barrier', () => {
   });
 });
 
-test('a double barrier tells a party that comes with another count, and the others go on', async () => {
+test('a double barrier refuses a party with a different count, without affecting the others', async () => {
   const { world, a, b, c } = threeProcesses();
   const first = barriersOf(a).doubleBarrier('x', 2).enter();
   await world.settle();
@@ -199,7 +199,7 @@ test('a double barrier tells a party that comes with another count, and the othe
   expect(await world.keys()).toEqual([]);
 });
 
-test('a double barrier tells it during a round too, and the next round is not disturbed', async () => {
+test('a double barrier refuses a different count during a round, without affecting the next round', async () => {
   const world = new World();
   const { kv, clock } = world.process('a');
   const parties = (count: number) => createBarriers(kv, { clock }).doubleBarrier('step', count);

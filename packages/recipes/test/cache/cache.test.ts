@@ -125,7 +125,7 @@ describe('invalidation', () => {
     ['ends', 'new', 4],
     ['times out', 'new', 4],
     ['is left behind by close', 'ERR_CLOSED', 3],
-  ] as const)('queues one load behind three, until one %s', async (how, expected, loads) => {
+  ] as const)('queues a fourth load of a key until one of three %s', async (how, expected, loads) => {
     const { world, a, source, state, cacheIn, hold } = scene({ loadTimeoutMs: 200 });
     const cache = cacheIn(a);
     await cache.ready();

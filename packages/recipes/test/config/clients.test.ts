@@ -412,7 +412,7 @@ describe('the last-good file', () => {
       return { start, edit };
     }
 
-    it.each(zones)('starts each on its own release, if the one in %s wrote it', async (writer) => {
+    it.each(zones)('starts each on its own release, if the worker in %s wrote it', async (writer) => {
       const { start } = await writtenIn(writer);
       for (const zone of zones) expect(await start(zone)).toBe(zone === 'other' ? 'main' : zone);
     });
@@ -428,7 +428,7 @@ describe('the last-good file', () => {
       expect((await failure(start('other'))).code).toBe('ERR_NO_LEADER');
     });
 
-    it("has its writer's release in the fields of 0.5.0, which suffice", async () => {
+    it('is usable with only the fields that 0.5.0 writes', async () => {
       const { start, edit } = await writtenIn('eu');
       await edit((text) => JSON.stringify(JSON.parse(text), ['format', 'namespace', 'checksum', 'release']));
       expect(await start('eu')).toBe('eu');

@@ -120,7 +120,7 @@ test('a namespace that is removed and published again reaches readers that send 
   expect((await request(`${path}?version=2`)).status).toBe(304);
 });
 
-test('a server that starts after a version was used again finds that in the history of the store', async () => {
+test("a new server detects from the store's history that a version number was reused", async () => {
   const { request, publish, gateway } = await serve();
   await gateway.kv.compact((await gateway.kv.put('other', '')).revision);
   await gateway.kv.delete({ prefix: '~config/' });
@@ -300,7 +300,7 @@ test('a release is served as stale while a newer one cannot be decrypted', async
   await until(() => expect(events()).toMatchObject([{ stale: false }, { version: 1, stale: true }]));
 });
 
-test.each(['handler', 'gateway'] as const)('closing the %s ends polls and streams and frees all', async (what) => {
+test.each(['handler', 'gateway'] as const)('closing the %s ends polls and streams, and clears timers', async (what) => {
   const scene = await serve();
   const poll = scene.request(`${path}?version=1&wait=1m`);
   const stream = await scene.open(`${path}/stream`);

@@ -34,14 +34,14 @@ async function setUp(options: JobOptions = {}, expression = '*/5 * * * *', names
 const times = (began: readonly string[]) => began.map((run) => run.split(' ')[0]);
 
 describe('a scheduled job', () => {
-  test('runs once each time, on one of the processes', async () => {
+  test('runs once per tick, on one of the processes', async () => {
     const { world, began, jobs } = await setUp();
     expect(jobs[0]!.next()).toEqual(new Date(Date.UTC(2026, 4, 1, 12, 5)));
     await world.pass(16 * minuteMs);
     expect(times(began)).toEqual(['12:05', '12:10', '12:15']);
   });
 
-  test('trap 37: is due once when processes die around the tick', async () => {
+  test('trap 37: runs no tick twice when processes crash around it', async () => {
     const { world, began, processes } = await setUp();
     for (const [at, process] of processes.slice(0, 2).entries()) {
       await world.pass(5 * minuteMs - 50 - at * 50);
@@ -54,7 +54,7 @@ describe('a scheduled job', () => {
     expect(times(began).length).toBeGreaterThanOrEqual(3);
   });
 
-  test('trap 38: goes on after it was down for a long time, as its policy says', async () => {
+  test('trap 38: applies its misfire policy after a long downtime', async () => {
     for (const [misfire, expected] of [
       ['skip', []],
       ['once', ['22:55']],
@@ -73,7 +73,7 @@ describe('a scheduled job', () => {
     }
   });
 
-  test('trap 38: notices within a minute that the machine slept, however far away it was due', async () => {
+  test('trap 38: notices a system sleep within a minute, even if the next run was hours away', async () => {
     const { world, began, jobs } = await setUp({}, '0 15 * * *', ['a']);
     world.setCalendar(Date.UTC(2026, 4, 1, 14, 59, 30));
     await world.pass(1.5 * minuteMs);
@@ -81,7 +81,7 @@ describe('a scheduled job', () => {
     await jobs[0]!.close();
   });
 
-  test('trap 38: a time of day that is left out, or comes twice, is due once', async () => {
+  test('trap 38: is due once at a local time that daylight saving time skips or repeats', async () => {
     for (const [day, due] of [
       [Date.UTC(2027, 2, 27, 12), Date.UTC(2027, 2, 28, 1)],
       [Date.UTC(2026, 9, 24, 12), Date.UTC(2026, 9, 25, 0, 30)],
@@ -93,7 +93,7 @@ describe('a scheduled job', () => {
     }
   });
 
-  test('by default waits for the last run, and leaves out what comes too late then', async () => {
+  test('by default waits for the previous run, and skips a tick that is then past startDeadlineMs', async () => {
     const { world, began, work, jobs } = await setUp({ startDeadlineMs: 2 * minuteMs });
     work.run = () => world.until(Date.UTC(2026, 4, 1, 12, 13));
     await world.pass(20 * minuteMs);
@@ -102,7 +102,7 @@ describe('a scheduled job', () => {
     await Promise.all(jobs.map((job) => job.close()));
   });
 
-  test('after a long run begins the latest that was due meanwhile, and those before as its policy for missed ones says', async () => {
+  test('after a long run starts the latest missed tick, and earlier ones according to its misfire policy', async () => {
     for (const [misfire, expected] of [
       ['skip', ['12:05', '12:15', '12:20']],
       ['once', ['12:05', '12:15', '12:20']],
@@ -116,7 +116,7 @@ describe('a scheduled job', () => {
     }
   });
 
-  test('lets a run take the place of the last one, whose writes are refused then', async () => {
+  test("with overlap: 'replace' aborts the previous run, and refuses its writes", async () => {
     const { world, began, work, processes } = await setUp({ overlap: 'replace' });
     const writes: string[] = [];
     work.run = async (run) => {
@@ -136,7 +136,7 @@ describe('a scheduled job', () => {
     expect(await processes[0]!.kv.get('k')).toBeUndefined();
   });
 
-  test('a run whose place was taken is not run again, also where the dead ones are', async () => {
+  test("does not repeat a replaced run, even with claim: 'after'", async () => {
     const { world, began, work, jobs } = await setUp({ overlap: 'replace', claim: 'after' });
     work.run = (run) =>
       new Promise((_, reject) => run.signal.addEventListener('abort', () => reject(run.signal.reason as Error)));
@@ -166,7 +166,7 @@ describe('a scheduled job', () => {
     expect((await jobs[0]!.history()).filter(({ ok }) => ok)).toHaveLength(runs);
   });
 
-  test('lets runs go on side by side', async () => {
+  test("with overlap: 'allow' has concurrent runs", async () => {
     const { world, began, work } = await setUp({ overlap: 'allow' });
     let inside = 0;
     let most = 0;
@@ -183,7 +183,7 @@ describe('a scheduled job', () => {
   test.each([
     ['before', ['12:05'], [{ ok: false, error: 'its process was gone before it had ended' }]],
     ['after', ['12:05', '12:05'], [{ ok: true }]],
-  ] as const)('of which a process dies: claimed %s', async (claim, expected, ended) => {
+  ] as const)('whose process crashes during a run: claim %s', async (claim, expected, ended) => {
     const { world, began, work, processes, jobs } = await setUp({ claim });
     const seen: EndedRun[] = [];
     const stop = new AbortController();
@@ -209,7 +209,7 @@ describe('a scheduled job', () => {
   test.each([
     ['before', 1, [{ ok: false }]],
     ['after', 2, [{ ok: true }]],
-  ] as const)('of which a process closes before it has ended: claimed %s', async (claim, tries, ended) => {
+  ] as const)('that is closed during a run: claim %s', async (claim, tries, ended) => {
     for (const what of ['store', 'job'] as const) {
       const { world, began, work, processes, jobs } = await setUp({ claim }, '*/5 * * * *', ['a', 'b']);
       const seen: EndedRun[] = [];
@@ -233,7 +233,7 @@ describe('a scheduled job', () => {
     }
   });
 
-  test('tells how its runs went, and keeps the latest of them', async () => {
+  test('reports the result of each run, and stores the latest 20', async () => {
     const { world, jobs, work, processes } = await setUp({}, '* * * * *', ['a']);
     const seen: EndedRun[] = [];
     const follow = (async () => {
@@ -260,7 +260,7 @@ describe('a scheduled job', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('tells the runs that it keeps, the newest last', async () => {
+  test('returns its stored runs from history(), oldest first', async () => {
     const { world, jobs } = await setUp({}, '* * * * *', ['a', 'b']);
     expect(await jobs[1]!.history()).toEqual([]);
     await world.pass(25 * minuteMs + 500);
@@ -272,7 +272,7 @@ describe('a scheduled job', () => {
     await Promise.all(jobs.map((job) => job.close()));
   });
 
-  test('that is removed stops the runs that go on, and does not run again', async () => {
+  test('that is removed aborts its active runs, and does not run again', async () => {
     const { world, began, work, processes, jobs } = await setUp({ overlap: 'allow' });
     const stopped: string[] = [];
     work.run = async ({ signal, kv }) => {
@@ -291,7 +291,7 @@ describe('a scheduled job', () => {
     await Promise.all(jobs.map((job) => job.close()));
   });
 
-  test('is set for all by whoever schedules it last', async () => {
+  test('uses the most recently set schedule in all processes', async () => {
     const { world, began, processes } = await setUp({}, '*/5 * * * *', ['old', 'new']);
     const other: string[] = [];
     await cronOf(processes[1]!).schedule('job', '*/7 * * * *', (run) => void other.push(run.id), { tz: 'UTC' });
@@ -301,7 +301,7 @@ describe('a scheduled job', () => {
 });
 
 describe('the coordinator of node-cron', () => {
-  test('lets one process run what all ask for', async () => {
+  test('grants each run to exactly one process', async () => {
     const world = new World();
     const coordinators = ['a', 'b', 'c'].map((name) => createRunCoordinator(world.process(name).kv));
     const answers = await Promise.all(coordinators.map((each) => each.shouldRun('backup@3', 1_000)));

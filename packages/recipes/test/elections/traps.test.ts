@@ -14,7 +14,7 @@ const over = (lead: Lead) =>
   });
 
 describe('trap', () => {
-  test('2, 3: a candidate that lost its session never leads, and is told so', async () => {
+  test('2, 3: a campaign fails with ERR_LOCK_LOST when the candidate loses its session', async () => {
     const { world, a, b } = threeProcesses();
     await electionOf(a).campaign();
     const zombie = failure(electionOf(b).campaign());
@@ -24,7 +24,7 @@ describe('trap', () => {
     expect((await zombie).code).toBe('ERR_LOCK_LOST');
   });
 
-  test('work that resigns by itself has ended', async () => {
+  test('runWhileLeader does not campaign again after its work has resigned and returned', async () => {
     const { a } = threeProcesses();
     let times = 0;
     const work = async (lead: Lead) => {
@@ -34,7 +34,7 @@ describe('trap', () => {
     expect(await electionOf(a).runWhileLeader(work)).toBe(1);
   });
 
-  test('33: leaderships follow each other, and what they write does not mix', async () => {
+  test('33: fencing keeps the writes of successive leaders from interleaving', async () => {
     const { world, a, b, c } = threeProcesses();
     const stop = new AbortController();
     const written: string[] = [];
@@ -68,7 +68,7 @@ describe('trap', () => {
     expect(tokens).toEqual([...tokens].sort((x, y) => x - y));
   });
 
-  test('34: nobody leads before the work of the last one has ended', async () => {
+  test("34: the next leader is elected only after the previous leader's work has ended", async () => {
     const { world, a, b } = threeProcesses();
     const stop = new AbortController();
     const events: string[] = [];
@@ -91,7 +91,7 @@ describe('trap', () => {
     expect(events).toEqual(['stopped', 'next']);
   });
 
-  test('34: work that never stops holds the others off for one more time to live', async () => {
+  test('34: work that never stops delays the next leader by drainMs and one TTL', async () => {
     const { world, a, b } = threeProcesses();
     const stop = new AbortController();
     let stale: Lead | undefined;
@@ -118,7 +118,7 @@ describe('trap', () => {
     expect((await failure(stale!.kv.put('k', 'v'))).code).toBe('ERR_LOCK_LOST');
   });
 
-  test('35: what never led was never begun', async () => {
+  test('35: a candidate that is aborted before it is elected never runs its work', async () => {
     const { world, a, b } = threeProcesses();
     await electionOf(a).campaign();
     const stop = new AbortController();
@@ -136,7 +136,7 @@ describe('trap', () => {
     expect(await world.keys()).toHaveLength(1);
   });
 
-  test('36: a leader whose work always fails does not keep the others out', async () => {
+  test('36: a leader whose work always fails does not starve other candidates', async () => {
     const { world, a, b } = threeProcesses();
     const stop = new AbortController();
     const errors: object[] = [];
@@ -169,7 +169,7 @@ describe('trap', () => {
 });
 
 describe('an election', () => {
-  test('settles as its work did, and resigns', async () => {
+  test("passes on the result or error of the leader's work, and resigns", async () => {
     const { world, a } = threeProcesses();
     expect(await electionOf(a).runWhileLeader(() => 7)).toBe(7);
     const error = new Error('mine');
@@ -181,7 +181,7 @@ describe('an election', () => {
     { fates: ['lost'] },
     { fates: ['answered', 'lost'] },
     { fates: ['answered', 'answer-lost'] },
-  ])('campaigns again when it is not known what became of that: $fates', async ({ fates }) => {
+  ])('campaigns again after a write with an unknown outcome: $fates', async ({ fates }) => {
     const { world, a } = threeProcesses();
     a.fates.push(...fates);
     const work = electionOf(a).runWhileLeader(() => 7);
@@ -208,7 +208,7 @@ describe('an election', () => {
     expect(tokens).toHaveLength(2);
   });
 
-  test('is observed: who leads, what it says, and when nobody does', async () => {
+  test('reports the leader and its value to observers, and null when there is none', async () => {
     const { world, a, b } = threeProcesses();
     const stop = new AbortController();
     const seen: (Leader<string> | null)[] = [];
@@ -228,7 +228,7 @@ describe('an election', () => {
     expect(seen).toEqual([null, { id: 'a', token, value: 'http://a' }, { id: 'a', token, value: 'http://a:2' }, null]);
   });
 
-  test('goes to a named candidate, and those before it wait behind it', async () => {
+  test('transfers leadership to a named candidate, ahead of earlier candidates', async () => {
     const { world, a, b, c } = threeProcesses();
     const lead = await electionOf(a).campaign();
     const order: string[] = [];
@@ -250,7 +250,7 @@ describe('an election', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('goes to a named candidate only when the work has stopped', async () => {
+  test("transfers leadership only after the leader's work has stopped", async () => {
     const { world, a, b, c } = threeProcesses();
     const events: string[] = [];
     const stop = new AbortController();

@@ -30,7 +30,7 @@ const holders: [string, (process: Process) => Promise<{ readonly signal: AbortSi
 ];
 
 describe.each(deletions)('deleting %s', (_what, remove) => {
-  it.each(holders)('takes %s from its holder, however long it was held', async (_name, take) => {
+  it.each(holders)('revokes %s, however long it was held', async (_name, take) => {
     for (const [heldMs, noticedMs] of [
       [0, guardMs],
       [guardMs, 0],

@@ -16,7 +16,7 @@ describe('a session', () => {
     expect(error.message).toMatch(/'next'.*session is full.*10000/);
   });
 
-  it('of locks holds no reports of configuration clients, which fill one session after another', async () => {
+  it('of locks is separate from those for configuration reports, which roll over when full', async () => {
     const { a } = threeProcesses();
     const ns = createConfig(a.kv, { clock: a.clock }).namespace('pay');
     await (await ns.draft()).set('x', 1).publish({ author: 'ann' });
@@ -71,7 +71,7 @@ describe('a session', () => {
   });
 });
 
-describe('a session that is over for its process when it begins, and not yet for the store', () => {
+describe('a session whose grant arrives after its local deadline, while the store still holds it', () => {
   const ttlMs = 1_000;
 
   /**
@@ -91,7 +91,7 @@ describe('a session that is over for its process when it begins, and not yet for
     return code;
   }
 
-  it('leaves the call of a service to the next session', async () => {
+  it('makes a singleton call retry with the next session', async () => {
     const { world, a, b } = threeProcesses();
     let runs = 0;
     createSingletons(b.kv, { ttlMs, clock: b.clock }).singleton('desk', { serve: () => ++runs });
@@ -102,21 +102,21 @@ describe('a session that is over for its process when it begins, and not yet for
     expect({ answer, runs }).toEqual({ answer: 1, runs: 1 });
   });
 
-  it('ends the call of a service unsent when the next ones are no better', async () => {
+  it('fails a singleton call without sending it if the next sessions are late too', async () => {
     const { world, a } = threeProcesses();
     const desk = createSingletons(a.kv, { ttlMs, clock: a.clock }).singleton('desk');
     expect(await grantedLate(world, a, () => desk.call('serve'), 9)).toBe('ERR_SESSION_EXPIRED');
     expect(await world.keys()).toEqual([]);
   });
 
-  it('ends the wait for a lock', async () => {
+  it('fails the wait for a lock with ERR_LOCK_LOST', async () => {
     const { world, a, b } = threeProcesses();
     await createLocks(b.kv, { ttlMs, clock: b.clock }).mutex('orders').acquire();
     const mutex = createLocks(a.kv, { ttlMs, clock: a.clock }).mutex('orders');
     expect(await grantedLate(world, a, () => mutex.acquire())).toBe('ERR_LOCK_LOST');
   });
 
-  it('does not take an instance with it for good', async () => {
+  it('does not permanently unregister an instance', async () => {
     const { world, a } = threeProcesses();
     const registry = createRegistry(a.kv, { ttlMs, clock: a.clock });
     const register = () => registry.register({ name: 'api', id: 'one', address: '127.0.0.1', port: 80 });

@@ -72,7 +72,7 @@ const step = fc.oneof(
 /** Each with the turns of the event loop that pass before the next one, so that they meet in the middle of things. */
 const steps = fc.array(fc.tuple(step, fc.nat(12)), { minLength: 10, maxLength: 60, size: 'max' });
 
-test('whatever the rule, those whom it lets in go in and stay, and whoever gives up was never there', async () => {
+test('under any admission rule and faults, admitted waiters keep holding, and aborted ones leave nothing', async () => {
   let granted = 0;
   await fc.assert(
     fc.asyncProperty(fc.tuple(spec, spec), steps, async (specs, all) => {

@@ -5,7 +5,7 @@ import { failure, type Process, threeProcesses } from '../world.js';
 const ttlMs = 10_000;
 const mutexOf = ({ kv, clock }: Process) => createLocks(kv, { clock, ttlMs }).mutex('x', { onUnavailable: 'local' });
 
-test('without the cluster a lock is one among the callers of a process, and says so', async () => {
+test('without the cluster, a lock excludes only callers in its process, and has the mode degraded', async () => {
   const { world, a } = threeProcesses();
   a.cut = true;
   const first = mutexOf(a).acquire({ timeoutMs: 500 });
@@ -24,7 +24,7 @@ test('without the cluster a lock is one among the callers of a process, and says
   expect((await second).mode).toBe('degraded');
 });
 
-test('it writes nothing', async () => {
+test('writes through a degraded lock fail with ERR_DEGRADED', async () => {
   const { world, a } = threeProcesses();
   a.cut = true;
   const taken = mutexOf(a).tryAcquire({ timeoutMs: 500 });
@@ -43,7 +43,7 @@ test('it writes nothing', async () => {
   expect(await a.kv.get('k')).toBeUndefined();
 });
 
-test('when the cluster is back the next one of the process has to wait, and others do not', async () => {
+test('after the outage, a degraded lock still blocks its own process, but not other processes', async () => {
   const { world, a, b } = threeProcesses();
   a.cut = true;
   const taken = mutexOf(a).acquire();
@@ -64,7 +64,7 @@ test('when the cluster is back the next one of the process has to wait, and othe
   expect(await world.keys()).toEqual([]);
 });
 
-test('a lock that somebody has is no reason, nor is a process that was stopped', async () => {
+test('neither a contended lock nor a paused process causes a fallback', async () => {
   const { world, a, b } = threeProcesses();
   const held = await mutexOf(b).acquire();
   const busy = failure(mutexOf(a).acquire({ timeoutMs: 500 }));
@@ -81,7 +81,7 @@ test('a lock that somebody has is no reason, nor is a process that was stopped',
   expect((await stopped).mode).toBe('cluster');
 });
 
-test('who waits in the cluster when that goes away gets the lock here', async () => {
+test('a waiter falls back to a local lock when the cluster becomes unreachable', async () => {
   const { world, a, b } = threeProcesses();
   await mutexOf(b).acquire();
   const waiting = mutexOf(a).acquire();
@@ -91,7 +91,7 @@ test('who waits in the cluster when that goes away gets the lock here', async ()
   expect((await waiting).mode).toBe('degraded');
 });
 
-test('a store that closes waits for the work, and the lock is over then', async () => {
+test('closing the store signals the work under a degraded lock, and waits for it', async () => {
   const { world, a } = threeProcesses();
   a.cut = true;
   const events: string[] = [];
@@ -111,7 +111,7 @@ test('a store that closes waits for the work, and the lock is over then', async 
   expect(a.clock.timers.size).toBe(0);
 });
 
-test('a wait in the process that leaves little time for a response is no reason to fall back', async () => {
+test('a call that spent most of its timeout waiting in its own process does not fall back', async () => {
   const { world, a } = threeProcesses();
   const first = await mutexOf(a).acquire();
   const second = mutexOf(a)
@@ -163,7 +163,7 @@ test.each([
   expect(await second).toMatchObject({ code: 'ERR_TIMEOUT' });
 });
 
-test('by default a call fails', async () => {
+test('without onUnavailable, acquire times out in an outage', async () => {
   const { world, a } = threeProcesses();
   a.cut = true;
   const call = failure(createLocks(a.kv, { clock: a.clock, ttlMs }).mutex('x').acquire({ timeoutMs: 500 }));

@@ -2,7 +2,7 @@ import { createLocks } from '@coterie/recipes';
 import { expect, test } from 'vitest';
 import { failure, World } from '../world.js';
 
-test('a write lock that is given back while it is changed is held by nobody', async () => {
+test('a write lock that is released during its downgrade leaves no read lock', async () => {
   const world = new World();
   const { kv, clock } = world.process('a');
   const lock = createLocks(kv, { clock }).rw('x');
@@ -14,7 +14,7 @@ test('a write lock that is given back while it is changed is held by nobody', as
   expect(await world.keys()).toEqual([]);
 });
 
-test('a write lock that was changed into a read lock is over, and says so', async () => {
+test("a downgrade ends the write lock's handle, and returns a read lock with the same token", async () => {
   const world = new World();
   const { kv, clock } = world.process('a');
   const writer = await createLocks(kv, { clock }).rw('x').write();

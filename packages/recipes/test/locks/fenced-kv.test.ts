@@ -3,7 +3,7 @@ import { createLocks } from '@coterie/recipes';
 import { expect, test } from 'vitest';
 import { failure, World } from '../world.js';
 
-test('whoever knows that a lock is lost gets no new lease through it', async () => {
+test('lease() through a released lock fails with ERR_LOCK_LOST', async () => {
   const { kv, clock } = new World().process('a');
   const lock = await createLocks(kv, { clock }).mutex('x').acquire();
   await (await lock.kv.lease({ ttlMs: 1_000 })).revoke();
@@ -17,7 +17,7 @@ test('an add through a lock keeps its ttlMs', async () => {
   expect(await lock.kv.add('n', 1, { ttlMs: 1_000 })).toMatchObject({ ok: true, value: 1, remainingMs: 1_000 });
 });
 
-test('times in messages are whole milliseconds, those of the call', async () => {
+test("a timeout error states the call's timeout in whole milliseconds", async () => {
   const world = new World();
   const { kv, clock } = world.process('a');
   const mutex = createLocks(kv, { clock }).mutex('x');
@@ -30,7 +30,7 @@ test('times in messages are whole milliseconds, those of the call', async () => 
   await lock.release();
 });
 
-test('update checks what it is given as that of a store does, and goes on after a miss', async () => {
+test("update through a lock validates its arguments like the store's, and retries after a conflict", async () => {
   const world = new World();
   const { kv, clock } = world.process('a');
   const lock = await createLocks(kv, { clock }).mutex('x').acquire();

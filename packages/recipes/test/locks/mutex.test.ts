@@ -5,7 +5,7 @@ import { failure, type Process, threeProcesses, World } from '../world.js';
 const mutexOf = ({ kv, clock }: Process, name = 'x') => createLocks(kv, { clock }).mutex(name);
 
 describe('a mutex', () => {
-  test('is free, held, and free again, and leaves no key', async () => {
+  test('can be acquired and released, and leaves no key', async () => {
     const world = new World();
     const mutex = mutexOf(world.process('a'));
     const lock = await mutex.acquire();
@@ -17,7 +17,7 @@ describe('a mutex', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('takes one write when it is free, and one to give it back', async () => {
+  test('needs one write to acquire without contention, and one to release', async () => {
     const world = new World();
     const process = world.process('a');
     const mutex = mutexOf(process);
@@ -27,7 +27,7 @@ describe('a mutex', () => {
     expect(process.writes - before).toBe(2);
   });
 
-  test('goes from one to the next in the order in which they came, across processes', async () => {
+  test('is granted in FIFO order across processes', async () => {
     const world = new World();
     const processes = ['a', 'b', 'c'].map((name) => world.process(name));
     const order: string[] = [];
@@ -55,7 +55,7 @@ describe('a mutex', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('tryAcquire takes it when it is free, and leaves nothing when it is not', async () => {
+  test('tryAcquire acquires a free lock, and leaves no key if it is held', async () => {
     const { world, a, b } = threeProcesses();
     const lock = await mutexOf(a).tryAcquire();
     expect(lock?.held).toBe(true);
@@ -66,7 +66,7 @@ describe('a mutex', () => {
     expect((await mutexOf(b).tryAcquire())?.held).toBe(true);
   });
 
-  test('run gives back what the function returns or throws, and the lock in both cases', async () => {
+  test("run passes on the function's result or error, and releases the lock in both cases", async () => {
     const world = new World();
     const mutex = mutexOf(world.process('a'));
     expect(await mutex.run(() => 7)).toBe(7);
@@ -82,7 +82,7 @@ describe('a mutex', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('run stops the work when its signal fires, waits for it, and gives the lock back then', async () => {
+  test('run forwards an abort to the work, and releases the lock only after the work has ended', async () => {
     const world = new World();
     const mutex = mutexOf(world.process('a'));
     const controller = new AbortController();
@@ -102,7 +102,7 @@ describe('a mutex', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('run within run of the same lock is a deadlock, told at once; of another lock it is not', async () => {
+  test('run or acquire inside run fails with ERR_DEADLOCK for the same lock, but not for another', async () => {
     const world = new World();
     const { kv, clock } = world.process('a');
     const mutex = () => createLocks(kv, { clock }).mutex('x');
@@ -119,7 +119,7 @@ describe('a mutex', () => {
     expect(codes).toEqual(['ERR_DEADLOCK', 'ERR_DEADLOCK', 'fine', 'fine']);
   });
 
-  test('a task that outlived its region is outside', async () => {
+  test('a task that outlives the run that started it can acquire the lock again', async () => {
     const world = new World();
     const mutex = mutexOf(world.process('a'));
     let later: Promise<string> | undefined;
@@ -132,7 +132,7 @@ describe('a mutex', () => {
     expect(await later).toBe('fine');
   });
 
-  test('observe tells who holds it, beginning with now', async () => {
+  test('observe reports the current holder and waiters, then each change', async () => {
     const { world, a, b } = threeProcesses();
     const stop = new AbortController();
     const seen: unknown[] = [];
@@ -157,7 +157,7 @@ describe('a mutex', () => {
     ]);
   });
 
-  test('several are taken together or not at all, in whatever order they are named', async () => {
+  test('all() acquires several locks atomically, in whatever order they are named', async () => {
     const { world, a, b } = threeProcesses();
     const locksOf = ({ kv, clock }: Process) => createLocks(kv, { clock });
     const held = await locksOf(a).mutex('y').acquire();
@@ -173,7 +173,7 @@ describe('a mutex', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('no time at all is over at once, and leaves nothing', async () => {
+  test('acquire with timeoutMs: 0 times out, and leaves no key', async () => {
     const world = new World();
     const { kv, clock } = world.process('a');
     expect((await failure(createLocks(kv, { clock }).mutex('x').acquire({ timeoutMs: 0 }))).code).toBe('ERR_TIMEOUT');

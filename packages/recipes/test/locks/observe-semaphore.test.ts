@@ -2,7 +2,7 @@ import { createLocks } from '@coterie/recipes';
 import { expect, test } from 'vitest';
 import { failure, threeProcesses } from '../world.js';
 
-test('a semaphore tells how it is used, also while it has more holders than a lower limit allows', async () => {
+test("observe reports a semaphore's usage, even while more permits are held than a lowered limit allows", async () => {
   const { a, b } = threeProcesses();
   const semaphore = createLocks(a.kv, { clock: a.clock }).semaphore('gpu', { limit: 4 });
   const stop = new AbortController();

@@ -11,7 +11,7 @@ function setUp() {
 const codeOf = async (call: Promise<unknown>) => (await failure(call)).code;
 
 describe('a reentrant lock', () => {
-  test('29: whoever gives up going in once more is never there, and its limits count', async () => {
+  test('29: a nested acquire obeys its timeout, and does not block later ones', async () => {
     const { world, mutex } = setUp();
     const result = await mutex.run(async () => {
       let leave!: () => void;
@@ -27,7 +27,7 @@ describe('a reentrant lock', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('is taken by a handle outside as any other: the next one waits, whoever asks', async () => {
+  test('is not reentrant outside run: a second acquire waits', async () => {
     const { world, mutex } = setUp();
     const lock = await mutex.acquire();
     expect(await mutex.tryAcquire()).toBeUndefined();
@@ -38,7 +38,7 @@ describe('a reentrant lock', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('that is out by a handle from inside is not waited for in vain there', async () => {
+  test('fails with ERR_DEADLOCK instead of waiting for an unreleased nested acquire', async () => {
     const { world, mutex } = setUp();
     await mutex.run(async () => {
       const lock = await mutex.acquire();
@@ -50,7 +50,7 @@ describe('a reentrant lock', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('taken once more and given back is over for whoever had it, and not for the others', async () => {
+  test('stays held when a nested handle is released, and only that handle becomes invalid', async () => {
     const { mutex } = setUp();
     await mutex.run(async (outer) => {
       const check = async (inner: Lock, kv: Lock['kv']) => {
@@ -71,7 +71,7 @@ describe('a reentrant lock', () => {
     });
   });
 
-  test('that is lost is not taken once more', async () => {
+  test('that is lost cannot be re-entered', async () => {
     const { world, locks, mutex } = setUp();
     const ran = mutex.run(async (lock) => {
       await locks.release({ name: 'x', token: lock.token });
@@ -82,7 +82,7 @@ describe('a reentrant lock', () => {
     expect(await codeOf(ran)).toBe('ERR_LOCK_LOST');
   });
 
-  test('that was given back inside is free for the same task too', async () => {
+  test('that was released inside run can be acquired anew by the same task', async () => {
     const { locks, mutex } = setUp();
     const plain = locks.mutex('plain');
     for (const each of [mutex, plain]) {

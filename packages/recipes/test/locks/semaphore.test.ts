@@ -2,7 +2,7 @@ import { createLocks } from '@coterie/recipes';
 import { expect, test } from 'vitest';
 import { failure, threeProcesses, World } from '../world.js';
 
-test('whoever is inside a semaphore may take what is free, and is told when it would wait for itself', async () => {
+test("a semaphore's holder can acquire free permits, and gets ERR_DEADLOCK if it would wait for itself", async () => {
   const world = new World();
   const { kv, clock } = world.process('a');
   const semaphore = createLocks(kv, { clock }).semaphore('gpu', { limit: 3 });
@@ -23,7 +23,7 @@ test('whoever is inside a semaphore may take what is free, and is told when it w
   expect(await world.keys()).toEqual([]);
 });
 
-test('whoever is refused for another limit makes no room for anybody, however long its entry stays', async () => {
+test('the leftover entry of a caller with a conflicting limit does not admit extra holders', async () => {
   const { world, a, b } = threeProcesses();
   const semaphore = createLocks(a.kv, { clock: a.clock }).semaphore('gpu', { limit: 1 });
   const first = await semaphore.acquire();

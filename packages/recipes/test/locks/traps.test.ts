@@ -8,7 +8,7 @@ const locksOf = ({ kv, clock }: Process) => createLocks(kv, { clock, ttlMs });
 const mutexOf = (process: Process, name = 'x') => locksOf(process).mutex(name);
 
 describe('trap', () => {
-  test('1: a holder that was paused for longer than its time cannot write', async () => {
+  test('1: a holder that was paused for longer than its TTL cannot write', async () => {
     const { world, a, b } = threeProcesses();
     const stale = await mutexOf(a).acquire();
     a.blocked = true;
@@ -24,7 +24,7 @@ describe('trap', () => {
     expect((await b.kv.get('state'))?.value).toBe('b');
   });
 
-  test('1: a fence that was lost without a sign is found by the first write, and the lock knows it then', async () => {
+  test("1: the first fenced write detects that the lock's key was deleted, and marks the lock as lost", async () => {
     const { a, b } = threeProcesses();
     const lock = await mutexOf(a).acquire();
     await b.kv.delete({ prefix: '~recipes/mutex/' });
@@ -34,7 +34,7 @@ describe('trap', () => {
     expect(await b.kv.get('k')).toBeUndefined();
   });
 
-  test('2: whoever lost its session while it waited never gets the lock, though the holder goes', async () => {
+  test('2: a waiter that lost its session never gets the lock, even after the holder releases it', async () => {
     const { world, a, b } = threeProcesses();
     const lock = await mutexOf(a).acquire();
     const waiting = failure(mutexOf(b).acquire());
@@ -48,7 +48,7 @@ describe('trap', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('3: and is told so without anybody going', async () => {
+  test('3: a waiter that lost its session fails without waiting for a release', async () => {
     const { world, a, b } = threeProcesses();
     await mutexOf(a).acquire();
     const waiting = failure(mutexOf(b).acquire());
@@ -58,7 +58,7 @@ describe('trap', () => {
     expect((await waiting).code).toBe('ERR_LOCK_LOST');
   });
 
-  test('4: a release whose answer was lost takes nothing from the next holder', async () => {
+  test('4: a release whose response was lost does not affect the next holder', async () => {
     const { world, a, b } = threeProcesses();
     const first = await mutexOf(a).acquire();
     a.fates.push('answer-lost');
@@ -71,7 +71,7 @@ describe('trap', () => {
     await second.kv.put('k', 'b');
   });
 
-  test('5: callers of one process share its session and not its locks', async () => {
+  test('5: callers in one process share a session, but still exclude each other', async () => {
     const { world, a } = threeProcesses();
     let inside = 0;
     let most = 0;
@@ -88,7 +88,7 @@ describe('trap', () => {
     expect(most).toBe(1);
   });
 
-  test('7: tokens grow from holder to holder, whoever goes and however', async () => {
+  test('7: fencing tokens increase from holder to holder, across releases, crashes and aborts', async () => {
     const ends = fc.array(fc.constantFrom('release', 'kill', 'give up'), { minLength: 2, maxLength: 8 });
     await fc.assert(
       fc.asyncProperty(ends, async (how) => {
@@ -121,7 +121,7 @@ describe('trap', () => {
     );
   });
 
-  test('10: after a blocked event loop the very next line knows that it is over', async () => {
+  test('10: held is false immediately after the event loop was blocked for the TTL', async () => {
     const { world, a } = threeProcesses();
     const lock = await mutexOf(a).acquire();
     a.blocked = true;
@@ -132,7 +132,7 @@ describe('trap', () => {
   });
 
   test.each<Fate>(['answered', 'answer-lost', 'lost'])(
-    '12, 16: a wait that is given up at any moment leaves nothing (first writes %s)',
+    '12, 16: a wait that is aborted at any moment leaves no key (first write: %s)',
     async (fate) => {
       for (let turns = 0; turns < 14; turns++) {
         const { world, a, b } = threeProcesses();
@@ -154,7 +154,7 @@ describe('trap', () => {
     },
   );
 
-  test('13, 14: the holder knows that it is over before the store may give the lock to another', async () => {
+  test("13, 14: a partitioned holder's signal aborts before the lock is granted to another process", async () => {
     const { world, a, b } = threeProcesses();
     const lock = await mutexOf(a).acquire();
     await world.pass(4_000);
@@ -170,7 +170,7 @@ describe('trap', () => {
     expect(lock.signal.reason).toMatchObject({ code: 'ERR_LOCK_LOST' });
   });
 
-  test('15: however long the wait was, what is granted has time left', async () => {
+  test('15: a lock that is granted after a long wait still has enough of its TTL left', async () => {
     const { world, a, b } = threeProcesses();
     const lock = await mutexOf(a).acquire();
     const waiting = mutexOf(b).acquire();
@@ -198,7 +198,7 @@ describe('trap', () => {
     expect(b.watchBatches - before).toBeLessThanOrEqual(waiters + 1);
   });
 
-  test('19: a lock that becomes free while somebody looks at the queue is not missed', async () => {
+  test('19: a waiter does not miss a release that happens while it reads the queue', async () => {
     for (let turns = 0; turns < 20; turns++) {
       const { world, a, b } = threeProcesses();
       const lock = await mutexOf(a).acquire();
@@ -210,7 +210,7 @@ describe('trap', () => {
     }
   });
 
-  test('20: a store that closes ends the wait with an error and never with a lock', async () => {
+  test('20: a wait rejects with ERR_CLOSED when the store closes', async () => {
     const { world, a, b } = threeProcesses();
     await mutexOf(a).acquire();
     const waiting = failure(mutexOf(b).acquire());
@@ -219,7 +219,7 @@ describe('trap', () => {
     expect((await waiting).code).toBe('ERR_CLOSED');
   });
 
-  test('20: nor does a watch that ends for whatever reason', async () => {
+  test('20: a wait rejects, and is not granted the lock, when its watch ends', async () => {
     const { world, a, b } = threeProcesses();
     const lock = await mutexOf(a).acquire();
     const waiting = failure(mutexOf(b).acquire());
@@ -231,7 +231,7 @@ describe('trap', () => {
     expect((await waiting).code).toBe('ERR_CLOSED');
   });
 
-  test('21: names are data', async () => {
+  test('21: names with separators or special characters do not collide', async () => {
     const names = fc.uniqueArray(
       fc.string({ minLength: 1, maxLength: 6, unit: fc.constantFrom('a', 'b', '/', '%', '.', '~', '\u0000', 'é') }),
       {
@@ -252,7 +252,7 @@ describe('trap', () => {
     );
   });
 
-  test('22: the order is that of the store, whatever clocks say', async () => {
+  test('22: waiters are served in commit order, despite clock skew', async () => {
     const { world, a, b, c } = threeProcesses();
     b.clock.ms -= 900;
     b.clock.wallMs -= 3_600_000;
@@ -269,7 +269,7 @@ describe('trap', () => {
     expect(order).toEqual(['c', 'b', 'a']);
   });
 
-  test('23: a writer gets in while readers keep coming, and goes on as a reader if it likes', async () => {
+  test('23: new readers do not starve a waiting writer, which can downgrade to a read lock', async () => {
     const { world, a, b } = threeProcesses();
     const [rw, other] = [locksOf(a).rw('doc'), locksOf(b).rw('doc')];
     const first = await rw.read();
@@ -296,7 +296,7 @@ describe('trap', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('24: permits of the dead come back, and the limit is one for all', async () => {
+  test("24: a crashed holder's permits are released, and all processes share one limit", async () => {
     const { world, a, b, c } = threeProcesses();
     const semaphoreOf = (process: Process, limit = 4) => locksOf(process).semaphore('gpu', { limit });
     await semaphoreOf(a).acquire({ permits: 3 });
@@ -311,7 +311,7 @@ describe('trap', () => {
     expect(await semaphoreOf(b).tryAcquire()).toBeUndefined();
   });
 
-  test('24: a limit that is lowered takes nothing away, and tells whoever can never be served', async () => {
+  test('24: lowering the limit revokes no permits, and fails waiters that need more than the new limit', async () => {
     const { world, a, b } = threeProcesses();
     const [gpu, other] = [locksOf(a).semaphore('gpu', { limit: 4 }), locksOf(b).semaphore('gpu', { limit: 4 })];
     const held = [await gpu.acquire(), await other.acquire(), await gpu.acquire({ permits: 2 })];
@@ -335,7 +335,7 @@ describe('trap', () => {
     expect((await failure(gpu.acquire({ permits: 3 }))).code).toBe('ERR_CONFLICT');
   });
 
-  test('28: locks that are free occupy nothing, however many names there were', async () => {
+  test('28: released locks leave no keys, leases or timers, however many names were used', async () => {
     const { world, a } = threeProcesses();
     await Promise.all(Array.from({ length: 500 }, (_, i) => mutexOf(a, `name ${i}`).run(() => undefined)));
     expect(await world.keys()).toEqual([]);
@@ -345,7 +345,7 @@ describe('trap', () => {
     expect(a.clock.timers.size).toBe(0);
   });
 
-  test('29: inner calls of a reentrant lock go in one at a time', async () => {
+  test('29: concurrent nested calls of a reentrant lock run one at a time', async () => {
     const { world, a } = threeProcesses();
     const mutex = locksOf(a).mutex('x', { reentrant: true });
     let inside = 0;
@@ -370,14 +370,14 @@ describe('trap', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('30: after a sleep of the machine the first look knows that it is over', async () => {
+  test('30: held is false immediately after a system sleep longer than the TTL', async () => {
     const { a } = threeProcesses();
     const lock = await mutexOf(a).acquire();
     a.clock.wallMs += 2 * ttlMs;
     expect(lock.held).toBe(false);
   });
 
-  test('31: a calendar that is set back ends nothing and holds nothing longer', async () => {
+  test('31: a backward jump of the system clock neither ends nor extends a lock', async () => {
     const { world, a } = threeProcesses();
     const lock = await mutexOf(a).acquire();
     a.clock.wallMs -= 3_600_000;
@@ -390,8 +390,8 @@ describe('trap', () => {
   });
 });
 
-describe('a lock that is taken away from outside', () => {
-  test('tells its holder by whom, and goes to the next', async () => {
+describe('a force-released lock', () => {
+  test('reports to its holder who released it, and passes to the next waiter', async () => {
     const { world, a, b, c } = threeProcesses();
     const lock = await mutexOf(a).acquire();
     const next = mutexOf(b).acquire();
@@ -410,8 +410,8 @@ describe('a lock that is taken away from outside', () => {
   });
 });
 
-describe('a store that closes', () => {
-  test('asks the work under a lock to stop, and waits for it before the lock goes', async () => {
+describe('closing the store', () => {
+  test('signals the work under a lock to stop, and waits for it before releasing the lock', async () => {
     const { world, a, b } = threeProcesses();
     const events: string[] = [];
     const work = mutexOf(a).run(async (lock) => {

@@ -80,7 +80,7 @@ const cases: readonly Case[] = [
   ['load', () => consistentHash({ load: 0.5 })],
 ];
 
-test('what is wrong is named, and nothing comes of it', async () => {
+test('each invalid argument is named in the error, and nothing is written', async () => {
   const { world, a, service } = await setUp();
   await register(a, 'a');
   await world.settle();

@@ -58,7 +58,7 @@ describe('balancers', () => {
     ['subset', () => subset(2, random(chance()), { of: 'me' })],
     ['zoneAware', () => zoneAware(random(chance()), { zone: 'n' }, chance())],
   ];
-  test.each(all)('%s takes none of none, the one there is, and only whom it was given', (_name, make) => {
+  test.each(all)('%s picks only from the given list, which may be empty', (_name, make) => {
     const balancer = make();
     expect(balancer.choose([], {})).toBeUndefined();
     expect(balancer.choose([three[0]!], {})).toBe(three[0]);
@@ -71,24 +71,24 @@ describe('balancers', () => {
     }
   });
 
-  test.each(all.slice(0, 6))('%s shares alike among those that are alike', (_name, make) => {
+  test.each(all.slice(0, 6))('%s spreads picks evenly over equal instances', (_name, make) => {
     for (const share of Object.values(shares(make(), three, String))) expect(share).toBeCloseTo(1 / 3, 1);
   });
 
-  test('weighted goes by the weights, and evenly', () => {
+  test('weighted interleaves its picks in proportion to the weights', () => {
     const instances = [instance('a', { weight: 5 }), instance('b'), instance('c')];
     const balancer = weighted();
     const order = Array.from({ length: 7 }, () => balancer.choose(instances, {})!.id).join('');
     expect(order).toBe('aabacaa');
   });
 
-  test.each(all.slice(1, 6))('%s gives each its share by weight when it is quiet', (_name, make) => {
+  test.each(all.slice(1, 6))('%s picks in proportion to the weights when there is no load', (_name, make) => {
     const instances = [instance('a', { weight: 2 }), instance('b', { weight: 0.5 }), instance('c', { weight: 1.5 })];
     const found = shares(make(), instances, String);
     for (const { id, weight } of instances) expect(found[id]).toBeCloseTo(weight / 4, 1);
   });
 
-  test('leastPending and peakEwma keep away from whom is busy, or slow', () => {
+  test('leastPending avoids a busy instance, and peakEwma a slow one', () => {
     const busy = leastPending(chance());
     for (let n = 0; n < 10; n++) busy.began?.(three[0]!);
     expect(shares(busy, three).a).toBe(0);
@@ -105,7 +105,7 @@ describe('balancers', () => {
     }
   });
 
-  test('peakEwma comes back to whoever was slow once, and does not take a quick failure for a quick answer', () => {
+  test('peakEwma returns to an instance that was slow once, and does not reward fast failures', () => {
     const balancer = peakEwma(chance());
     /** Of so many requests, those that one of them gets. */
     const asked = (times: number, of: string, answer: { ok: boolean; latencyMs: number }) => {
@@ -124,7 +124,7 @@ describe('balancers', () => {
     expect(asked(10_000, 'a', { ok: true, latencyMs: 10 })).toBeGreaterThan(2_000);
   });
 
-  test('consistentHash moves only the keys of whoever goes, and does not overload one', () => {
+  test('consistentHash remaps only the keys of a removed instance, and bounds the load of a hot key', () => {
     const [before, after] = [consistentHash(), consistentHash()];
     for (let n = 0; n < 1_000; n++) {
       const hints = { hashKey: `user/${n}` };
@@ -204,7 +204,7 @@ describe('balancers', () => {
     expect(shares(balancer, [a, b])).toEqual({ a: 0, b: 1 });
   });
 
-  test('consistentHash goes down the ranking of a key whose instances are busy, and remembers it', () => {
+  test("consistentHash falls back to a key's next-ranked instance under load, and caches the ranking", () => {
     const [balancer, instances] = [consistentHash(), fleet(300)];
     const hints = { hashKey: 'hot' };
     let rest = instances;
@@ -228,7 +228,7 @@ describe('balancers', () => {
     expect(shares(balancer, instances, String).n0).toBeCloseTo(0.8, 1);
   });
 
-  test('sticky stays, and subset is another one for each process', () => {
+  test('sticky keeps a key on one instance, and subset picks a different subset for each process', () => {
     const balancer = sticky(random(chance()));
     const first = balancer.choose(three, { hashKey: 'u' });
     for (let n = 0; n < 50; n++) expect(balancer.choose(three, { hashKey: 'u' })).toBe(first);
@@ -239,7 +239,7 @@ describe('balancers', () => {
     expect(taken('p').map(([id]) => id)).not.toEqual(taken('q').map(([id]) => id));
   });
 
-  test('sticky keeps who comes again, however many come once, and does not become slow', () => {
+  test('sticky keeps a recurring key among many one-time keys, and does not slow down', () => {
     const balancer = sticky(random(chance()));
     const first = balancer.choose(three, { hashKey: 'u' });
     // To look for the oldest of them took longer with each one: half a minute for these.
@@ -249,7 +249,7 @@ describe('balancers', () => {
     }
   }, 15_000);
 
-  test('zoneAware stays while its zone has enough, and goes elsewhere in proportion', () => {
+  test('zoneAware stays in its zone while that has enough instances, then spills over proportionally', () => {
     const zone = (name: string, count: number) =>
       Array.from({ length: count }, (_, n) => instance(`${name}${n}`, { zone: name }));
     const local = (here: number) => {

@@ -21,7 +21,7 @@ const refused = ({ address, port }: Instance<unknown>) =>
   Object.assign(new Error('refused'), { code: 'ECONNREFUSED', address, port });
 
 describe('calls of a service', () => {
-  test('go on with another instance where the request was not sent', async () => {
+  test('are retried on another instance if the request was not sent', async () => {
     const { service } = await setUp(['a', 'b']);
     const asked: [string, number][] = [];
     const result = await service.call((instance, { attempt }) => {
@@ -34,7 +34,7 @@ describe('calls of a service', () => {
     expect(result).toBe(asked[1]![0]);
   });
 
-  test('are not done twice unless that is allowed', async () => {
+  test('are retried after other errors only if they are idempotent', async () => {
     const { service } = await setUp(['a', 'b']);
     let times = 0;
     const fail = () => {
@@ -56,7 +56,7 @@ describe('calls of a service', () => {
     [system('EHOSTUNREACH', 'read'), 1],
     [system('ECONNRESET', 'read'), 1],
     ['no error at all', 1],
-  ])('are made again only where no connection was made: %s', async (error, times) => {
+  ])('are retried only if no connection was made: %s', async (error, times) => {
     const { service } = await setUp(['a'], { ...resilience.standard, attempts: 2, pauseMs: [1, 1] });
     const asked: string[] = [];
     const fail = ({ id }: { readonly id: string }) => {
@@ -67,7 +67,7 @@ describe('calls of a service', () => {
     expect(asked.length).toBe(times);
   });
 
-  test('56: have a budget, so that trouble does not multiply the load', async () => {
+  test('56: have a retry budget, so that failures do not multiply the load', async () => {
     // Breakers would end it sooner.
     const breaker = { ...resilience.standard.breaker, callsPerSecond: 1e9 };
     const { service } = await setUp(['a', 'b', 'c'], { ...resilience.standard, pauseMs: [1, 2], breaker });
@@ -82,7 +82,7 @@ describe('calls of a service', () => {
     expect(times).toBeLessThanOrEqual(calls * 1.1 + 100);
   });
 
-  test('leave an instance alone that fails, and try it again', async () => {
+  test('avoid a failing instance, and use it again once it recovers', async () => {
     const breaker = { failing: 0.5, windowMs: 200, callsPerSecond: 1, restMs: 100 };
     const { service } = await setUp(['a', 'b'], { ...resilience.standard, pauseMs: [1, 2], breaker, retryShare: 1 });
     let bad = true;
@@ -102,7 +102,7 @@ describe('calls of a service', () => {
     expect(asked.at(-1)).toBe('a');
   });
 
-  test('end in time, and with a code', async () => {
+  test('fail with distinct codes for a timeout, an overload and a service without instances', async () => {
     const { service } = await setUp(['a'], { ...resilience.once, attemptTimeoutMs: 20, concurrency: [1, 0] });
     let signal: AbortSignal | undefined;
     const hang = (_: unknown, ctx: { signal: AbortSignal }) => {
@@ -119,10 +119,10 @@ describe('calls of a service', () => {
   });
 });
 
-describe('calls that are left', () => {
+describe('aborted calls', () => {
   const never = () => new Promise<never>(() => undefined);
 
-  test('say nothing of the instance, and those that get no answer in time do', async () => {
+  test('do not count as failures of the instance, but timeouts do', async () => {
     const { service } = await setUp(['a', 'b']);
     const asked = (): Set<string> => new Set(Array.from({ length: 50 }, () => service.pick().instance.id));
     for (let n = 0; n < 60; n++) {
@@ -143,7 +143,7 @@ describe('calls that are left', () => {
     expect(asked()).toEqual(new Set(['b']));
   });
 
-  test('are not tried again, and what `fallback` gives is not for whoever left', async () => {
+  test('are not retried, and do not use `fallback`', async () => {
     const { world, a, service } = await scene();
     await register(a, 'a');
     await world.settle();
@@ -161,7 +161,7 @@ describe('calls that are left', () => {
     expect(times).toBe(1);
   });
 
-  test('leave their place to those who wait behind them', async () => {
+  test('free their place in the concurrency queue', async () => {
     const { service } = await setUp(['a'], { ...resilience.once, concurrency: [1, 10] });
     let end: () => void = () => undefined;
     const running = service.call(() => new Promise<void>((resolve) => (end = resolve)));
@@ -176,7 +176,7 @@ describe('calls that are left', () => {
     expect(await waiting).toBe('done');
   });
 
-  test('58: an instance rests for as long as it says, whatever becomes of the calendar', async () => {
+  test('58: a circuit breaker stays open for restMs, even if the system clock jumps back', async () => {
     const { world, a, c } = await scene();
     await register(a, 'a');
     const breaker = { failing: 0.5, windowMs: 10_000, callsPerSecond: 1, restMs: 5_000 };
@@ -213,7 +213,7 @@ describe('with real servers', () => {
     return (server.address() as AddressInfo).port;
   };
 
-  test('what a call gives can be read when it is over', async () => {
+  test('a response body can still be read after the call has returned', async () => {
     let rest: () => void = () => undefined;
     const port = await listen((_, response) => {
       response.write('first');
@@ -226,7 +226,7 @@ describe('with real servers', () => {
     expect(await answer.text()).toBe('first, last');
   });
 
-  test('http and tcp tell whether they serve', async () => {
+  test('http and tcp checks set the status of their instance', async () => {
     let status = 200;
     const server = createServer((_, response) => response.writeHead(status).end('x'));
     servers.push(server);

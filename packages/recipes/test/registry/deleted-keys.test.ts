@@ -94,7 +94,7 @@ describe('registry keys that are deleted from outside', () => {
 });
 
 describe('a registration with a successor', () => {
-  test('stays away when it learns late that the successor came and went', async () => {
+  test('does not register again when it learns late that a successor registered and closed', async () => {
     const { world, a, b, service } = await setUp();
     const old = await register(a, 'a');
     await world.settle();

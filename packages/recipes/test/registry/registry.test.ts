@@ -4,7 +4,7 @@ import { failure } from '../world.js';
 import { during, payment, picked, register, registryOf, setUp, ttlMs } from './scene.js';
 
 describe('the registry', () => {
-  test('shows an instance to all as it was described, and lets it go', async () => {
+  test('lists an instance with its registered fields, and removes it on close', async () => {
     const { world, a, service } = await setUp();
     const registration = await register(a, 'a/1', {
       address: '::1',
@@ -41,7 +41,7 @@ describe('the registry', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('counts a process that begins to pick again, whatever is still to be removed of it', async () => {
+  test('keeps one reader key for a process that reopens a service after a failed cleanup', async () => {
     const { world, c, service } = await setUp();
     await world.settle();
     c.fates.push('lost');
@@ -51,7 +51,7 @@ describe('the registry', () => {
     expect((await world.keys()).filter((key) => key.includes('readers')).length).toBe(1);
   });
 
-  test('gives an id to whoever has none, and `pay` is not `pay2`', async () => {
+  test('generates missing ids, and keeps the services `pay` and `pay2` separate', async () => {
     const { world, a, service } = await setUp();
     const [first, second] = await Promise.all(
       [1, 2].map((port) => registryOf(a).register({ name: 'pay', address: 'h', port })),
@@ -61,7 +61,7 @@ describe('the registry', () => {
     expect(service.instances.map(({ id }) => id).sort()).toEqual([first!.id, second!.id].sort());
   });
 
-  test('drops whoever dies, and nobody else', async () => {
+  test('removes only the instances of a crashed process', async () => {
     const { world, a, b, service } = await setUp();
     await register(a, 'a');
     await register(b, 'b');
@@ -72,7 +72,7 @@ describe('the registry', () => {
     expect(picked(service)).toEqual(['b']);
   });
 
-  test('gives nothing to whoever has no weight, while there is anybody else', async () => {
+  test('picks an instance with weight 0 only if there is no other', async () => {
     const { world, a, c } = await setUp();
     const service = registryOf(c).service('pay', { balancer: roundRobin() });
     await register(a, 'spare', { weight: 0 });
@@ -84,7 +84,7 @@ describe('the registry', () => {
     expect(picked(service)).toEqual(['spare']);
   });
 
-  test('lets an instance rest, and takes it back', async () => {
+  test('does not pick an instance in maintenance until it is passing again', async () => {
     const { world, a, service } = await setUp();
     const registration = await register(a, 'a');
     await registration.setStatus('maintenance');
@@ -96,7 +96,7 @@ describe('the registry', () => {
     expect(picked(service)).toEqual(['a']);
   });
 
-  test('lets a new one take an id over, and the old one does not take it back or away', async () => {
+  test('lets a new registration take over an id, which the old one can then neither update nor delete', async () => {
     const { world, a, b, service } = await setUp();
     const old = await register(a, 'x', { port: 1 });
     await register(b, 'x', { port: 2 });
@@ -106,7 +106,7 @@ describe('the registry', () => {
     expect(service.instances.map(({ port }) => port)).toEqual([2]);
   });
 
-  test.each(['another', 'the same'])('tells whoever is replaced by %s process, and its logger once', async (where) => {
+  test.each(['another', 'the same'])('marks an instance as replaced by %s process, and logs it once', async (where) => {
     const { world, a, b, service } = await setUp();
     const told: string[] = [];
     const tell = (_: unknown, what: string) => told.push(what);
@@ -128,7 +128,7 @@ describe('the registry', () => {
     expect([old.status, service.instances, told.length]).toEqual(['replaced', [], 1]);
   });
 
-  test('lets a new one take an id over in the same process, too, and views of a store have their own', async () => {
+  test('lets a registration take over an id within one process, and keeps namespaces separate', async () => {
     const { world, a, service } = await setUp();
     const old = await register(a, 'x', { port: 1 });
     const [beaten, second] = await Promise.all([2, 3].map((port) => register(a, 'x', { port })));
@@ -163,7 +163,7 @@ describe('the registry', () => {
     expect(await watch.next()).toEqual({ done: true, value: undefined });
   });
 
-  test('ends what reads a handle that is closed, and not what reads another one', async () => {
+  test('ends the watches of a closed service handle, but not those of other handles', async () => {
     const { world, a, c, service } = await setUp();
     const [closing, staying] = [registryOf(c).service('pay'), service].map((each) => ({ each, watch: each.watch() }));
     await Promise.all([closing!.watch.next(), staying!.watch.next()]);
@@ -175,7 +175,7 @@ describe('the registry', () => {
     expect((await next).value).toMatchObject([{ id: 'a' }]);
   });
 
-  test('ends with its store', async () => {
+  test('closes its registrations and services when the store closes', async () => {
     const { world, a, c, service } = await setUp();
     const registration = await register(a, 'a');
     await a.close();
@@ -188,7 +188,7 @@ describe('the registry', () => {
     expect(await world.keys()).toEqual([]);
   });
 
-  test('has its checks decide, and an odd answer changes nothing', async () => {
+  test('sets the status from health checks, and ignores a single failure', async () => {
     const { world, a, service } = await setUp();
     let answer: unknown = true;
     const check = { type: 'fn', fn: () => answer, intervalMs: 1_000, rise: 2, fall: 3 } as const;
@@ -209,14 +209,14 @@ describe('the registry', () => {
     expect(service.pick().instance).toMatchObject({ status: 'warning', weight: 0.5 });
   });
 
-  test.each([false, 'critical'])('takes an instance out whose function gives %j', async (answer) => {
+  test.each([false, 'critical'])('marks an instance critical if its check returns %j', async (answer) => {
     const { world, a } = await setUp();
     const registration = await register(a, 'a', { checks: [{ type: 'fn', fn: () => answer }] });
     await world.settle();
     expect(registration.status).toBe('critical');
   });
 
-  test('takes a check that hangs or throws for a bad one, and waits for signs of life', async () => {
+  test('fails a check that hangs, and a ttl check that gets no heartbeat', async () => {
     const { world, a } = await setUp();
     const hangs = await register(a, 'a', { checks: [{ type: 'fn', fn: () => new Promise(() => undefined) }] });
     await world.pass(2_000);
@@ -233,7 +233,7 @@ describe('the registry', () => {
     expect(silent.status).toBe('passing');
   });
 
-  test('begins slowly where that is wanted, but not with what was there before', async () => {
+  test("ramps up a new instance's weight over slowStartMs, except for readers that start later", async () => {
     const { world, a, b, service } = await setUp();
     await register(a, 'a', { slowStartMs: 10_000 });
     await world.settle();
@@ -247,7 +247,7 @@ describe('the registry', () => {
     expect(service.pick().instance.weight).toBe(1);
   });
 
-  test('does not take the next process under an id for the one before it', async () => {
+  test('resets ejection and slow start when a new process takes over an id', async () => {
     const { world, a, b, service } = await setUp();
     await register(a, 'x', { slowStartMs: 10_000 });
     await register(a, 'y');
@@ -274,7 +274,7 @@ describe('the registry', () => {
     expect(service.pick({ exclude: ['y'] }).instance.weight).toBeCloseTo(0.1);
   });
 
-  test('gives up a registration that takes too long, and leaves nothing behind', async () => {
+  test('times out a registration during a partition, and leaves no instance', async () => {
     const { world, a, service } = await setUp();
     a.cut = true;
     const error = await failure(during(world, registryOf(a).register(payment('a'), { timeoutMs: 1_000 })));

@@ -5,7 +5,7 @@ import { during, payment, picked, register, registryOf, setUp, ttlMs } from './s
 
 /** By the numbers of TRAPS.md. */
 describe('traps of registries', () => {
-  test('41: what went while nothing was heard, and has left no trace since, is gone here too', async () => {
+  test('41: an instance that left during a partition is removed, although its deletion was compacted', async () => {
     const { world, a, b, c, service } = await setUp();
     const leaving = await register(a, 'a');
     await register(b, 'b');
@@ -20,7 +20,7 @@ describe('traps of registries', () => {
     expect(service.instances.map(({ id }) => id)).toEqual(['b', 'c']);
   });
 
-  test('42: changes that come as one lead to the same state', async () => {
+  test('42: coalesced watch events lead to the same state', async () => {
     const { world, a, b, c, service } = await setUp();
     c.watchesMerge = true;
     const [first, second] = [await register(a, 'a'), await register(a, 'b')];
@@ -41,7 +41,7 @@ describe('traps of registries', () => {
     expect(service.instances.map(({ id, port, status }) => [id, port, status])).toEqual([['a', 81, 'passing']]);
   });
 
-  test('43: nothing is lost between what is there and what comes', async () => {
+  test('43: no change is lost between the initial list and the watch', async () => {
     const { world, a } = await setUp();
     const registration = await register(a, 'a');
     // A change at each moment of a beginning, and of a reader that is busy with what it was given.
@@ -65,7 +65,7 @@ describe('traps of registries', () => {
     }
   });
 
-  test('44: a check or a balancer that throws is told of once, and keeps nobody from being served', async () => {
+  test('44: a check or a balancer that throws is logged once, and calls still succeed', async () => {
     const { world, a, c } = await setUp();
     const told: string[] = [];
     const tell = (_: unknown, what: string) => told.push(what);
@@ -90,7 +90,7 @@ describe('traps of registries', () => {
     expect(told.at(-1)).toBe("the balancer of the service 'pay' failed");
   });
 
-  test('46: when many expire together they are picked all the same, and it is said', async () => {
+  test('46: when many instances expire together, panic mode still picks them and sets the panic flag', async () => {
     const { world, a, service } = await setUp();
     for (const id of ['1', '2', '3', '4']) await register(a, id);
     await world.settle();
@@ -101,7 +101,7 @@ describe('traps of registries', () => {
     expect(service.pick().panic).toBe(true);
   });
 
-  test('47: that ends, and does not begin with instances that have left', async () => {
+  test('47: panic mode ends after a minute, and instances that deregister do not trigger it', async () => {
     const { world, a, b, service } = await setUp();
     const leaving = await Promise.all(['1', '2', '3', '4', '5'].map((id) => register(a, id)));
     await register(b, 'b');
@@ -117,7 +117,7 @@ describe('traps of registries', () => {
     expect(service.pick().panic).toBe(false);
   });
 
-  test('48, 49: whoever is cut off says for how long, and refuses where that is wanted', async () => {
+  test('48, 49: a partitioned reader reports staleMs, and refuses to pick beyond maxStaleMs', async () => {
     const { world, a, c, service } = await setUp();
     const strict = registryOf(c).service('pay', { maxStaleMs: 15_000 });
     await register(a, 'a');
@@ -149,7 +149,7 @@ describe('traps of registries', () => {
     expect(service.instances).toEqual([]);
   });
 
-  test('51: who drains goes when everybody knows, and not before', async () => {
+  test('51: a drain ends only after every reader has acknowledged it', async () => {
     const { world, a, c, service } = await setUp();
     const registration = await register(a, 'a');
     await register(a, 'b');
@@ -167,7 +167,7 @@ describe('traps of registries', () => {
     expect((await world.keys()).filter((key) => key.includes('leaving'))).toEqual([]);
   });
 
-  test('51: who drains does not wait for a process that is gone, and for the rest of its work', async () => {
+  test('51: a drain stops waiting for a crashed reader, but still waits for graceMs', async () => {
     const { world, a, b, c } = await setUp();
     const other = registryOf(b).service('pay');
     await other.ready();

@@ -3,8 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { failure, World } from '../world.js';
 import { during, picked, register, registryOf, setUp, ttlMs } from './scene.js';
 
-describe('what a process knows of a service', () => {
-  test('has the order of ids, whoever came first', async () => {
+describe("a process's view of a service", () => {
+  test('is sorted by id, whatever the order of registration', async () => {
     const { world, a, b, service } = await setUp();
     await register(a, 'm');
     await register(b, 'a');
@@ -17,7 +17,7 @@ describe('what a process knows of a service', () => {
     expect(late.instances).toEqual(service.instances);
   });
 
-  test('is ready when the process is present, as its replica may be behind', async () => {
+  test('is not ready until the process has reached the cluster, as its replica may be stale', async () => {
     const world = new World();
     const c = world.process('c');
     c.cut = true;
@@ -31,7 +31,7 @@ describe('what a process knows of a service', () => {
     expect(service.staleMs).toBeLessThan(ttlMs);
   });
 
-  test('does not bring back in a panic who was taken out before it died', async () => {
+  test('does not pick an expired instance in panic mode if it was in maintenance', async () => {
     const { world, a, b, service } = await setUp();
     const resting = await Promise.all(['a1', 'a2', 'a3'].map((id) => register(a, id)));
     await resting[0]!.setStatus('maintenance');
@@ -45,7 +45,7 @@ describe('what a process knows of a service', () => {
     expect(picked(service, 200)).toEqual(['a2', 'a3', 'b']);
   });
 
-  test('keeps nobody who leaves waiting when it was closed in the middle of becoming known', async () => {
+  test('leaves no reader key to block a drain if it is closed while it starts', async () => {
     const { world, a, c, service } = await setUp();
     await service.close();
     const registration = await register(a, 'a');
@@ -60,7 +60,7 @@ describe('what a process knows of a service', () => {
     await during(world, registration.drain());
   });
 
-  test('is not ready while this process is cut off for longer than its session', async () => {
+  test('is not ready while this process is partitioned for longer than its session TTL', async () => {
     const { world, a, b, c, service } = await setUp();
     const leaving = await register(a, 'a');
     await register(b, 'b');
@@ -78,7 +78,7 @@ describe('what a process knows of a service', () => {
     expect([picked(service), picked(late)]).toEqual([['b'], ['b']]);
   });
 
-  test('is not ready when this process goes on after a stop, until it knows what has changed', async () => {
+  test('is not ready after a process pause until it has caught up', async () => {
     const { world, a, b, c, service } = await setUp();
     const leaving = await register(a, 'a');
     await register(b, 'b');
@@ -91,7 +91,7 @@ describe('what a process knows of a service', () => {
     expect(picked(service)).toEqual(['b']);
   });
 
-  test('is not stale in a cluster that is well, between any two signs of life', async () => {
+  test('is not stale between session renewals in a healthy cluster', async () => {
     const { world, a, c } = await setUp();
     const strict = registryOf(c).service('pay', { maxStaleMs: 0 });
     await register(a, 'a');
@@ -106,7 +106,7 @@ describe('what a process knows of a service', () => {
     expect(() => strict.pick()).toThrow(expect.objectContaining({ code: 'ERR_NO_INSTANCE' }));
   });
 
-  test.each(['store', 'service'])('ends who waits for it when its %s closes', async (what) => {
+  test.each(['store', 'service'])('ends pending waits and watches when its %s closes', async (what) => {
     const world = new World();
     const c = world.process('c');
     await register(c, 'c');
@@ -134,7 +134,7 @@ describe('what a process knows of a service', () => {
     expect(await world.keys()).toHaveLength(2);
   });
 
-  test('lets go at once of who reads it and waits for a change', async () => {
+  test('ends a pending next() of a watch at once on return()', async () => {
     const { world, service } = await setUp();
     const watch = service.watch();
     await watch.next();

@@ -27,7 +27,7 @@ const step = fc.oneof(
 );
 const steps = fc.array(fc.tuple(step, fc.nat(15)), { minLength: 10, maxLength: 40, size: 'max' });
 
-test('whatever happens to callers and leaders, a call is run once at the most, and nothing of it stays', async () => {
+test('under any faults of callers and leaders, a call runs at most once and leaves no keys', async () => {
   let answered = 0;
   await fc.assert(
     fc.asyncProperty(steps, async (all) => {

@@ -44,7 +44,7 @@ describe('a singleton service', () => {
     expect(a.writes).toBe(writes);
   });
 
-  test('tells errors of its methods with name, message and code, wherever it runs', async () => {
+  test("passes on the name, message and code of a method's error, to local and remote callers", async () => {
     const { world, first, caller } = await setUp();
     for (const each of [first, caller]) {
       const error = await failure(each.call('fail'));
@@ -59,7 +59,7 @@ describe('a singleton service', () => {
     expect(await callKeys(world)).toEqual([]);
   });
 
-  test('has the methods that it was given, and no others', async () => {
+  test('exposes only its own methods, and no inherited ones', async () => {
     const { world, first, caller } = await setUp();
     for (const each of [first, caller] as unknown as Singleton<Record<string, () => unknown>>[]) {
       for (const method of ['constructor', 'toString', 'hasOwnProperty', '__proto__', 'valueOf', 'other'])
@@ -83,7 +83,7 @@ describe('a singleton service', () => {
     expect((await failure(typed.call('hidden'))).code).toBe('ERR_INVALID_ARGUMENT');
   });
 
-  test('moves when its process closes, after what runs there has ended', async () => {
+  test('fails over when it is closed, after its running calls have ended', async () => {
     const { world, first, caller } = await setUp();
     const events: string[] = [];
     const slow = singletonsOf(world.process('d')).singleton('slow', {
@@ -112,7 +112,7 @@ describe('a singleton service', () => {
     expect(await caller.call('echo')).toEqual({ by: 'b' });
   });
 
-  test('waits for a leader, and the next one does what the last one had not begun', async () => {
+  test('runs a call on the next leader if the crashed one had not started it', async () => {
     const { world, a, caller } = await setUp();
     a.kill();
     const call = caller.call('echo', 1);
@@ -122,7 +122,7 @@ describe('a singleton service', () => {
 });
 
 describe('a call whose leader is lost while it runs', () => {
-  test('is told so, and is not run again', async () => {
+  test('fails with ERR_LEADER_LOST, and is not run again', async () => {
     const { world, a, b, c } = threeProcesses();
     const ran: string[] = [];
     const forever = (by: string) => ({
@@ -143,7 +143,7 @@ describe('a call whose leader is lost while it runs', () => {
     expect(await callKeys(world)).toEqual([]);
   });
 
-  test('is not run again by the next leader, which is there before its caller knows', async () => {
+  test('is not run again by a new leader that is elected before the caller notices', async () => {
     const { world, a, b, c } = threeProcesses();
     const ran: string[] = [];
     for (const [process, by] of [
@@ -164,7 +164,7 @@ describe('a call whose leader is lost while it runs', () => {
     expect(ran).toEqual(['a']);
   });
 
-  test('is told nothing that a leader says who was replaced', async () => {
+  test('never gets a result from the deposed leader', async () => {
     const { world, a, b, c } = threeProcesses();
     let end!: (value: string) => void;
     const methods = { work: () => new Promise<string>((resolve) => (end = resolve)), who: () => 'old' };
@@ -188,7 +188,7 @@ describe('a call whose leader is lost while it runs', () => {
 });
 
 describe('a caller', () => {
-  test('that gives up stops the method, and leaves nothing', async () => {
+  test("that aborts or times out aborts the method's signal, and leaves no keys", async () => {
     const { world, a, b } = threeProcesses();
     const stopped: string[] = [];
     const service = singletonsOf(a).singleton('x', {
@@ -216,7 +216,7 @@ describe('a caller', () => {
     expect(await callKeys(world)).toEqual([]);
   });
 
-  test('that gives up is noticed by a leader that sees nothing for a while', async () => {
+  test('that aborts is noticed by a leader whose watch was interrupted', async () => {
     const { world, a, b } = threeProcesses();
     const stopped: string[] = [];
     const work = (name: string, { signal }: ServedCall) =>
@@ -235,7 +235,7 @@ describe('a caller', () => {
     expect(stopped).toEqual(['first']);
   });
 
-  test('that dies leaves nothing', async () => {
+  test('that crashes leaves no keys', async () => {
     const { world, c, caller } = await setUp();
     const nobody = singletonsOf(c).singleton('nobody').call('work');
     void nobody.catch(() => undefined);
@@ -247,7 +247,7 @@ describe('a caller', () => {
     expect(await callKeys(world)).toEqual([]);
   });
 
-  test('is told of what is too large, and of results that are no JSON', async () => {
+  test('gets an error for oversized arguments or results, and for results that are not JSON', async () => {
     const { world, a, b } = threeProcesses();
     const large = 'x'.repeat(300_000);
     const service = { large: () => large, promise: () => ({ map: new Map() }), map: () => new Map([[1, 2]]) };
@@ -278,7 +278,7 @@ describe('too many calls', () => {
     expect(await callKeys(world)).toEqual([]);
   });
 
-  test('of all are refused by the leader when their arguments are too many bytes together', async () => {
+  test('in total are refused by the leader when their combined arguments exceed the size limit', async () => {
     const { world, a, b, c } = threeProcesses();
     const requests = a.kv.withEncoding<object>({ value: 'json' });
     const lease = await a.kv.lease({ ttlMs });
@@ -298,7 +298,7 @@ describe('too many calls', () => {
     expect(await small).toBe(5);
   });
 
-  test('of all are refused by the leader, which runs a hundred at a time', async () => {
+  test('in total are refused by the leader, which runs 100 at a time', async () => {
     const { world, a, b, c } = threeProcesses();
     const request = { method: 'work', by: 'a' };
     const requests = a.kv.withEncoding<object>({ value: 'json' });
@@ -315,7 +315,7 @@ describe('too many calls', () => {
   });
 });
 
-test('methods are made anew for each leadership, and a leader that fails lets others lead', async () => {
+test('a factory creates the methods for each leadership, and if it throws another process leads', async () => {
   const { world, a, b } = threeProcesses();
   const errors: unknown[] = [];
   const say = () => undefined;
