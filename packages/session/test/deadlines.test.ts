@@ -16,7 +16,7 @@ it('creates one error for calls of one kind that are aborted for the same reason
   expect(await abort('a range', other)).toMatchObject({ cause: other });
 });
 
-it('keeps one timer for a loop of calls, until a sweep finds none or it closes', async () => {
+it('reuses one timer for consecutive calls, and clears it when idle or closed', async () => {
   const timers = new Set<() => void>();
   let created = 0;
   const clock = {

@@ -8,8 +8,8 @@ const command = (length: number, skipped = false): InflightCommand => ({
   skipped,
 });
 
-describe('the window of open commands', () => {
-  test('holds consecutive sequences and their bytes, round and round', () => {
+describe('the window of in-flight commands', () => {
+  test('tracks sequence numbers and bytes while its ring buffer wraps around', () => {
     const window = new InflightWindow();
     for (let round = 0; round < 3; round++) {
       for (let at = 0; at < replicatedLimits.openOperations; at++) window.push(command(2));
@@ -24,7 +24,7 @@ describe('the window of open commands', () => {
     expect(() => window.at(1)).toThrow(/open/);
   });
 
-  test('what is settled counts as sent, whatever was said when it was handed out', () => {
+  test('counts settled commands as sent, even if they were never marked as sent', () => {
     const window = new InflightWindow();
     for (let at = 0; at < 3; at++) window.push(command(1));
     window.shift();
@@ -32,7 +32,7 @@ describe('the window of open commands', () => {
     expect(window.unsent).toBe(3);
   });
 
-  test('gives back what was given up at its end, as far as nothing of it was handed out', () => {
+  test('drops skipped commands from its tail, and can replace a command only until it is sent', () => {
     const window = new InflightWindow();
     for (const skipped of [true, false, true, true]) window.push(command(3, skipped));
     window.sentBelow(2);

@@ -97,7 +97,7 @@ it.each(sessions)('does not queue the renewals of %s behind its first burst', as
   for (let round = 0; round < 10; round++) expect(await session.renew()).toBeLessThan(800);
 });
 
-it.each(sessions)('opens the window of %s quickly, and keeps 1 MiB of it during a pause', async (_, options) => {
+it.each(sessions)('grows the window of %s quickly, and keeps 1 MiB of it while idle', async (_, options) => {
   const session = new BusySession(options);
   await session.run(300);
   session.perStep = 0;

@@ -27,13 +27,13 @@ test('a window doubles up to its limit, and an idle session keeps 1 MiB of it', 
   expect([wait(400), wait(60_000)]).toEqual([8192, 1024]);
 });
 
-test('a late round narrows it to what was delivered in time, but a small write does not', () => {
+test('a slow round trip shrinks the window to what was delivered in time, unless the write was small', () => {
   const { round, rounds } = session();
   rounds(4, 100);
   expect([round(1_000), round(500), round(5_000, { bytes: 100 }), round(60_000)]).toEqual([1024, 1024, 1024, 128]);
 });
 
-test('it does not grow while it is not used', () => {
+test('the window does not grow while it is not used', () => {
   expect(session().rounds(3, 25, { bytes: 200 * KiB })).toEqual([400, 400, 400]);
 });
 
@@ -45,22 +45,22 @@ test.each(['a pause', 'a small write'])('the shortest round trip is forgotten af
   expect(round(1_000)).toBe(384);
 });
 
-test("other sessions' long queue is not taken for distance", () => {
+test('queueing delay from other sessions is not mistaken for network latency', () => {
   expect(session().rounds(3, 1_500)).toEqual([128, 128, 128]);
 });
 
-test('a blocked event loop is not taken for congestion', () => {
+test('a blocked event loop is not mistaken for congestion', () => {
   expect(session().rounds(3, 3_000, { tickMs: 1_000 })).toEqual([256, 512, 1024]);
 });
 
-test('after a loss it is halved, and widens slowly', () => {
+test('after a loss the window is halved, and grows slowly', () => {
   const { pacer, rounds } = session();
   rounds(5, 100);
   pacer.lost(pacer.limitBytes);
   expect(rounds(3, 100)).toEqual([2176, 2304, 2432]);
 });
 
-test('half of a write must fit, unless little is in flight', () => {
+test('a write is admitted if half of it fits into the window, or if little is in flight', () => {
   const { pacer, round } = session();
   expect(round(100)).toBe(256);
   expect(pacer.admits(200 * KiB, 100 * KiB)).toBe(true);
