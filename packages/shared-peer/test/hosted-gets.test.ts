@@ -91,7 +91,7 @@ it('a loop of gets that fail at once sends no messages, yields after each, and h
 });
 
 // After a takeover, the new host's replica may be behind.
-it.each(['serializable', 'lease'] as const)('a %s get asks for the revision that was seen', async (consistency) => {
+it.each(['serializable', 'lease'] as const)('a %s get sets minRevision to the last seen one', async (consistency) => {
   await using kv = await openHost();
   const get = vi.spyOn(PeerEngine.prototype, 'get');
   const { revision } = await kv.put('k', '1');
@@ -153,7 +153,7 @@ it(`no get overtakes an earlier get, write or watch (seed ${seed})`, async () =>
   expect(new Set(routes)).toEqual(new Set(['direct', 'message']));
 });
 
-it('gets are messages until a pending write has returned', async () => {
+it('gets are sent as messages, not as direct calls, while a write is pending', async () => {
   await using kv = await openHost();
   const routes = routesOfGets();
   for (let round = 1; round <= 50; round++) {
@@ -218,7 +218,7 @@ it('a waiting get is repeated when its connection is lost', async () => {
   }
 });
 
-it('the engine is not offered while a request or an answer is in transit', async () => {
+it('direct calls to the engine are disabled while a request or a response is in transit', async () => {
   await using kv = await openHost();
   const offered = vi.spyOn(SocketPort.prototype, 'offered', 'get');
   await kv.get('k');

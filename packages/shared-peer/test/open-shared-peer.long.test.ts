@@ -78,7 +78,7 @@ describe('openSharedPeer', () => {
     expect(await second.status()).toMatchObject({ name: 'a', state: 'ready' });
   });
 
-  it('refuses options that cannot be shared by name, before it creates anything', async () => {
+  it('names each invalid or unshareable option in its error, before it creates any file', async () => {
     const dataDir = path.join(temporaryFolder(), 'data');
     const cluster = { id: 'x', peers: { a: 'ws://127.0.0.1:1' } };
     const refused: [Record<string, unknown>, string][] = [
@@ -138,7 +138,7 @@ describe('openSharedPeer', () => {
     expect((await unable.get('k'))?.value).toBe('v');
   });
 
-  it('leaves the sign of a crash to the next host if it cannot open the directory', async () => {
+  it("keeps a crashed host's HOLDER file for the next host if its own open fails", async () => {
     const dataDir = temporaryFolder();
     const holder = path.join(dataDir, 'HOLDER');
     await (await open({ dataDir })).close();
@@ -151,7 +151,7 @@ describe('openSharedPeer', () => {
     expect(fs.existsSync(holder)).toBe(false);
   });
 
-  it('waits for a holder without a socket, up to openTimeoutMs', async () => {
+  it('waits up to openTimeoutMs for a directory that a plain openPeer holds', async () => {
     const dataDir = temporaryFolder();
     const holder = await openPeer({ ...solo, dataDir });
     await holder.put('k', 'v');
@@ -205,7 +205,7 @@ describe('openSharedPeer', () => {
 
 describe('in a cluster', () => {
   it.skipIf(lacks('openssl'))(
-    'other members serve with certificates for their names, after the own has left',
+    'fails over to members with certificates for their names after the local member has left',
     async () => {
       const folder = temporaryFolder();
       const ports = await freePorts(3);
@@ -249,7 +249,7 @@ describe('the local socket', () => {
     expect(error.message).toContain('the token differs');
   });
 
-  it('drops a connection that does not prove the token in time, and keeps an idle one that did', async () => {
+  it('drops a connection that does not authenticate in time, and keeps an idle authenticated one', async () => {
     const dataDir = temporaryFolder();
     const debug = vi.fn();
     const shared = await open({ dataDir, logger: { ...recordingLogger().logger, debug } });
@@ -261,7 +261,7 @@ describe('the local socket', () => {
     expect(debug.mock.calls.filter(([, message]) => message === 'client connected')).toHaveLength(2);
   });
 
-  it('has a short path for a deep directory, and a copy of the directory does not lead to it', async () => {
+  it('has a short path for a deep directory, and is not used by a copy of the directory', async () => {
     const dataDir = path.join(temporaryFolder(), 'd'.repeat(90));
     const host = await open({ dataDir });
     expect(Buffer.byteLength(endpointOf(dataDir).address)).toBeLessThan(104);

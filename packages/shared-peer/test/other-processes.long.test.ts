@@ -49,7 +49,7 @@ describe.runIf(process.geteuid?.() === 0)('root', () => {
 });
 
 describe.skipIf(lacks('signals'))('signals', () => {
-  it('after 20 reloads, one listener closes the peer when the newest list has reached it', async () => {
+  it("after 20 reloads, one SIGTERM listener closes the peer after the newest load's other resources", async () => {
     const child = start(
       { dataDir: temporaryFolder() },
       `for (let load = 1; load <= 20; load++) {
@@ -67,7 +67,7 @@ describe.skipIf(lacks('signals'))('signals', () => {
     expect([out.join(''), ended[1]]).toEqual(['1\nwritten\n', 'SIGTERM']);
   });
 
-  it('an open names a suspended host', async () => {
+  it("the error of an open that times out names the suspended host's process id", async () => {
     const dataDir = temporaryFolder();
     const host = start({ dataDir }, `await open(); console.log('up');`);
     await once(host.stdout, 'data');

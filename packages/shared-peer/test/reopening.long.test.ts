@@ -77,7 +77,7 @@ it.runIf(unix)('the first lock works after an open has replaced a deleted direct
   await expect(mutex.run((lock) => lock.kv.put('k', 'v'))).resolves.toMatchObject({ ok: true });
 });
 
-it('drops a connection that keeps sending without proving the token', async () => {
+it('drops a connection that keeps sending without authenticating', async () => {
   const dataDir = temporaryFolder();
   await open({ dataDir });
   const { address } = JSON.parse(fs.readFileSync(path.join(dataDir, 'SOCKET'), 'utf8')) as { address: string };

@@ -156,7 +156,7 @@ describe('a host process that is blocked', () => {
     expect(attached.longestMs).toBeGreaterThan(2_500);
   });
 
-  it('keeps its connections, so that it serves them between two blocks', async () => {
+  it('keeps its connections open, and serves them once it is unblocked', async () => {
     const [options] = await hostOptions(1);
     const host = await new Workers().start(options!);
     const debug = vi.fn();
@@ -170,7 +170,7 @@ describe('a host process that is blocked', () => {
     expect(debug.mock.calls.filter(([, message]) => message === 'connection lost')).toEqual([]);
   });
 
-  it('is left by a process that only watches', async () => {
+  it('is bypassed even by a process that only watches', async () => {
     const hosts = await hostOptions(3);
     const workers = new Workers();
     const [host] = await Promise.all(hosts.map((options) => workers.start(options)));
