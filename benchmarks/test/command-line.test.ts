@@ -27,7 +27,7 @@ describe('the command line of the benchmarks', () => {
     },
   );
 
-  it('repeats three times, once when it is to be quick', () => {
+  it('repeats three times by default, and once with --quick', () => {
     expect(readCommandLine(['commit']).repeat).toBe(3);
     expect(readCommandLine(['commit', '--quick']).repeat).toBe(1);
   });
@@ -71,13 +71,13 @@ describe('the command line of the benchmarks', () => {
     );
   });
 
-  it('takes minutes for the case that goes on for so long', () => {
+  it('accepts --minutes only for the case hour', () => {
     expect(readCommandLine(['a', '--cases', 'hour', '--minutes', '5']).minutes).toBe(5);
     expect(() => readCommandLine(['a', '--cases', 'hour', '--minutes', '0.5'])).toThrow('whole number from 1');
     expect(() => readCommandLine(['a', '--minutes', '5'])).toThrow('for the case hour only');
   });
 
-  it('refuses a file for figures that could not be written after measuring', () => {
+  it('refuses an unwritable output file before measuring', () => {
     const file = path.join(folder, 'figures.json');
     expect(() => check('--json', file)).not.toThrow();
     expect(fs.existsSync(file)).toBe(false);

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { printFigures, statesSince } from '../src/footprint/figures.js';
 
 describe('the figures of a footprint', () => {
-  it('stand in one table without empty columns, with their notes below', () => {
+  it('are printed in one table without empty columns, with their notes below', () => {
     const idle = { case: 'idle', system: 'coterie', rssMiB: 80.4 };
     const restart = { case: 'restart', system: 'coterie', ms: 1_234.5, note: 'under load' };
     expect(printFigures([idle, restart]).split('\n')).toEqual([
@@ -13,7 +13,7 @@ describe('the figures of a footprint', () => {
     ]);
   });
 
-  it('say what a member was at a moment, and what it became', () => {
+  it("describe a member's state at a given time, and its later changes", () => {
     const changes = [
       { state: 'starting', atMs: 10 },
       { state: 'no-quorum', atMs: 20 },

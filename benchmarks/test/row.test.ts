@@ -19,19 +19,19 @@ const run = (figures: Partial<Row>): Row => ({
 });
 
 describe('medianRow', () => {
-  it('is the median of figures, with how far apart the rates are', () => {
+  it('has the median of each figure, and the spread of the rates', () => {
     const row = medianRow([run({ opsPerSec: 90 }), run({ opsPerSec: 130, p50Us: 30 }), run({ opsPerSec: 100 })]);
     expect(row).toMatchObject({ opsPerSec: 100, p50Us: 10, runs: 3, spread: 0.4 });
     expect(row).not.toHaveProperty('note');
     expect(row).not.toHaveProperty('errorCodes');
   });
 
-  it('keeps the longest times', () => {
+  it('keeps the maximum latency and event-loop stall', () => {
     const row = medianRow([run({ maxUs: 5, loopStallMs: 1 }), run({ maxUs: 900, loopStallMs: 7 }), run({ maxUs: 6 })]);
     expect(row).toMatchObject({ maxUs: 900, loopStallMs: 7 });
   });
 
-  it('adds up errors, and their codes of all runs', () => {
+  it('sums the errors and error codes of all runs', () => {
     const row = medianRow([
       run({}),
       run({ errors: 3, errorCodes: { ERR_A: 2, ERR_B: 1 } }),
@@ -40,7 +40,7 @@ describe('medianRow', () => {
     expect(row).toMatchObject({ errors: 7, errorCodes: { ERR_A: 2, ERR_B: 5 } });
   });
 
-  it('says once what was said of any run', () => {
+  it('merges the notes of all runs without duplicates', () => {
     const row = medianRow([run({}), run({ note: 'one' }), run({ note: 'two' }), run({ note: 'one' })]);
     expect(row.note).toBe('one; two');
   });

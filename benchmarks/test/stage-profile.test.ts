@@ -18,14 +18,14 @@ function stages(...urls: string[]): readonly string[] {
   return Object.keys(stageMicros({ nodes, startTime: 0, endTime: 1, samples: [last, last], timeDeltas: [0, 500] }));
 }
 
-describe('the stage of a sample', () => {
-  it('is of the innermost frame that says', () => {
+describe('the stage of a profile sample', () => {
+  it('comes from the innermost frame that maps to a stage', () => {
     expect(stages(`${apply}/state/entry-apply.js`, `${store}/memory/memtable.js`, '')).toEqual(['memtable and cache']);
     expect(stages('node:fs')).toEqual(['Node and the system']);
   });
 
   it.each(['images/disk-image.js', 'level/classic-ordered-store.js', 'memory/record-checksum.js'])(
-    'is reading ahead for %s below what reads ahead, however far',
+    'is read-ahead for %s at any depth below a prefetch or point read',
     (file) => {
       for (const reader of ['prefetch', 'point-reads']) {
         const above = [`${store}/read/${reader}.js`, `${store}/images/disk-image.js`, ''];
@@ -35,7 +35,7 @@ describe('the stage of a sample', () => {
     },
   );
 
-  it('is of the caller for codecs of commands', () => {
+  it("is the caller's stage for command codecs", () => {
     const decoding = [`${command}/decode.js`, `${command}/request-codec.js`, `${command}/byte-reader.js`];
     expect(stages(`${apply}/state/entry-commands.js`, ...decoding)).toEqual(['apply']);
     expect(stages(`${session}/proposer.js`, ...decoding)).toEqual(['call: checks, session, answer']);

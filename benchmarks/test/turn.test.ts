@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { handovers, takeTurns } from '../src/turns/turn.js';
 
-describe('turns', () => {
-  it('are handed over from when a holder gives back until the next one has it, whatever process told of them', () => {
+describe('lock turns', () => {
+  it('measure a handover from one release to the next acquisition, in any input order', () => {
     const turns = [
       { asked: 0, had: 900, back: 1000 },
       { asked: 0, had: 100, back: 200 },
@@ -11,7 +11,7 @@ describe('turns', () => {
     expect(handovers(turns)).toEqual([200, 600]);
   });
 
-  it('are taken by so many clients at any time, until the time is over', async () => {
+  it('are taken by the given number of concurrent clients until the time is over', async () => {
     let held = 0;
     let most = 0;
     const take = async (): Promise<() => Promise<void>> => {
