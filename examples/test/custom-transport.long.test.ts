@@ -20,7 +20,7 @@ async function freeAddress(): Promise<string> {
 describe('a transport over node:net', () => {
   transportSuite(async () => new NetTransport(), test, { snapshots: 'required' });
 
-  test('carries a cluster of three processes, one of which is killed, and nothing acknowledged is lost', async () => {
+  test('loses no acknowledged write in a cluster of three processes, one of which is killed', async () => {
     const program = fileURLToPath(new URL('../dist/custom-transport/main.js', import.meta.url));
     const { stdout } = await promisify(execFile)(process.execPath, [program]);
     expect(stdout).toBe('1510 puts acknowledged over node:net, one member killed: 0 lost\n');
@@ -44,7 +44,7 @@ describe('a transport over node:net', () => {
     expect((await b.members.list()).map(({ name }) => name).sort()).toEqual(['b', 'c']);
   });
 
-  test('is a page to read', () => {
+  test('has fewer than 150 lines', () => {
     const source = fs.readFileSync(new URL('../src/custom-transport/net-transport.ts', import.meta.url), 'utf8');
     expect(source.trimEnd().split('\n').length).toBeLessThan(150);
   });

@@ -6,7 +6,7 @@ import { ReaderFolder } from './getting-started/reader.js';
 import { Terminal } from './getting-started/terminal.js';
 
 it.skipIf(lacks('bash', 'symlinks'))(
-  'the guide does what it shows with jest',
+  "the testing guide's jest commands work as shown",
   { timeout: 300_000 },
   async (context) => {
     const jest = installedApart(context, 'jest', '30.5.2');

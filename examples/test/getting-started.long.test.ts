@@ -6,7 +6,7 @@ import { Terminal } from './getting-started/terminal.js';
 
 const { files, sections } = await readGuides('guides/http-service');
 
-it('reads files, commands and what they show', () => {
+it("the parser extracts a page's files, commands and expected output", () => {
   const page =
     '# A\n```ts a.mjs\n1;\n```\n## B\n```sh run\nls\n```\n\n```text\na.mjs\n```\n```sh\nrm a.mjs\n```\n```sh run jest\nnpx jest\n```\n';
   expect(readPage(page)).toEqual({
@@ -24,7 +24,7 @@ it('reads files, commands and what they show', () => {
 });
 
 describe.skipIf(lacks('bash', 'curl', 'symlinks'))('on a terminal', () => {
-  it('what does not appear is noticed', async () => {
+  it('missing expected output fails the step', async () => {
     using folder = new ReaderFolder(files);
     await using terminal = new Terminal(folder.path);
     await terminal.type('echo one; echo two 2', ['two …']);
@@ -32,7 +32,7 @@ describe.skipIf(lacks('bash', 'curl', 'symlinks'))('on a terminal', () => {
   });
 
   // One folder and one shell for all, as a reader has them: no program may trip over what those before it left.
-  describe('the guide does what it shows', () => {
+  describe("the guide's commands print what it shows", () => {
     let folder: ReaderFolder;
     let terminal: Terminal;
     beforeAll(async () => {

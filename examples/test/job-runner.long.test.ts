@@ -4,7 +4,7 @@ import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { faultsOf, readPage } from '../src/job-runner/verdict.js';
 
-test('one of five replicas runs each job that is due, also when it dies in the middle', async () => {
+test('each due job takes effect once among five replicas, even if one crashes during a run', async () => {
   const program = fileURLToPath(new URL('../dist/job-runner/main.js', import.meta.url));
   const { stdout } = await promisify(execFile)(process.execPath, [program]);
   expect(stdout).toContain('\n4 replicas ended in the middle of a run; each run had its effect once\n');
@@ -13,7 +13,7 @@ test('one of five replicas runs each job that is due, also when it dies in the m
   expect(new Set(begun).size).toBeLessThan(begun.length);
 });
 
-test('a run that is missing, or was done twice, is noticed', () => {
+test('the check detects a missing or duplicated run', () => {
   const page = (balance: number, ...seconds: number[]) =>
     readPage(`balance ${balance}\n${seconds.map((s) => `billing@2026-05-01T12:00:0${s}.000Z by a\n`).join('')}`);
   expect(faultsOf(page(30, 3, 2, 1), 1_000)).toEqual([]);

@@ -72,7 +72,7 @@ it('a peer, Express and the application’s own ws share one server', async () =
   await share({ a: await withExpress(), b: await withExpress(), c: await withExpress() });
 });
 
-it('so do a peer, Fastify and ws', { timeout: 300_000 }, async (context) => {
+it('a peer, Fastify and ws share one server', { timeout: 300_000 }, async (context) => {
   const folder = installedApart(context, 'fastify', '5.12.10');
   await share({ a: await withFastify(folder), b: await withFastify(folder), c: await withExpress() });
 });

@@ -85,7 +85,7 @@ describe.skipIf(lacks({ 'network namespaces (Linux, root and ip)': works }))(
       expect(await command(`get ${key}`, urls[2]!)).toEqual({ code: 0, printed: value });
     });
 
-    test('a wrong secret gets nothing', async () => {
+    test('a wrong secret can neither read nor join', async () => {
       const wrong = { COTERIE_SECRET: `not ${secret}` };
       expect(await command(`get ${key}`, urls.join(), wrong)).toMatchObject(refused('cluster.secret differs'));
       await expectNoJoin(urls[0]!, 'cluster.secret differs', wrong);

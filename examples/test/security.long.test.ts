@@ -13,7 +13,7 @@ import { Terminal } from './getting-started/terminal.js';
 const { files, sections } = await readGuides('operations/security');
 
 // One folder and one shell for all, as a reader has them.
-describe.skipIf(lacks('bash', 'openssl', 'symlinks'))('the page on security does what it shows', () => {
+describe.skipIf(lacks('bash', 'openssl', 'symlinks'))('the commands of the security page print what it shows', () => {
   let folder: ReaderFolder;
   let terminal: Terminal;
   beforeAll(() => {

@@ -46,7 +46,7 @@ test('the rollout waits while a lower pod is down', async () => {
   expect(await fewestReady(lowestIsDown)).toBe(2);
 });
 
-test("Kubernetes' own rolling update would take the quorum then", async () => {
+test("Kubernetes' own rolling update would lose the quorum while a lower pod is down", async () => {
   const spec = { ...manifest.workload.spec, updateStrategy: { type: 'RollingUpdate' } };
   expect(await fewestReady(lowestIsDown, { ...manifest, workload: { ...manifest.workload, spec } })).toBe(1);
 });

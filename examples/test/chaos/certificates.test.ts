@@ -23,7 +23,7 @@ const trusts = ({ caFile }: TlsFiles, { certFile }: TlsFiles): boolean => {
 };
 
 test.skipIf(lacks('openssl'))(
-  'who has read the files one renewal later is understood, two later is not',
+  'certificates that are one renewal apart trust each other, but not those two renewals apart',
   async () => {
     let now = 0;
     vi.spyOn(performance, 'now').mockImplementation(() => now);

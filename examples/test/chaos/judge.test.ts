@@ -57,8 +57,8 @@ const faultsOf = (change: (logs: Logs) => void): readonly string[] => {
   return judge(new Map([['a', [logs.a]] as const, ['b', [logs.b.slice(0, 4), logs.b.slice(4)]] as const])).faults;
 };
 
-describe('a run is judged', () => {
-  test('sound', () => {
+describe('the verdict on a chaos run', () => {
+  test('finds no fault in a correct run', () => {
     expect(faultsOf(() => undefined)).toEqual([]);
   });
 
@@ -101,7 +101,7 @@ describe('a run is judged', () => {
     expect(faultsOf(change)).toEqual([fault]);
   });
 
-  test('a process that stands still answers late', () => {
+  test('excuses a late response from a process that was suspended', () => {
     const log: Record[] = [call(9, 0, 'w'), { t: 'refused', id: 9, ns: 9e9, code: 'ERR_TIMEOUT' }];
     const stops = new Map([['a', [{ from: 1e9, to: 8e9 }]]]);
     expect(judge(new Map([['a', [log]]]), stops).faults).toEqual([]);

@@ -16,19 +16,19 @@ const operations = (lines: readonly Line[]): Operation[] =>
   });
 const kind = (...lines: Line[]) => checkKey(operations(lines)).kind;
 
-describe('the search for an order', () => {
+describe('the linearizability checker', () => {
   test.each<[string, ...Line[]]>([
-    ['nothing was there', [0, 1, get]],
-    ['one after the other', [0, 1, put('a')], [2, 3, get, 'a'], [4, 5, remove], [6, 7, get]],
-    ['a read beside a put may see it or not', [0, 9, put('a')], [1, 2, get], [3, 4, get, 'a']],
-    ['puts side by side, in the order that is read', [0, 9, put('a')], [0, 9, put('b')], [10, 11, get, 'a']],
-    ['a put without an answer was done', [0, null, put('a')], [5, 6, get, 'a']],
-    ['and is done late', [0, null, put('a')], [1, 2, get], [3, 4, put('b')], [5, 6, get, 'b'], [7, 8, get, 'a']],
-    ['or never', [0, null, put('a')], [5, 6, get]],
+    ['a read of a missing key', [0, 1, get]],
+    ['sequential operations', [0, 1, put('a')], [2, 3, get, 'a'], [4, 5, remove], [6, 7, get]],
+    ['reads before and after a concurrent put takes effect', [0, 9, put('a')], [1, 2, get], [3, 4, get, 'a']],
+    ['concurrent puts in either order', [0, 9, put('a')], [0, 9, put('b')], [10, 11, get, 'a']],
+    ['an unanswered put that is applied', [0, null, put('a')], [5, 6, get, 'a']],
+    ['a late unanswered put', [0, null, put('a')], [1, 2, get], [3, 4, put('b')], [5, 6, get, 'b'], [7, 8, get, 'a']],
+    ['an unanswered put that is never applied', [0, null, put('a')], [5, 6, get]],
     ['a delete without an answer', [0, 1, put('a')], [2, null, remove], [3, 4, get, 'a'], [5, 6, get]],
     ['a swap', [0, 1, cas(null, 'a')], [2, 3, cas('a', 'b'), 'b'], [4, 5, cas('a', 'c'), 'b', false]],
     ['a swap without an answer', [0, 1, put('a')], [2, null, cas('a', 'b')], [3, 4, get, 'b']],
-  ])('finds one: %s', (_, ...lines) => {
+  ])('accepts: %s', (_, ...lines) => {
     expect(kind(...lines)).toBe('linearizable');
   });
 
@@ -37,22 +37,22 @@ describe('the search for an order', () => {
     ['a lost write', [0, 1, put('a')], [2, 3, get]],
     ['a value that nobody wrote', [0, 1, get, 'a']],
     ['a value that was not written yet', [0, 1, get, 'a'], [2, 3, put('a')]],
-    ['reads that go back, beside a put', [0, 9, put('a')], [1, 2, get, 'a'], [3, 4, get]],
+    ['non-monotonic reads during a put', [0, 9, put('a')], [1, 2, get, 'a'], [3, 4, get]],
     ['two swaps of one value', [0, 1, put('a')], [2, 9, cas('a', 'b')], [2, 9, cas('a', 'c')]],
-    ['a swap that should have been done', [0, 1, put('a')], [2, 3, cas('a', 'b'), 'a', false]],
+    ['a swap that fails although its value matches', [0, 1, put('a')], [2, 3, cas('a', 'b'), 'a', false]],
     [
-      'a put without an answer that is done twice',
+      'a put without an answer that is applied twice',
       [0, null, put('a')],
       [1, 2, get, 'a'],
       [3, 4, remove],
       [5, 6, get, 'a'],
     ],
     ['a swap without an answer, of another value', [0, 1, put('a')], [2, null, cas('x', 'b')], [3, 4, get, 'b']],
-  ])('finds none: %s', (_, ...lines) => {
+  ])('rejects: %s', (_, ...lines) => {
     expect(kind(...lines)).toBe('not-linearizable');
   });
 
-  test('names the answer that nothing explains', () => {
+  test('names the operation that cannot be linearized', () => {
     const lines = operations([
       [0, 1, put('a')],
       [2, 3, put('b')],
@@ -62,7 +62,7 @@ describe('the search for an order', () => {
     expect(checkKey(lines)).toEqual({ kind: 'not-linearizable', stuck: lines[2] });
   });
 
-  test('agrees with trying every order', () => {
+  test('agrees with a brute-force search', () => {
     let seed = 1;
     const below = (n: number): number => (seed = (seed * 48_271) % 2_147_483_647) % n;
     const counts = { linearizable: 0, 'not-linearizable': 0, undecided: 0 };
@@ -90,7 +90,7 @@ describe('the search for an order', () => {
     expect(Math.min(counts.linearizable, counts['not-linearizable'])).toBeGreaterThan(400);
   });
 
-  test('agrees with trying every order where reads and swaps compete for deletes', () => {
+  test('agrees with a brute-force search where reads and swaps compete for deletes', () => {
     let seed = 1;
     const below = (n: number): number => (seed = (seed * 48_271) % 2_147_483_647) % n;
     const counts = { linearizable: 0, 'not-linearizable': 0, undecided: 0 };
@@ -112,7 +112,7 @@ describe('the search for an order', () => {
     expect(Math.min(counts.linearizable, counts['not-linearizable'])).toBeGreaterThan(1_000);
   });
 
-  test('takes a long history with many open outcomes in its stride, and gives up where it is told to', () => {
+  test('decides a long history with many unknown outcomes, and gives up at its limit', () => {
     const lines: Line[] = [];
     for (let i = 0; i < 400; i++) {
       lines.push([i * 10, i * 10 + 25, put(`v${i}`)], [i * 10 + 26, i * 10 + 27, get, `v${i}`]);

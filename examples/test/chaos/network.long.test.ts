@@ -58,12 +58,12 @@ describe.skipIf(lacks({ 'network namespaces (Linux, root and ip)': works }))('a 
     return heard === 'heard';
   };
 
-  test('everybody reaches everybody', async () => {
+  test('all hosts can reach each other', async () => {
     expect(await roundTrip('a', 'b')).toBeLessThan(Infinity);
     expect(await roundTrip('c', 'a')).toBeLessThan(Infinity);
   });
 
-  test('a direction is cut, the other one is not', async () => {
+  test('a link can be cut in one direction only', async () => {
     await links.cut('a', 'b');
     expect(await Promise.all([arrives('a', 'b'), arrives('b', 'a')])).toEqual([false, true]);
     expect(await roundTrip('a', 'c')).toBeLessThan(Infinity);
@@ -71,7 +71,7 @@ describe.skipIf(lacks({ 'network namespaces (Linux, root and ip)': works }))('a 
     expect(await roundTrip('a', 'b')).toBeLessThan(Infinity);
   });
 
-  test('a place is taken off', async () => {
+  test('a host can be disconnected and reconnected', async () => {
     await links.plug('b', 'out');
     expect(await Promise.all([roundTrip('a', 'b'), roundTrip('b', 'c')])).toEqual([Infinity, Infinity]);
     expect(await roundTrip('a', 'c')).toBeLessThan(Infinity);
@@ -79,7 +79,7 @@ describe.skipIf(lacks({ 'network namespaces (Linux, root and ip)': works }))('a 
     expect(await roundTrip('a', 'b')).toBeLessThan(Infinity);
   });
 
-  test('packets to and from a place take longer, if the machine can delay them', async () => {
+  test('packets to and from a host can be delayed, if the machine supports it', async () => {
     if (typeof links.delay === 'string') {
       expect(links.delay).toMatch(/^netem: .+; wirefilter: /);
       return;

@@ -3,7 +3,7 @@ import type { Operation } from '../../src/chaos/operation.js';
 import { longestPauses } from '../../src/chaos/pauses.js';
 import { Reach } from '../../src/chaos/reach.js';
 
-describe('when no majority was up and connected', () => {
+describe('outages, in which no majority was up and connected', () => {
   const names = ['a', 'b', 'c', 'd', 'e'];
   /** Changes at 1, 2, 3 …; all of five members are up from 0 on. */
   const outagesOf = (...changes: ((reach: Reach) => void)[]) => {
@@ -20,12 +20,12 @@ describe('when no majority was up and connected', () => {
   const heal = (from: string, to: string) => (reach: Reach) => reach.reaches(from, to, true);
   const down = (name: string) => (reach: Reach) => reach.up(name, false);
 
-  test('three of five are enough', () => {
+  test('do not occur while three of five members are up', () => {
     expect(outagesOf(down('a'), down('b'))).toEqual([]);
     expect(outagesOf(down('a'), down('b'), down('c'), (reach) => reach.up('a', true))).toEqual([{ from: 3, to: 4 }]);
   });
 
-  test('they have to reach each other, both ways', () => {
+  test('count a link only if it works in both directions', () => {
     expect(outagesOf(down('a'), cut('b', 'c'))).toEqual([]);
     expect(outagesOf(down('a'), cut('b', 'c'), cut('e', 'd'), heal('e', 'd'))).toEqual([{ from: 3, to: 4 }]);
     expect(outagesOf(down('a'), down('b'), cut('c', 'e'))).toEqual([{ from: 3, to: Infinity }]);
@@ -41,7 +41,7 @@ describe('the longest time without a write', () => {
   const failed: Operation = { ...write(36), output: null, return_ns: null };
   const done = (fault: string, from: number) => ({ fault, from, names: [] });
 
-  test('is counted for the fault under which most of it passed', () => {
+  test('is attributed to the fault during which most of it passed', () => {
     const writes = [10, 19, 40, 45, 51, 58].map(write);
     expect(longestPauses([...writes, read, failed], [], [done('cut', 5), done('killed', 20), done('cut', 50)])).toEqual(
       new Map([
@@ -51,7 +51,7 @@ describe('the longest time without a write', () => {
     );
   });
 
-  test('leaves out when nobody could have done one', () => {
+  test('excludes outages, in which no write was possible', () => {
     const outages = [
       { from: 0, to: 12 },
       { from: 20, to: 35 },

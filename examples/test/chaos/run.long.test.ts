@@ -49,7 +49,7 @@ const keysWithoutOrder = (operations: readonly Operation[]): string[] =>
 
 describe('npm run chaos', () => {
   test.skipIf(lacks('signals'))(
-    'real processes under faults keep what they promise, and the history shows it',
+    'real processes keep their guarantees under faults, and the saved history is linearizable',
     async () => {
       const file = path.join(folder, 'history.jsonl');
       const { code, printed } = await chaos(
@@ -96,7 +96,7 @@ describe('npm run chaos', () => {
     await expect.poll(ours, { timeout: 30_000 }).toEqual([]);
   });
 
-  test('a wrong argument ends it with what is right', async () => {
+  test('an invalid argument exits with 2 and prints the usage', async () => {
     const { code, printed } = await chaos('--minutes', 'five');
     expect(code).toBe(2);
     expect(printed).toMatch(/^--minutes must be [^]*not 'five'\n\nusage: npm run chaos -- /);

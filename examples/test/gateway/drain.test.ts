@@ -11,7 +11,7 @@ import { lacks } from '@coterie/test-support/requirements';
 import { freePorts } from '../../src/demo/free-ports.js';
 import { ask, bodyOf, gateway, serve } from './scene.js';
 
-test('a gateway that ends answers what is under way, and lets go of who stays', async () => {
+test('a closing gateway completes in-flight requests, and closes the remaining connections', async () => {
   let answer: ServerResponse | undefined;
   const instance = await serve('shop', (_req, res) => (answer = res));
   new WebSocketServer({ server: instance });
@@ -31,7 +31,7 @@ test('a gateway that ends answers what is under way, and lets go of who stays', 
   agent.destroy();
 });
 
-test.skipIf(lacks('signals'))('its program ends so on SIGTERM', async () => {
+test.skipIf(lacks('signals'))('the gateway program exits cleanly on SIGTERM', async () => {
   const program = fileURLToPath(new URL('../../dist/gateway/main.js', import.meta.url));
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-gateway-'));
   const [own, port] = await freePorts(2);

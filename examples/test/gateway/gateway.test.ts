@@ -6,7 +6,7 @@ import { lacks } from '@coterie/test-support/requirements';
 import { readRoutes, serviceFor } from '../../src/gateway/routes.js';
 import { ask, bodyOf, gateway, serve } from './scene.js';
 
-test('requests go to the service of the longest path, with their bodies and where they came from', async () => {
+test('requests are routed by the longest path prefix, with their bodies and x-forwarded-for', async () => {
   const echo =
     (name: string): RequestListener =>
     async (req, res) => {
@@ -26,7 +26,7 @@ test('requests go to the service of the longest path, with their bodies and wher
   });
 });
 
-test('what an instance did not answer is asked of another one, if nothing was done', async () => {
+test('a GET that an instance drops is retried on another, and a POST gets 200 or 502', async () => {
   let broken = 0;
   await serve('shop', (req) => {
     broken++;
@@ -43,14 +43,14 @@ test('what an instance did not answer is asked of another one, if nothing was do
   for (const status of posts) expect([200, 502]).toContain(status);
 });
 
-test('it says when nobody can answer', async () => {
+test('a service without instances gives 503, and an unknown route 404', async () => {
   const { at } = await gateway('/none=none');
   const none = await fetch(`http://${at}/none`);
   expect([none.status, none.headers.get('retry-after')]).toEqual([503, '1']);
   expect((await fetch(`http://${at}/else`)).status).toBe(404);
 });
 
-test('a body streams in both directions, for longer than an answer may take to begin', async () => {
+test('a body streams in both directions for longer than answerMs', async () => {
   await serve('echo', (req, res) => {
     res.writeHead(200);
     req.pipe(res);
@@ -70,7 +70,7 @@ test('a body streams in both directions, for longer than an answer may take to b
   expect((await parts.next()).done).toBe(true);
 });
 
-test('headers of one connection stay there, and those of a message and a trace go on', async () => {
+test('hop-by-hop headers are removed, and end-to-end and trace headers are forwarded', async () => {
   await serve('shop', (req, res) => {
     res.writeHead(200, { connection: 'close, x-inner', 'x-inner': '1', 'x-own': '2', 'proxy-authenticate': 'Basic' });
     res.end(JSON.stringify(req.headers));
@@ -100,7 +100,7 @@ test.skipIf(lacks('ipv6'))('an instance may have an IPv6 address', async () => {
   expect(await bodyOf(await ask(at))).toBe('six');
 });
 
-test('routes are read as they are meant', () => {
+test('routes are parsed, and match by host and by whole path segments', () => {
   const routes = readRoutes('/=shop, /pay=pay,api.example.org/=api');
   const cases = { '/': 'shop', '/pay': 'pay', '/pay/x?y': 'pay', '/payments': 'shop' };
   for (const [url, service] of Object.entries(cases)) expect(serviceFor(routes, 'example.org:80', url)).toBe(service);

@@ -25,14 +25,14 @@ const echo: RequestListener = (req, res) => {
   void bodyOf(req).then((body) => res.end(`${method} ${url} ${headers.upgrade ?? 'plain'}: ${body}`));
 };
 
-test('a request of HTTP/1.0 needs no host', async () => {
+test('an HTTP/1.0 request needs no Host header', async () => {
   await serve('shop', echo);
   const { at } = await gateway('/=shop');
   for (let n = 0; n < times; n++)
     expect(await say(at, 'GET /a HTTP/1.0\r\n\r\n')).toMatch(/ 200 OK\r\n.*GET \/a plain: $/s);
 });
 
-test('a whole URL is read as its host and its path, and `*` is the gateway itself', async () => {
+test('an absolute URL is routed by its host and path, and the gateway answers `OPTIONS *` itself', async () => {
   await serve('api', (req, res) => res.end(`${req.headers.host} ${req.url}`));
   const { at } = await gateway('api.example.org/=api');
   const ask = (what: string) => say(at, `${what} HTTP/1.1\r\nhost: else\r\nconnection: close\r\n\r\n`);
@@ -41,13 +41,13 @@ test('a whole URL is read as its host and its path, and `*` is the gateway itsel
   expect(await ask('OPTIONS *')).toMatch(/ 204 No Content\r\n/);
 });
 
-test('what Node would not send is refused before an instance is picked for it', () => {
+test('a header that Node would not send is refused before an instance is picked', () => {
   const request = new IncomingMessage(new Socket());
   request.headers['x-lines'] = 'a\nb';
   expect(() => passOn(request)).toThrow(Unfit);
 });
 
-test('an answer that comes before the whole upload is passed on, and no fault of the instance', async () => {
+test('a response that arrives before the upload ends is forwarded, and is not an instance failure', async () => {
   await serve('shop', (req, res) => {
     if (req.method === 'POST') res.writeHead(413, { 'x-why': 'size' });
     res.end('said');
@@ -60,7 +60,7 @@ test('an answer that comes before the whole upload is passed on, and no fault of
   expect(await bodyOf(await ask(at))).toBe('said');
 });
 
-test('an answer may take longer than it may take to begin, whenever the upload ends', async () => {
+test('answerMs does not limit a response that has started, even if the upload ends later', async () => {
   await serve('shop', (req, res) => {
     res.write('begun,');
     req.resume().once('end', () => setTimeout(() => res.end('ended'), 200));
@@ -73,7 +73,7 @@ test('an answer may take longer than it may take to begin, whenever the upload e
   expect(await bodyOf(response)).toBe('begun,ended');
 });
 
-test.each(['h2c', 'TLS/1.0'])('who would rather speak %s is answered by HTTP, body and all', async (protocol) => {
+test.each(['h2c', 'TLS/1.0'])('an upgrade to %s is served as plain HTTP, with its body', async (protocol) => {
   await serve('shop', echo);
   const { at } = await gateway('/=shop');
   const asking = `host: a\r\nconnection: upgrade\r\nupgrade: ${protocol}\r\n`;
@@ -88,7 +88,7 @@ test.each(['h2c', 'TLS/1.0'])('who would rather speak %s is answered by HTTP, bo
   expect(await bodyOf(await ask(at, { method: 'POST', headers }, upload))).toBe(`POST / plain: ${upload}`);
 });
 
-test.each(['h2c', 'websocket'])('a POST that asks for %s is made once, as any other', async (protocol) => {
+test.each(['h2c', 'websocket'])('a POST with an upgrade to %s is not retried', async (protocol) => {
   let taken = 0;
   for (let n = 0; n < 3; n++)
     await serve('shop', (req) => {

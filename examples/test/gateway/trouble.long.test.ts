@@ -4,7 +4,7 @@ import { ask, bodyOf, deadPort, gateway, register, serve } from './scene.js';
 
 const times = 12;
 
-test('a body goes to another instance as long as nobody has read of it', async () => {
+test('a request is retried on another instance if its body has not been read yet', async () => {
   await register('shop', await deadPort());
   await serve('shop', (req, res) => void bodyOf(req).then((read) => res.end(read)));
   const { at } = await gateway('/=shop');
@@ -12,7 +12,7 @@ test('a body goes to another instance as long as nobody has read of it', async (
   for (let n = 0; n < times; n++) expect(await bodyOf(await ask(at, { method: 'POST' }, body))).toBe(body);
 });
 
-test('a request that may have been done is not made again', async () => {
+test('a request that may have been processed is not retried', async () => {
   let done = 0;
   for (let n = 0; n < 2; n++)
     await serve('shop', (req) => {
@@ -27,7 +27,7 @@ test('a request that may have been done is not made again', async () => {
   expect(done).toBe(2);
 });
 
-test('an instance that hangs is left for another one, or the client is told', async () => {
+test('a hanging instance gives 504 for a POST, and a GET is retried on another instance', async () => {
   await serve('shop', () => undefined);
   const { at } = await gateway('/=shop', { answerMs: 50 });
   expect((await ask(at, { method: 'POST' }, 'x')).statusCode).toBe(504);
@@ -35,7 +35,7 @@ test('an instance that hangs is left for another one, or the client is told', as
   for (let n = 0; n < times; n++) expect(await bodyOf(await ask(at))).toBe('fine');
 });
 
-test('an answer that breaks off breaks off for the client, and nobody goes on with it', async () => {
+test('a response that is interrupted is aborted for the client too, and is not retried', async () => {
   let asked = 0;
   const begin = (_: unknown, res: ServerResponse): void => {
     asked++;
@@ -51,7 +51,7 @@ test('an answer that breaks off breaks off for the client, and nobody goes on wi
   expect(asked).toBe(1);
 });
 
-test('a client that goes away ends what is done for it, and is no fault of the instance', async () => {
+test("a client's disconnect aborts the upstream request, and is not an instance failure", async () => {
   let [begun, ended] = [0, 0];
   let hangs = true;
   await serve('shop', (_req, res) => {

@@ -21,7 +21,7 @@ async function open(at: string): Promise<WebSocket> {
   return client;
 }
 
-test('WebSockets pass through, from an instance that is there', async () => {
+test('WebSockets are proxied to a live instance', async () => {
   await register('chat', await deadPort());
   await echo();
   const { at } = await gateway('/=chat');
@@ -35,7 +35,7 @@ test('WebSockets pass through, from an instance that is there', async () => {
   }
 });
 
-test('whichever side breaks ends the other one, and nothing else', async () => {
+test('a reset on either side of a WebSocket closes the other side, and no other connection', async () => {
   const clients = await echo();
   const { at } = await gateway('/=chat');
   const [first, second, staying] = [await open(at), await open(at), await open(at)];
@@ -51,7 +51,7 @@ test('whichever side breaks ends the other one, and nothing else', async () => {
   await once(staying, 'close');
 });
 
-test('a client may go away before anybody has answered', async () => {
+test('the gateway survives a client that disconnects before its upgrade is answered', async () => {
   const server = await serve('chat', (_req, res) => res.end('fine'));
   let seen: () => void = () => undefined;
   const asked = new Promise<void>((resolve) => (seen = resolve));
@@ -68,7 +68,7 @@ test('a client may go away before anybody has answered', async () => {
   expect(await (await fetch(`http://${at}/`)).text()).toBe('fine');
 });
 
-test('an instance that refuses is heard', async () => {
+test("an instance's refusal of an upgrade is forwarded to the client", async () => {
   const server = await serve('chat', (_req, res) => res.end());
   const sockets = new WebSocketServer({ noServer: true });
   server.on('upgrade', (_req, socket) => {
@@ -84,7 +84,7 @@ test('an instance that refuses is heard', async () => {
   sockets.close();
 });
 
-test('who asks for a WebSocket is told as others are when an instance breaks, or does not answer', async () => {
+test('a WebSocket request gets 502, 504 or 503 if the instance fails, hangs or is missing', async () => {
   const breaks = await serve('broken', () => undefined);
   breaks.on('upgrade', (_req, socket) => socket.destroy());
   const hangs = await serve('silent', () => undefined);
