@@ -16,7 +16,7 @@ test.each([
   [3, 0, [49, 1000, 1001]],
   [1, 3, [26, 49, 1001]],
   [2, 9, [2, 26, 49, 1000, 1001]],
-])('last %i and daily %i keep the hours %j', (last, daily, kept) => {
+])('keep with last %i and daily %i retains the hours %j', (last, daily, kept) => {
   const all = [1, 2, 25, 26, 49, 1000, 1001].map((hour) => at(hour));
   const gone = expired(all, at(1001), { last, daily });
   expect(all.filter((each) => !gone.includes(each)).map(({ revision }) => revision)).toEqual(kept);

@@ -142,7 +142,7 @@ test('a backup that arrives truncated is not stored', async () => {
   expect(to.files.size).toBe(0);
 });
 
-test('a cluster that restarts empty evicts nothing', async () => {
+test("a cluster that restarts empty does not prune the earlier cluster's backups", async () => {
   const [to, kept] = [inMemory(), [] as string[]];
   for (const runs of [1, 3]) {
     await using peer = await openPeer(member);
@@ -204,7 +204,7 @@ test('a missed run is made up after a change of the schedule', async () => {
   await expect.poll(() => to.files.size, eventually).toBe(1);
 });
 
-test('a step may take any time while it progresses, and gets longer after a stall', async () => {
+test('a step does not time out while it makes progress, and gets a longer timeout after a stall', async () => {
   const clock = new ManualClock();
   const watchdog = new Watchdog(clock);
   const slowStep = (pauseMs: number): Promise<void> =>
