@@ -12,7 +12,7 @@ test.each([
   ['backupTo:', [/backupTo .* no backups/]],
   ["backup-to: b\nbackup-encrypt-to: ''", [/backup-encrypt-to .* not encrypted/]],
   ['backupTo: b\nbackupSchedule:', []],
-])('the file %j is accepted, with a warning if backups lose by it', async (text, expected) => {
+])('the file %j is accepted, with a warning if it harms backups', async (text, expected) => {
   const file = fresh();
   fs.writeFileSync(file, text);
   const warnings: string[] = [];

@@ -113,7 +113,7 @@ test.each([0, 2_000_000])('a pipe that ends after %i bytes fails a backup and a 
   expect(restored).toMatchObject({ code: 1, err: expect.stringContaining('truncated') });
 });
 
-test.skipIf(lacks('linux'))('another name of standard output receives only the backup', async () => {
+test.skipIf(lacks('linux'))('a backup to /dev/fd/1 is not mixed with other output', async () => {
   const { out } = await start(env, ['backup', '/dev/fd/1'], ['sh', '-c', '"$@" | cat', 'sh']).ended;
   expect((await run({}, ['verify', '-'], Buffer.from(out, 'latin1'))).code).toBe(0);
 });

@@ -49,7 +49,7 @@ test('history lists puts and deletions, newest first', async () => {
   expect(await coterie(['history', 'none'])).toEqual({ code: 1, out: '', err: "key 'none' has no history\n" });
 });
 
-test('bytes go in and out as they are', async () => {
+test('put and get round-trip binary values', async () => {
   const bytes = Uint8Array.from({ length: 256 }, (_, i) => i);
   expect((await coterie(['put', 'bytes', '-'], bytes)).code).toBe(0);
   expect(Buffer.from((await coterie(['get', 'bytes'])).out, 'latin1')).toEqual(Buffer.from(bytes));
@@ -69,7 +69,7 @@ test('--if-revision, --ttl and --lease', async () => {
   expect((await cluster.peer.get('once'))?.value).toBe('1');
 });
 
-test('range reads page after page, either way; del takes what it is told', async () => {
+test('range paginates in both directions, and del deletes a key or a prefix', async () => {
   const keys = Array.from({ length: 1_100 }, (_, i) => `r/${String(i).padStart(4, '0')}`);
   for (let at = 0; at < keys.length; at += 100)
     await cluster.peer.txn({ success: keys.slice(at, at + 100).map((key) => cluster.peer.op.put(key, 'x')) });
@@ -84,7 +84,7 @@ test('range reads page after page, either way; del takes what it is told', async
   expect(await printed(['del', '--prefix', 'r/'])).toMatchObject([{ ok: true, deleted: 1_099 }]);
 });
 
-test('txn does what its document says', async () => {
+test('txn runs a JSON transaction, and rejects an invalid one', async () => {
   const document = JSON.stringify({
     compare: [{ key: 'seat', version: 0 }],
     success: [

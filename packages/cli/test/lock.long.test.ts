@@ -59,7 +59,7 @@ test.skipIf(lacks('signals', 'shell'))(
   },
 );
 
-test.skipIf(lacks('linux'))('the command is guarded from its first instruction', async () => {
+test.skipIf(lacks('linux'))('the command is stopped even if coterie is killed as soon as it starts', async () => {
   // Field 4 of the shell's stat is the pid of coterie.
   const script = `read -r _ _ _ coterie _ </proc/$PPID/stat; kill -KILL $coterie
     for i in $(seq 50); do sleep 0.2; done; echo survived`;

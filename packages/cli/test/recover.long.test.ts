@@ -16,7 +16,7 @@ function coterie(...args: string[]): { readonly code: number | null; readonly ou
   return { code: status, out: stdout, err: stderr };
 }
 
-test('shows a directory, asks before it acts, acts, and leaves a peer that opens', async () => {
+test('inspect describes a directory, and recover changes it only with --yes, after which it opens', async () => {
   const dataDir = path.join(folder, 'solo');
   const options = { name: 'a', dataDir, cluster: { id: 'cli', solo: true } } as const;
   const peer = await openPeer(options);

@@ -21,7 +21,7 @@ afterAll(async () => {
 
 const begin = (...args: string[]): Running => start(cluster.env, args);
 
-test.skipIf(lacks('signals'))('watch tells of the state and of changes until SIGINT', async () => {
+test.skipIf(lacks('signals'))('watch prints the initial state and changes until SIGINT', async () => {
   const { peer } = cluster;
   await peer.put('w/a', '1');
   const forPrograms = begin('watch', '--prefix', 'w/', '--initial', '--json');
@@ -44,7 +44,7 @@ test.skipIf(lacks('signals'))('watch tells of the state and of changes until SIG
   expect(batches[2]).toMatchObject({ events: [{ type: 'put', entry: { key: 'w/a', value: '2' } }] });
 });
 
-test.skipIf(lacks('shell'))('lock runs one command after the other, with a token and its exit code', async () => {
+test.skipIf(lacks('shell'))('lock runs commands one at a time, with a token, and forwards the exit code', async () => {
   const first = begin('lock', 'job', '--', 'sh', '-c', 'echo $COTERIE_LOCK_TOKEN; read line; exit 7');
   await first.saw('\n');
   expect(await run(cluster.env, ['lock', 'job', '--wait', '0s', 'true'])).toMatchObject({
@@ -60,7 +60,7 @@ test.skipIf(lacks('shell'))('lock runs one command after the other, with a token
   expect((await run(cluster.env, ['lock', 'job', './there-is-no-such-command'])).code).toBe(127);
 });
 
-test.skipIf(lacks('shell'))('a command that has lost its lock is ended', async () => {
+test.skipIf(lacks('shell'))('a command is terminated when its lock is lost', async () => {
   // As exec, so that the signal reaches whoever sleeps.
   const running = begin('lock', 'lost', '--', 'sh', '-c', 'echo began; exec sleep 600');
   await running.saw('began');
@@ -69,7 +69,7 @@ test.skipIf(lacks('shell'))('a command that has lost its lock is ended', async (
 });
 
 test.skipIf(lacks('signals', 'shell'))(
-  'without a command the lock is held until SIGINT, and a signal goes on to the command',
+  'without a command the lock is held until SIGINT; with one, signals are forwarded to it',
   async () => {
     const held = begin('lock', 'held', '--json');
     await held.saw('{"token":');
@@ -112,7 +112,7 @@ test('keep-alive outlasts an outage that is shorter than its TTL, and ends with 
   expect(await renewing.ended).toMatchObject({ code: 1, err: expect.stringContaining('ERR_LEASE_NOT_FOUND') });
 });
 
-test.skipIf(lacks('signals'))('keep-alive renews until SIGINT, and leaves the lease', async () => {
+test.skipIf(lacks('signals'))('keep-alive renews until SIGINT, and does not revoke the lease', async () => {
   const lease = await cluster.peer.lease({ ttlMs: 60_000, keepAlive: false });
   const renewing = begin('lease', 'keep-alive', `${lease.id}`);
   await renewing.saw(`renewed ${lease.id} for 60000ms\n`);
@@ -138,7 +138,7 @@ test.skipIf(lacks('signals', 'shell'))(
   },
 );
 
-test('a reader that has seen enough is no fault', async () => {
+test('exits with 0 if the reader closes the pipe early', async () => {
   const value = 'x'.repeat(100_000);
   for (let i = 0; i < 30; i++) await cluster.peer.put(`long/${i}`, value);
   const { child, ended } = begin('range', '--prefix', 'long/');
@@ -146,7 +146,7 @@ test('a reader that has seen enough is no fault', async () => {
   expect(await ended).toMatchObject({ code: 0, err: '' });
 });
 
-test('a secret from a file, another one, and too few rights', async () => {
+test('--secret-file authenticates, and a wrong secret or missing permission exits with 3', async () => {
   const { COTERIE_SECRET: secret, ...env } = cluster.env;
   const file = path.join(folder, 'secret');
   fs.writeFileSync(file, `${secret}\n`);

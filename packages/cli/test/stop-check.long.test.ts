@@ -136,7 +136,7 @@ const reporters = {
 };
 
 test.each([3, 4, 5])(
-  'every set of broken links among %i voters gets the answer of an election',
+  'with any broken links among %i voters, the answer matches an election model',
   async (size) => {
     const names = Array.from({ length: size }, (_, at) => `v${at}`);
     const followers = names.slice(1);
