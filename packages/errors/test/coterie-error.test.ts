@@ -14,7 +14,7 @@ describe('CoterieError', () => {
     expect(retryableCodes.has('ERR_COMPACTED')).toBe(false);
   });
 
-  it('shows its code where it is printed, and keeps its name', () => {
+  it('includes its code in its stack and in inspect output, but not in its name', () => {
     const error = new CoterieError('ERR_COMPACTED', { message: 'gone', compactRevision: 7 });
     expect(error.stack).toMatch(/^CoterieError \[ERR_COMPACTED\]: gone\n +at /);
     // As Node prints what nobody caught.

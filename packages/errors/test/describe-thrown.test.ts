@@ -8,7 +8,7 @@ revoked.revoke();
 const circular = new Error('loop');
 circular.cause = circular;
 
-test('any thrown value has a text', () => {
+test('describeThrown returns text for any thrown value', () => {
   const unreadable = 'the handler threw a value that cannot be read';
   const cases: [unknown, string][] = [
     [new TypeError('bad'), 'TypeError: bad'],
@@ -91,7 +91,7 @@ test.each<[string, unknown, string]>([
   expect(describeThrown(thrown).slice(0, 5_000)).toBe(text);
 });
 
-test('any value in any place has a bounded text without credentials', () => {
+test("describeThrown's text is bounded and has no credentials, wherever a value is nested", () => {
   const endless = (): object => new Proxy({}, { get: (_, key) => (key === 'error' ? endless() : undefined) });
   const long = 'x'.repeat(1e6);
   const values = [
