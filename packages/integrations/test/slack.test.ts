@@ -96,7 +96,7 @@ test('a damaged key blocks no other, and one without a TTL is repaired', async (
   expect(logger.error).toHaveBeenCalledExactlyOnceWith(expect.anything(), expect.stringContaining('cannot commit'));
 });
 
-test('counts further keys exactly once it remembers 100,000, until their windows have ended', async () => {
+test('gives new keys no slack while 100,000 keys are in memory, until their windows end', async () => {
   const [kv] = twoViews();
   const store = storeOn(kv, { windowMs: 1_000 });
   for (let key = 0; key < 100_000; key++) await Promise.all([store.hit(`${key}`), store.decrement(`${key}`)]);

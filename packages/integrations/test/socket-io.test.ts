@@ -181,7 +181,7 @@ describe('connection state recovery', () => {
       expect(ann.events.flatMap(([event, n]) => (event === name ? [n] : []))).toEqual([...Array(sent).keys()]);
   });
 
-  test('gives a session to one of two attempts, and back if its socket never connects', async () => {
+  test('restores a session for only one of two attempts, and frees it if that socket never connects', async () => {
     const { a, b, ann } = await twoServers(recovery);
     a.io.emit('seen');
     await until(() => expect(ann.events.length).toBeGreaterThan(0));
