@@ -96,7 +96,7 @@ describe('invalidation', () => {
     it.each([
       ['this process', 'a', true],
       ['another process', 'b', true],
-      ['a process whose commit is still on its way', 'b', false],
+      ['a process whose commit is still in flight', 'b', false],
     ] as const)('in %s frees later calls from an older load', async (_who, writer, awaited) => {
       const processes = scene({ loadTimeoutMs: 200 });
       const { world, a, source, state, cacheIn, hold } = processes;

@@ -26,7 +26,7 @@ const holders: [string, (process: Process) => Promise<{ readonly signal: AbortSi
   ['a permit', (process) => locksOf(process).semaphore('m', { limit: 2 }).acquire()],
   ['several locks', (process) => locksOf(process).all(['m', 'n'])],
   ['a leadership', (process) => createElections(process.kv, optionsOf(process)).election('m').campaign()],
-  ['a place in a round', (process) => createBarriers(process.kv, optionsOf(process)).doubleBarrier('m', 1).enter()],
+  ['a barrier entry', (process) => createBarriers(process.kv, optionsOf(process)).doubleBarrier('m', 1).enter()],
 ];
 
 describe.each(deletions)('deleting %s', (_what, remove) => {
