@@ -15,8 +15,8 @@ function runOut(time: VirtualTime): void {
   while (time.step());
 }
 
-describe('the pace of a disk', () => {
-  it('ends what is on its way sooner when the disk is mended, and only once', () => {
+describe('simulated disk latency', () => {
+  it('completes a pending operation earlier, and only once, when the disk recovers', () => {
     const { time, pace, ends } = begun(1000, 5000);
     time.step(1000);
     pace.slowness = 1;
@@ -24,7 +24,7 @@ describe('the pace of a disk', () => {
     expect(ends).toEqual([1004]);
   });
 
-  it('keeps the order of what is on its way', () => {
+  it('keeps the order of pending operations', () => {
     const { time, pace } = begun(1000, 5000);
     const order: string[] = [];
     pace.schedule(3000, () => order.push('short'));
@@ -35,7 +35,7 @@ describe('the pace of a disk', () => {
     expect(order).toEqual(['short', 'long']);
   });
 
-  it('leaves what is on its way alone when the disk slows down', () => {
+  it('does not delay pending operations when the disk slows down', () => {
     const { time, pace, ends } = begun(1, 10);
     pace.slowness = 1000;
     runOut(time);

@@ -12,8 +12,8 @@ function batch(seq: number, from: number, to: number, snapshot?: number): Append
   return { seq, entries, mustSync: true, ...meta };
 }
 
-describe('what a disk is certain of', () => {
-  it('keeps what was synced while the mark of a snapshot that covers it is on its way', () => {
+describe('the expected durable log of a simulated disk', () => {
+  it('keeps synced entries while the marker of a snapshot that covers them is not durable yet', () => {
     const expectedLog = new ExpectedLog('a');
     expectedLog.durable(expectedLog.stage(batch(1, 1, 9)));
     const late = expectedLog.stage(batch(2, 10, 12));
@@ -23,14 +23,14 @@ describe('what a disk is certain of', () => {
     expect(expectedLog.stableIndex).toBe(12);
   });
 
-  it('gives up what lies behind a snapshot that takes the place of the log', () => {
+  it('drops the entries after a snapshot that replaces the log', () => {
     const expectedLog = new ExpectedLog('a');
     expectedLog.durable(expectedLog.stage(batch(1, 1, 9)));
     expectedLog.stage(batch(2, 6, 5, 5));
     expect(expectedLog.stableIndex).toBe(5);
   });
 
-  it('is no more than it holds after it was set back, while a leader may count what it had synced', () => {
+  it('shrinks after a disk rollback, but remembers what was synced, which a leader may have counted', () => {
     const expectedLog = new ExpectedLog('a');
     expectedLog.durable(expectedLog.stage(batch(1, 1, 9)));
     expectedLog.stage(batch(2, 10, 12));

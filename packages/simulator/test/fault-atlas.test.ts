@@ -19,15 +19,15 @@ function losable(voters: readonly number[], learners: readonly number[], lost: r
   return alive.filter((member) => atlas.mayLose(member)).map(idOf);
 }
 
-describe('what may be lost', () => {
-  it('is a minority of the voters', () => {
+describe('the members that a fault may destroy', () => {
+  it('are at most a minority of the voters', () => {
     expect(losable([1, 2, 3], [])).toEqual([1, 2, 3]);
     expect(losable([1, 2, 3], [], [1])).toEqual([]);
     expect(losable([1, 2, 3, 4, 5], [], [1])).toEqual([2, 3, 4, 5]);
   });
 
   // It was heard of a moment ago, so the leader may still make a voter of it.
-  it('is no learner whose promotion would then cost the majority', () => {
+  it('exclude a learner whose promotion would then cost the majority', () => {
     expect(losable([3], [1, 2])).toEqual([]);
     expect(losable([1, 2], [3])).toEqual([3]);
     expect(losable([1, 2, 3], [4, 5])).toEqual([1, 2, 3, 4, 5]);

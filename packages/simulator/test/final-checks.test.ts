@@ -40,14 +40,14 @@ async function settle(_what: string, condition: () => boolean): Promise<boolean>
   return condition();
 }
 
-describe('the final states', () => {
-  it('are held against the revision they speak of, also when a late write has come', async () => {
+describe('the check of final states', () => {
+  it('compares each state with the replay at its own revision, even after a late write', async () => {
     const { world, problems } = worldOf(['a', 'b']);
     await checkFinalStates(world, settle);
     expect(problems).toEqual([]);
   });
 
-  it('name a member that lacks what its revision has', async () => {
+  it('names a member that lacks a key of its revision', async () => {
     const { world, problems } = worldOf(['a']);
     await checkFinalStates(world, settle);
     expect(problems).toEqual(['final state: m holds 1 keys, replay gives 2; first other: b@3=x']);

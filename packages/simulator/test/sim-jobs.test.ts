@@ -35,7 +35,7 @@ function report(seed: number, counts: Record<string, number>): SimReport {
 }
 
 describe('seeds on several processes', () => {
-  it('a seed whose process ends or hangs has failed, and the others go on', async () => {
+  it('a seed fails if its process exits or hangs, and the other seeds continue', async () => {
     const outcomes = new Map<number, SimOutcome>();
     const tasks = [1, 2, 3, 4, 5].map((seed) => ({ seed, options: {}, twice: false }));
     const told = (outcome: SimOutcome): void => void outcomes.set(outcome.task.seed, outcome);
@@ -46,7 +46,7 @@ describe('seeds on several processes', () => {
     for (const seed of [1, 4, 5]) expect(outcomes.get(seed)).toMatchObject({ answer: { report: { seed } } });
   });
 
-  it('a long batch that never saw something is vacuous, a short one is not', () => {
+  it('a counter that stays at 0 is reported as vacuous only after 200 seeds', () => {
     const summary = new SimSummary();
     for (let seed = 1; seed < 200; seed++) summary.add({ report: report(seed, { seen: 1, never: 0 }), cpuMs: 1 }, true);
     expect(summary.vacuous).toEqual([]);
@@ -55,7 +55,7 @@ describe('seeds on several processes', () => {
     expect(summary.failed).toEqual([]);
   });
 
-  it('draws the same world from a seed, and what a caller sets stays', () => {
+  it('a seed always yields the same parameters, and explicit ones override them', () => {
     expect(drawParameters(5)).toEqual(drawParameters(5));
     const drawn = Array.from({ length: 300 }, (_, seed) => drawParameters(seed, { meanMs: 240_000 }));
     expect([...new Set(drawn.map((d) => d.members))].sort()).toEqual([1, 2, 3, 5, 7]);

@@ -22,7 +22,7 @@ function joined() {
 }
 
 describe('a simulated connection', () => {
-  it('brings copies, in order, and late where the way was cut for a while', () => {
+  it('delivers copies of messages in order, and delays them during a partition', () => {
     const { cut, client, heard, runFor } = joined();
     const message = { n: 1 };
     client.postMessage(message);
@@ -38,7 +38,7 @@ describe('a simulated connection', () => {
     expect(client.closed).toBe(false);
   });
 
-  it.each(['there', 'back'] as const)('is given up by its client when nothing gets %s', (way) => {
+  it.each(['there', 'back'] as const)('is closed by its client if no message gets %s', (way) => {
     const { cut, client, member, runFor } = joined();
     runFor(100);
     cut[way] = true;

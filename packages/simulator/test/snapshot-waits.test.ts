@@ -14,7 +14,7 @@ interface Sickness {
 const sound: Sickness = { capacityBytes: Infinity, storeSlowness: 1 };
 const core = new Set(['a', 'b']);
 
-it('excuses who needs a snapshot from an outsider that cannot make one, and nobody else', () => {
+it('excuses only a member that needs a snapshot from a faulty leader that cannot create one', () => {
   const behind = party('a', 1, 8);
   const full = { capacityBytes: 100 };
   expect(cannotGetSnapshot(behind, party('c', 10, 20, full), core)).toBe(true);
