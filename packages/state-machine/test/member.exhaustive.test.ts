@@ -30,7 +30,7 @@ describe('bootstrap', () => {
     expect(world.member('a').status().problems.join()).toContain('(a,c;');
   });
 
-  test('runs neither of two proposals from two directories of the first name', async () => {
+  test('does not proceed if the first member proposed it from two different directories', async () => {
     const world = new World(1);
     for (const name of world.names) await world.start(name);
     const disks = [];

@@ -60,7 +60,7 @@ test('refuses a peer with a wrong secret, and accepts it with the right one', as
   expect([await a.propose('1'), await b.propose('2')]).toEqual(['1', '12']);
 });
 
-test('keeps its directory to itself, and reopens it at another address', async () => {
+test('locks its directory, and can reopen it at another address', async () => {
   const options = (await securedCluster(['a']))('a');
   const first = await open(options);
   await first.propose('1');
