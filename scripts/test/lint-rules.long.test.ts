@@ -206,7 +206,7 @@ describe('deterministic code', () => {
     expect(await at(core, 'await 1;')).toEqual(['no-restricted-syntax']);
   });
 
-  it('holds for the state machine, but for the promises of its contract', async () => {
+  it('includes the state machine, which may still use promises', async () => {
     const machine = 'packages/mvcc/src/machine.ts';
     expect(await at(machine, 'export const t = Date.now();')).toEqual(['no-restricted-globals']);
     expect(await at(machine, 'export const close = async (): Promise<void> => undefined;')).toEqual([]);
@@ -234,7 +234,7 @@ describe('time, timers and randomness come through ports', () => {
       expect([place, await at(place, code)]).toEqual([place, expect.arrayContaining([rule])]);
   });
 
-  it('but an implementation of a port may ask the machine, and data may be formatted', async () => {
+  it("but a port's implementation may read the system clock, and dates may be formatted", async () => {
     expect(await at('packages/raft/src/ports/system-ports.ts', 'export const now = () => performance.now();')).toEqual(
       [],
     );

@@ -8,11 +8,11 @@ import { mutants } from '../mutation/mutants.mjs';
 const root = fileURLToPath(new URL('../..', import.meta.url));
 
 describe('the mutants of the simulator', () => {
-  it('have names of their own', () => {
+  it('have unique names', () => {
     expect(new Set(mutants.map(({ name }) => name)).size).toBe(mutants.length);
   });
 
-  it.each(mutants.flatMap(changesOf))('$name takes the place of something that exists', async (mutant) => {
+  it.each(mutants.flatMap(changesOf))('$name replaces a function that exists', async (mutant) => {
     const file = path.join(root, 'packages', `${mutant.place[0].replace('/', '/src/')}.ts`);
     expect(typeof originalOf(mutant, await import(file))).toBe('function');
   });

@@ -23,7 +23,7 @@ describe('examples of the documentation', () => {
     ]);
   });
 
-  it('are compiled: a wrong one is named', () => {
+  it('are compiled, and an error names the faulty example', () => {
     const example = (code: string) => ({ at: 'x.md:1', language: 'ts' as const, words: [], code });
     const good = example(
       `import { CoterieError } from '@coterie/errors';\nconsole.log(await Promise.resolve(CoterieError.name));`,
@@ -70,7 +70,7 @@ describe('examples of the documentation', () => {
     expect(exampleFaults(examples)).toEqual([]);
   });
 
-  it('stand beside names that are all documented', () => {
+  it('are accompanied by a doc comment on every export', () => {
     expect(undocumentedExports()).toEqual([]);
   });
 });

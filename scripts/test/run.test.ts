@@ -43,7 +43,7 @@ describe('the lock around installs and builds', () => {
       fs.appendFileSync(${JSON.stringify(log)}, 'out\\n');
     });`;
 
-  it('lets one process in at a time, though the last holder died', async () => {
+  it('admits one process at a time, even after the last holder crashed', async () => {
     const lock = path.join(scratch, 'lock');
     const log = path.join(scratch, 'log');
     // A process of this machine that is gone: one that has just ended.
@@ -76,7 +76,7 @@ describe('a task', () => {
   });
 
   it.skipIf(lacks('signals')).each(['SIGINT', 'SIGTERM'] as const)(
-    'gets %s, and may end in its own way',
+    'receives %s, and can clean up before it exits',
     async (signal) => {
       const program = `process.on('${signal}', () => { console.log('cleaned up'); process.exit(); }); setInterval(() => {}, 1000); console.log('up');`;
       let sent = false;

@@ -23,7 +23,7 @@ const lines = (count: number, line: string): string => `${line}\n`.repeat(count)
 const inSrc = 'packages/raft/src/node/sample.ts';
 const inTest = 'packages/raft/test/sample.test.ts';
 
-describe('the rules find what breaks them', () => {
+describe('the rules detect violations', () => {
   // Written apart, so that the tree below does not trip over these samples.
   const mark = 'TO' + 'DO';
   const lintOff = 'eslint-dis' + 'able-next-line';
@@ -61,7 +61,7 @@ describe('the rules find what breaks them', () => {
       `/** @packageDocumentation @example */ export { x } from './x.js';`,
     ],
     ['noSwitchedOffTests', inTest, `it.skipIf(process.platform === 'win32')('x', () => undefined);`],
-  ])('but not what is well: %s in %s', (rule, file, text) => {
+  ])('but accept valid text: %s in %s', (rule, file, text) => {
     expect(fileRules[rule]?.({ file, text })).toEqual([]);
   });
 
@@ -79,7 +79,7 @@ describe('the rules find what breaks them', () => {
     expect(Object.keys(tree).filter((file) => !seen.has(file))).toEqual(['a/dead.ts']);
   });
 
-  it('links that lead nowhere, codes without an entry', () => {
+  it('dead links, and error codes without an entry', () => {
     const text = '[a](there.md) [b](gone.md#x) [c](https://x.test/gone.md) `[d](gone.md)`';
     expect(deadLinks({ file: 'docs/x.md', text }, (file) => file === 'docs/there.md')).toHaveLength(1);
     const page = '## ERR_A\nCause. **Remedy**\n## ERR_B\nCause.\n## ERR_GONE\n';
@@ -136,14 +136,14 @@ describe('the rules find what breaks them', () => {
   });
 });
 
-describe('the tree keeps the rules', () => {
+describe('the repository follows the rules', () => {
   const code = codeFiles();
 
   it.each(Object.keys(fileRules))('%s', (name) => {
     expect(code.flatMap((source) => fileRules[name]?.(source) ?? [])).toEqual([]);
   });
 
-  it('has no source file that nothing leads to', () => {
+  it('has no unreachable source file', () => {
     expect([...missingEntries(), ...unreachableSources()]).toEqual([]);
   });
 
