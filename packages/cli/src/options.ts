@@ -56,6 +56,7 @@ export const optionTable = {
   offline: { about: 'read the --data-dir of a stopped member or store' },
   'include-uncommitted': { about: 'with --offline, keep log entries that are not known to be committed' },
   'allow-learner': { about: 'recover even if this member is a learner' },
+  delayed: { about: 'drain delayed jobs and retries too' },
   yes: { about: 'perform the recovery' },
 } as const satisfies Record<string, OptionSpec>;
 

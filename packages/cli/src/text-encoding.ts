@@ -41,8 +41,14 @@ export function utf8Of(argument: string, text: string): Uint8Array {
   return Buffer.from(text);
 }
 
+const escape = (char: string): string => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
+
 /** Writes control characters and bidirectional overrides as `\uXXXX`, so that text cannot control a terminal. */
 export function escapeControls(text: string): string {
-  const escape = (char: string): string => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`;
   return text.replace(/[\p{Cc}\u2028-\u202e\u2066-\u2069]/gu, escape);
+}
+
+/** As `escapeControls`, and also the invisible marks of direction, which can reorder the columns of a line. */
+export function escapeControlsAndMarks(text: string): string {
+  return escapeControls(text).replace(/\p{Bidi_Control}/gu, escape);
 }

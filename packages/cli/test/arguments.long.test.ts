@@ -18,7 +18,7 @@ test("the overview and each command's help have an example", async () => {
   const all = await run({}, ['help']);
   expect(all).toMatchObject({ code: 0, err: '' });
   expect((await run({}, ['--help'])).out).toBe(all.out);
-  const names = ['get', 'put', 'del', 'range', 'watch', 'txn', 'lease', 'lock', 'members', 'status'];
+  const names = ['get', 'put', 'del', 'range', 'watch', 'txn', 'lease', 'lock', 'members', 'status', 'queue'];
   for (const name of names) expect(all.out).toContain(`\n  coterie ${name}`);
   const pages = await Promise.all(names.map((name) => run({}, ['help', name])));
   pages.forEach(({ code, out }, i) => {
@@ -46,6 +46,14 @@ test.each([
   [['get', 'k', '--revision', 'x'], 'whole number'],
   [['get', 'k', '--revision'], 'needs a value'],
   [['get', 'k', '--secret', 'x'], 'COTERIE_SECRET or --secret-file'],
+  [['queue', 'waiting'], 'coterie queue waiting NAME'],
+  [['queue', 'delayed', 'q', '--limit', 'x'], 'whole number'],
+  [['queue', 'active', 'q', '--delayed'], 'not an option of queue active'],
+  [['queue', 'show', 'q'], 'coterie queue show NAME ID'],
+  [['queue', 'cancel', 'q'], 'coterie queue cancel NAME ID'],
+  [['queue', 'cancel', 'q', '-x'], 'write -- before'],
+  [['queue', 'drain', 'q', 'id', '--yes'], "extra argument 'id'"],
+  [['queue', 'drain', 'q', '--yes=no'], 'takes no value'],
   [['lease', 'grow', '1'], 'grant, keep-alive, revoke'],
 ])('%j is rejected in one line, with a remedy', async (args, remedy) => {
   // No cluster is configured: the mistake must be detected before connecting.

@@ -1,37 +1,11 @@
 import { invalid } from '@coterie/errors';
 import { createQueue, type Queue } from '@coterie/recipes';
-import type { Call, Command, Connection } from '../command.js';
+import type { Call, Command } from '../command.js';
 import { printRow } from '../config/printing.js';
 import { exitCodes, fail } from '../errors.js';
 import { numberOption } from '../quantities.js';
-import { failedIds, queueExists, queueNames } from './queue-keys.js';
-
-const pageJobs = 50;
-const dataLengthMax = 200;
-
-async function storeOf({ connect, options: { prefix = '' } }: Call): Promise<Connection['kv']> {
-  const { kv } = await connect();
-  return prefix === '' ? kv : kv.namespace(Buffer.from(prefix));
-}
-
-/**
- * Runs a command on the named queue. An empty queue has no keys, so it cannot be told from a mistyped name. Commands
- * that only read then warn and go on, because scripts poll them.
- */
-async function withQueue(
-  call: Call,
-  use: 'read' | 'change',
-  run: (queue: Queue<unknown>, kv: Connection['kv']) => ReturnType<Command>,
-  hint = "'coterie queue list' shows the queues",
-): Promise<number> {
-  const [name = ''] = call.operands;
-  const kv = await storeOf(call);
-  if (call.options.yes !== true && !(await queueExists(kv, name))) {
-    const exitCode = fail(`the queue '${name}' does not exist or is empty; ${hint}`);
-    if (use === 'change') return exitCode;
-  }
-  return (await run(createQueue(kv, { name }), kv)) ?? exitCodes.success;
-}
+import { dataLengthMax, pageJobs, storeOf, withQueue } from './named-queue.js';
+import { failedIds, queueNames } from './queue-keys.js';
 
 async function printCounts({ out }: Call, queue: Queue<unknown>): Promise<void> {
   const [states, paused] = await Promise.all([queue.counts(), queue.isPaused()]);
@@ -47,11 +21,11 @@ export const list: Command = async (call) => {
   }
 };
 
-export const counts: Command = (call) => withQueue(call, 'read', (queue) => printCounts(call, queue));
+export const counts: Command = (call) => withQueue(call, 'warn', (queue) => printCounts(call, queue));
 
 export const failed: Command = (call) => {
   let remaining = numberOption(call.options, 'limit') ?? Infinity;
-  return withQueue(call, 'read', async (queue) => {
+  return withQueue(call, 'warn', async (queue) => {
     for (let after = ''; remaining > 0 && !call.out.closed.aborted;) {
       const jobs = await queue.failed({ after, limit: Math.min(remaining, pageJobs) });
       if (jobs.length === 0) break;
@@ -68,7 +42,7 @@ export const failed: Command = (call) => {
 
 /** Retries or removes the jobs that the command line selects. A refused id does not stop the others. */
 function changeJobs(call: Call, method: 'retry' | 'remove', result: string, refusal = ''): Promise<number> {
-  return withQueue(call, 'change', async (queue, kv) => {
+  return withQueue(call, 'fail', async (queue, kv) => {
     const given = [...new Set(call.operands.slice(1))].map((id) => [id]);
     let exitCode: number = exitCodes.success;
     for await (const ids of call.options.all === true ? failedIds(kv, queue.name) : given) {
@@ -94,7 +68,9 @@ async function setPaused({ out }: Call, queue: Queue<unknown>, paused: boolean):
   await printRow(out, [paused ? 'paused' : 'resumed', queue.name], { name: queue.name, paused });
 }
 
-export const pause: Command = (call) =>
-  withQueue(call, 'change', (queue) => setPaused(call, queue, true), 'add --yes to pause it anyway');
+export const pause: Command = (call) => {
+  const ifMissing = call.options.yes === true ? 'ignore' : 'fail';
+  return withQueue(call, ifMissing, (queue) => setPaused(call, queue, true), 'add --yes to pause it anyway');
+};
 
-export const resume: Command = (call) => withQueue(call, 'change', (queue) => setPaused(call, queue, false));
+export const resume: Command = (call) => withQueue(call, 'fail', (queue) => setPaused(call, queue, false));
