@@ -1,6 +1,6 @@
 /** The console's fixed limits. `docs/operations/console.md` lists those that users meet. */
 export const limits = Object.freeze({
-  /** Rows in a page of keys, instances, failed jobs, items or audit entries. */
+  /** Rows in a page of keys, instances, a queue's jobs, items or audit entries. */
   pageRows: 50,
   /** Rows in a page of locks, elections, jobs, queues, services, namespaces or releases, which each need reads. */
   pageGroups: 25,
@@ -14,6 +14,10 @@ export const limits = Object.freeze({
   valueBytes: 2 * 1024 * 1024,
   /** Bytes of values that one request reads for previews and history. */
   previewReadBytes: 4 * 1024 * 1024,
+  /** The page counts a queue's jobs in each state up to this number. */
+  countedJobs: 10_000,
+  /** Characters of each value in the view of one job. The data of every job that `add` accepts fits. */
+  jobValueLength: 256 * 1024,
   /** The time for which one page of locks reads leases. */
   leasesMs: 1_000,
   historyVersions: 20,
@@ -46,6 +50,8 @@ export const limits = Object.freeze({
   transferMs: 30_000,
   readTimeoutMs: 5_000,
   actionTimeoutMs: 10_000,
+  /** A drain takes time in proportion to the number of jobs. */
+  drainTimeoutMs: 120_000,
   sessionMs: 12 * 3_600_000,
   /** Sessions that a member remembers as signed out. */
   signOuts: 10_000,

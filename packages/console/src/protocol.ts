@@ -172,6 +172,18 @@ export interface JobQueue extends Readonly<Record<'waiting' | 'delayed' | 'activ
   readonly name: string;
   readonly paused: boolean;
   readonly writable: boolean;
+  /** Counting stopped at this number. Absent if all jobs were counted. */
+  readonly countMax?: number | undefined;
+}
+
+export type UnfinishedState = 'waiting' | 'delayed' | 'active';
+
+/** `data`, which is JSON, may be cut. */
+export type UnfinishedJob = Readonly<Record<'id' | 'priority' | 'attempts' | 'data' | 'cursor', string>>;
+
+/** `data`, `progress` and `result` are JSON. A value that the job lacks is empty. */
+export interface JobDetail extends Readonly<Record<'attempt' | 'data' | 'progress' | 'result' | 'error', string>> {
+  readonly state: UnfinishedState | 'completed' | 'failed';
 }
 
 /** `error`, `stack` and `data`, which is JSON, may be cut. Several failed jobs can have one `id`. */
@@ -320,7 +332,13 @@ export interface Reads {
   elections: [Listing, Page<Queue>];
   jobs: [Listing, Page<Job>];
   job: [Scoped & { readonly name: string }, Pick<Job, 'runs'>];
-  queues: [Listing, Page<JobQueue>];
+  queues: [Listing & { readonly limitCounts?: boolean }, Page<JobQueue>];
+  queue: [OfQueue, JobQueue];
+  'queue-jobs': [
+    OfQueue & Paged & { readonly state: UnfinishedState },
+    Page<UnfinishedJob> & { readonly writable: boolean },
+  ];
+  'queue-job': [OfQueue & { readonly name: string }, JobDetail];
   'failed-jobs': [OfQueue & Paged, Page<FailedJob> & { readonly writable: boolean }];
   services: [Listing, Page<{ readonly name: string; readonly health: Tally }>];
   instances: [
@@ -356,6 +374,8 @@ export interface Actions {
   release: Scoped & { readonly name: string; readonly token: number };
   'pause-queue': OfQueue;
   'resume-queue': OfQueue;
+  'drain-queue': OfQueue & { readonly delayed: boolean };
+  'cancel-job': OfQueue & { readonly name: string };
   'retry-job': OfQueue & { readonly name: string; readonly cursor?: string };
   'remove-job': OfQueue & { readonly name: string; readonly cursor?: string };
   maintenance: OfInstance;
@@ -369,4 +389,9 @@ export interface Actions {
   'widen-gray': OfGray & { readonly percent: number };
   'promote-gray': OfGray;
   'abandon-gray': OfGray;
+}
+
+/** The results of the actions that have one. */
+export interface ActionResults {
+  'drain-queue': { readonly removed: number; readonly delayed: boolean };
 }

@@ -154,6 +154,7 @@ describe('roles', () => {
       namespace: 'n',
       service: 's',
       queue: 'q',
+      state: 'waiting',
       name: 'a',
     };
     const reads = [
@@ -165,6 +166,9 @@ describe('roles', () => {
       'jobs',
       'job',
       'queues',
+      'queue',
+      'queue-jobs',
+      'queue-job',
       'failed-jobs',
       'services',
       'instances',
@@ -174,7 +178,7 @@ describe('roles', () => {
       expect([name, (await billing.call(name, place)).status]).toEqual([name, 403]);
     for (const name of ['put', 'delete', 'release', 'publish', 'transfer', 'promote', 'demote', 'remove'])
       expect([name, (await billing.call(name, { ...place, ifRevision: 0, token: 1 })).status]).toEqual([name, 403]);
-    for (const name of ['pause-queue', 'resume-queue', 'retry-job', 'remove-job'])
+    for (const name of ['pause-queue', 'resume-queue', 'drain-queue', 'cancel-job', 'retry-job', 'remove-job'])
       expect([name, (await billing.call(name, place)).status]).toEqual([name, 403]);
     expect((await billing.send('GET', '/console-api/backup', { 'sec-fetch-site': 'same-origin' })).status).toBe(403);
     await billing.act('release', { scope: 'teams/billing/', name: 'inside', token: inside.token });

@@ -134,7 +134,14 @@ describe('queues', () => {
     for (const visitor of [reader, await visit(peer, { open: true, readOnly: true })]) {
       expect((await visitor.read('queues', target)).items).toMatchObject([{ failed: 3, writable: false }]);
       expect((await visitor.read('failed-jobs', target)).writable).toBe(false);
-      for (const action of ['pause-queue', 'resume-queue', 'retry-job', 'remove-job'] as const)
+      for (const action of [
+        'pause-queue',
+        'resume-queue',
+        'drain-queue',
+        'cancel-job',
+        'retry-job',
+        'remove-job',
+      ] as const)
         await expect(visitor.act(action, { ...target, name: 'b' })).rejects.toThrow(/^403/);
     }
     const [first] = (await writer.read('failed-jobs', target)).items;
@@ -217,6 +224,13 @@ it('lists recipes whose records were damaged by hand', async () => {
   expect((await page.read('instances', { service: 's' })).items).toMatchObject([{ id: '{}' }]);
   await peer.put('~recipes/queue/q/failed/a/1', '{"used":{},"failedAt":{"valueOf":1},"error":[1]}');
   expect((await page.read('failed-jobs', { queue: 'q' })).items).toMatchObject([{ id: 'a', failedAt: 0, data: '' }]);
+  await peer.put('~recipes/queue/q/waiting/stray', 'not JSON');
+  const deep = `{"attempts":1,"backoffMs":[0,0],"used":{},"data":${'['.repeat(50_000)}${']'.repeat(50_000)}}`;
+  await peer.put('~recipes/queue/q/waiting/too-deep', deep);
+  expect((await page.read('queue-jobs', { queue: 'q', state: 'waiting' })).items).toMatchObject([
+    { id: '?stray', data: '"not JSON"' },
+    { id: '?too-deep', attempts: '{}' },
+  ]);
   for (const name of ['services', 'locks', 'jobs', 'queues', 'namespaces'] as const)
     expect((await page.read(name)).items).toHaveLength(1);
 });

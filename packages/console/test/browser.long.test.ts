@@ -349,6 +349,7 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
           coordination: 'held',
           'coordination?tab=queues': 'emails',
           'coordination?tab=queues&queue=emails': '{"to":"ann"}',
+          'coordination?tab=queues&queue=emails&state=waiting': html,
           'services?service=pay': 'first',
           config: 'pay/prod',
         },
@@ -359,7 +360,7 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
         await tab.page.locator('.card').getByText(text, { exact: true }).waitFor();
         const labels = await tab.page.locator('main button').allInnerTexts();
         expect(
-          labels.filter((label) => !['Go', 'Changes', 'Export'].includes(label)),
+          labels.filter((label) => !['Go', 'Changes', 'Export', 'Show'].includes(label)),
           route,
         ).toEqual([]);
       }
@@ -433,6 +434,12 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
       await kill('b');
       await tab.sees('No quorum.');
       await tab.sees('restart or reconnect a majority');
+      // A drain has a long timeout, but must not use it up when it cannot start.
+      await tab.go('coordination?tab=queues&queue=emails&state=waiting');
+      await tab.button('Drain').click();
+      await tab.submit('Drain');
+      await tab.dialog.locator('.notice.bad').waitFor();
+      await tab.confirm('Cancel');
       await tab.follow('Keys');
       await tab.row('logo', 'ff 00 01').waitFor();
       await tab.checkAccessibility();

@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
-import type { Actions, Reads } from '../src/protocol.js';
+import type { ActionResults, Actions, Reads } from '../src/protocol.js';
 
 /** A failed call. `status` is 0 if the member did not answer. */
 export class ApiError extends Error {
@@ -21,6 +21,7 @@ export function listen(target: EventTarget, type: string, listener: (event: Even
 
 /** Longer than the handler's own timeouts, whose errors are more specific. */
 const callTimeoutMs = 15_000;
+const drainTimeoutMs = 125_000;
 
 export async function post<T>(name: string, input: object, timeoutMs = callTimeoutMs): Promise<T> {
   const response = await fetch(`console-api/${name}`, {
@@ -42,9 +43,11 @@ export async function post<T>(name: string, input: object, timeoutMs = callTimeo
 
 export const read = <N extends keyof Reads>(name: N, input: Reads[N][0]): Promise<Reads[N][1]> => post(name, input);
 
-export async function act<N extends keyof Actions>(name: N, input: Actions[N]): Promise<void> {
+type ResultOf<N> = N extends keyof ActionResults ? ActionResults[N] : unknown;
+
+export async function act<N extends keyof Actions>(name: N, input: Actions[N]): Promise<ResultOf<N>> {
   try {
-    await post(name, input);
+    return await post(name, input, name === 'drain-queue' ? drainTimeoutMs : callTimeoutMs);
   } catch (error) {
     if (!(error instanceof ApiError) || error.status !== 0) throw error;
     throw new ApiError(0, 'the member did not answer. The change may have been applied: check before you retry.');

@@ -31,6 +31,13 @@ export function time(at: number): string {
   });
 }
 
+/** Writes invisible control characters as `\uXXXX`, so that they can neither hide nor reorder text. */
+export const visible = (text: string): string =>
+  text.replace(
+    /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu,
+    (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  );
+
 /** Error messages start in lowercase, and have no full stop. */
 export const sentence = (text: string): string =>
   text.replace(/^[a-z](?=[a-z]* )/, (letter) => letter.toUpperCase()) + (/[.?]$/.test(text) ? '' : '.');

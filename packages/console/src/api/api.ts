@@ -14,7 +14,7 @@ import { limits } from '../limits.js';
 import type { Settings } from '../options.js';
 import type { Session } from '../protocol.js';
 import { BackupDownload } from './backup-download.js';
-import { Input, type ActionRoutes, type Call, type ReadRoutes } from './call.js';
+import { Input, Published, type ActionRoutes, type Call, type ReadRoutes } from './call.js';
 import { clusterActions, clusterReads } from './cluster.js';
 import { configActions, draftReads } from './config-changes.js';
 import { configReads } from './config-reads.js';
@@ -122,36 +122,44 @@ export class Api {
     const input = new Input(await readJson(request, original.body, bytesMax, pass));
     pass.start();
     await pass.charge(0);
-    const call = this.#callOf(identity, action !== undefined, pass.charge);
+    const drains = name === 'drain-queue';
+    const actionMs = drains ? limits.drainTimeoutMs : limits.actionTimeoutMs;
+    const limitMs = action === undefined ? limits.readTimeoutMs : actionMs;
+    // A drain holds one page of keys, and its commits pace it. As a large request, it would block the account's views.
+    const call = this.#callOf(identity, action !== undefined, limitMs, drains ? undefined : pass.charge);
     const result = await route(input as never, call).catch((error: unknown) => {
       if (!(error instanceof CoterieError)) throw error;
-      if (error.outcome === 'unknown') this.#log(identity, name, input.used, error.outcome);
+      if (error.outcome === 'unknown') this.#log(identity, name, input.used, { outcome: error.outcome });
       if (error.code !== 'ERR_ABORTED') throw error;
-      const limitMs = action === undefined ? limits.readTimeoutMs : limits.actionTimeoutMs;
       const { state } = this.#peer.status();
       const message = `the request exceeded the limit of ${limitMs} ms; this member's state is '${state}'`;
       throw new CoterieError('ERR_TIMEOUT', { message, ...(error.outcome && { outcome: error.outcome }) });
     });
     if (action === undefined) return result;
-    this.#log(identity, name, input.used);
-    // An action's own result could contain secrets.
-    return {};
+    const fields = result instanceof Published ? (result as Published).fields : {};
+    this.#log(identity, name, input.used, fields);
+    return fields;
   }
 
-  #log({ name: user }: Identity, action: string, used?: ReadonlyMap<string, string>, outcome?: 'unknown'): void {
-    const fields: Record<string, string> = { event: 'console', user, action, ...(outcome && { outcome }) };
+  #log({ name: user }: Identity, action: string, used?: ReadonlyMap<string, string>, result: object = {}): void {
+    const fields: Record<string, unknown> = { event: 'console', user, action, ...result };
     for (const [name, text] of used ?? [])
       if (targetFields.has(name)) fields[name === 'name' ? 'target' : name] = fieldText(text);
     this.#host.logger.info(fields, 'console action');
   }
 
-  #callOf(identity: Identity, acts: boolean, charge: Pass['charge'] = () => Promise.resolve()): Call {
+  #callOf(
+    identity: Identity,
+    acts: boolean,
+    timeoutMs: number = limits.readTimeoutMs,
+    charge: Pass['charge'] = () => Promise.resolve(),
+  ): Call {
     const [peer, { engine }, settings] = [this.#peer, this.#host, this.#settings];
     const user = new User(engine, peer, identity, {
       readOnly: settings.readOnly,
       charge,
       consistency: acts ? 'linearizable' : 'serializable',
-      signal: timeoutSignal(acts ? limits.actionTimeoutMs : limits.readTimeoutMs),
+      signal: timeoutSignal(timeoutMs),
     });
     return { peer, engine, settings, user, recorder: this.#recorder };
   }

@@ -6,7 +6,7 @@ import type { User } from '../access/user.js';
 import { HttpError } from '../http/http-error.js';
 import { limits } from '../limits.js';
 import type { Settings } from '../options.js';
-import type { Actions, Reads } from '../protocol.js';
+import type { ActionResults, Actions, Reads } from '../protocol.js';
 import type { Recorder } from './recorder.js';
 
 /** What a route works with. */
@@ -22,8 +22,20 @@ export type ReadRoutes = {
   readonly [N in keyof Reads]: (input: Input<Reads[N][0]>, call: Call) => Promise<Reads[N][1]>;
 };
 export type ActionRoutes = {
-  readonly [N in keyof Actions]: (input: Input<Actions[N]>, call: Call) => Promise<unknown>;
+  readonly [N in keyof Actions]: (
+    input: Input<Actions[N]>,
+    call: Call,
+  ) => Promise<N extends keyof ActionResults ? Published<ActionResults[N]> : unknown>;
 };
+
+/** An action's result that is sent and logged. Any other is dropped, because it could contain secrets. */
+export class Published<T extends object = object> {
+  readonly fields: T;
+
+  constructor(fields: T) {
+    this.fields = fields;
+  }
+}
 
 /** The fields of a request. Each getter checks the type, and throws `ERR_INVALID_ARGUMENT`. */
 export class Input<T> {

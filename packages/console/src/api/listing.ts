@@ -132,11 +132,11 @@ export class Scanner {
 }
 
 /** A field of a stored record as bounded text. Empty if it is absent. */
-export function fieldText(field: unknown): string {
+export function fieldText(field: unknown, lengthMax = 1_024): string {
   try {
     const text = typeof field === 'string' ? field : field === undefined ? '' : JSON.stringify(field);
     // A slice would keep the whole text in memory.
-    return text.length > 1_024 ? `${Buffer.from(text.slice(0, 1_024)).toString()}…` : text;
+    return text.length > lengthMax ? `${Buffer.from(text.slice(0, lengthMax)).toString()}…` : text;
   } catch {
     return '(nested too deeply)';
   }

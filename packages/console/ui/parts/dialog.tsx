@@ -13,8 +13,10 @@ export interface Question {
   readonly danger?: boolean;
   /** The dialog stays open, and shows the error, if this rejects. */
   readonly run?: (field: Fields) => unknown;
+  /** Shown while `run` is in progress. */
+  readonly progress?: ComponentChildren;
   /** Announced after success. */
-  readonly done?: string;
+  readonly done?: string | (() => string);
 }
 
 type Titled = Question & { readonly title: string };
@@ -64,7 +66,7 @@ function Dialog({
   onClose: () => void;
   onDone: (text: string) => void;
 }): VNode {
-  const { title, body, confirm, danger, run, done } = question;
+  const { title, body, confirm, danger, run, progress, done } = question;
   const dialog = useRef<HTMLDialogElement>(null);
   const [{ busy, error }, setState] = useState<{ busy?: boolean; error?: string }>({});
   useLayoutEffect(() => dialog.current?.showModal(), []);
@@ -73,7 +75,7 @@ function Dialog({
     setState({ busy: true });
     try {
       await run?.(field);
-      if (done !== undefined) onDone(done);
+      if (done !== undefined) onDone(typeof done === 'string' ? done : done());
       dialog.current?.close();
     } catch (cause) {
       const message = sentence((cause as Error).message);
@@ -87,6 +89,7 @@ function Dialog({
       <form onSubmit={(event) => void submit(fieldsOf(event))}>
         <h2 id="dialog-title">{title}</h2>
         {body}
+        {busy === true && progress}
         <div role="alert">{error !== undefined && <Notice tone="bad">{error}</Notice>}</div>
         <div class="actions">
           <button type="button" onClick={() => dialog.current?.close()}>

@@ -29,13 +29,15 @@ export function Tabs({
   tabs,
   current,
   hrefOf,
+  label = 'Sections',
 }: {
   tabs: Readonly<Record<string, string>>;
   current: string;
   hrefOf: (tab: string) => string;
+  label?: string;
 }): VNode {
   return (
-    <nav class="tabs" aria-label="Sections">
+    <nav class="tabs" aria-label={label}>
       {Object.entries(tabs).map(([tab, title]) => (
         <a href={hrefOf(tab)} aria-current={tab === current ? 'page' : undefined}>
           {title}

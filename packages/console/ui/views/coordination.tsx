@@ -7,7 +7,8 @@ import { Card, Heading, Search, Tabs } from '../parts/layout.js';
 import { Badge, Loaded } from '../parts/states.js';
 import { PagedTable, RowButton, Table, usePages, type Columns } from '../parts/table.js';
 import { go, href, type Route } from '../route.js';
-import { FailedJobs, JobQueues } from './job-queues.js';
+import { JobQueues } from './job-queues.js';
+import { QueueView } from './queue.js';
 import { ScopeField } from './scope.js';
 
 const tabs = { locks: 'Locks', elections: 'Elections', jobs: 'Cron jobs', queues: 'Queues' };
@@ -35,7 +36,12 @@ export function CoordinationView({ route, user }: { route: Route; user: SessionU
       {job !== '' ? (
         <Runs scope={scope} job={job} />
       ) : route.param('queue') !== '' ? (
-        <FailedJobs scope={scope} queue={route.param('queue')} />
+        <QueueView
+          key={JSON.stringify([scope, route.param('queue')])}
+          scope={scope}
+          queue={route.param('queue')}
+          state={route.param('state')}
+        />
       ) : (
         <Card title={tabs[tab]} actions={search}>
           <List scope={scope} filter={filter} />

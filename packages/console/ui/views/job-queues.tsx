@@ -1,15 +1,23 @@
 import type { VNode } from 'preact';
-import type { FailedJob, JobQueue } from '../../src/protocol.js';
+import type { FailedJob, JobQueue, UnfinishedState } from '../../src/protocol.js';
 import { act } from '../api.js';
-import { count, time } from '../format.js';
+import { count, time, visible } from '../format.js';
 import { ask } from '../parts/dialog.js';
-import { Card } from '../parts/layout.js';
 import { Badge } from '../parts/states.js';
 import { PagedTable, RowButton, usePages, type Columns } from '../parts/table.js';
 import { href } from '../route.js';
 
 /** Counting takes time in proportion to the backlog. */
 const countEveryMs = 10_000;
+
+export type ListedState = UnfinishedState | 'failed';
+
+export const queueHref = (scope: string, queue: string, state: string): string =>
+  href('coordination', { tab: 'queues', scope, queue, state });
+
+/** A count that has reached its limit ends with a plus sign. */
+export const jobCount = (queue: JobQueue, state: ListedState): string =>
+  count(queue[state]) + (queue[state] === queue.countMax ? '+' : '');
 
 const actions = {
   'pause-queue': ['Pause', 'Workers start no more jobs. Jobs can still be added.', 'The queue is paused.'],
@@ -23,25 +31,26 @@ function button(action: keyof typeof actions, scope: string, queue: string, name
   const [label, body, done] = actions[action];
   const danger = action === 'remove-job';
   const run = () => act(action, { scope, queue, name, cursor });
-  const onClick = (): void => ask(`${label} ${name}?`, { body: <p>{body}</p>, confirm: label, danger, done, run });
+  const onClick = (): void =>
+    ask(`${label} ${visible(name)}?`, { body: <p>{body}</p>, confirm: label, danger, done, run });
   return <RowButton label={label} row={name} danger={danger} onClick={onClick} />;
 }
 
 export function JobQueues({ scope, filter }: { scope: string; filter: string }): VNode {
   const columns: Columns<JobQueue> = {
-    Name: ({ name }) => (
-      <a href={href('coordination', { tab: 'queues', scope, queue: name })}>
+    Name: ({ name, failed }) => (
+      <a href={queueHref(scope, name, failed > 0 ? 'failed' : 'waiting')}>
         <strong>{name}</strong>
       </a>
     ),
     State: ({ paused }) => (paused ? <Badge tone="warn">paused</Badge> : <Badge>not paused</Badge>),
-    Waiting: ({ waiting }) => count(waiting),
-    Delayed: ({ delayed }) => count(delayed),
-    Active: ({ active }) => count(active),
-    Failed: ({ failed }) => (failed === 0 ? '0' : <Badge tone="bad">{count(failed)}</Badge>),
+    Waiting: (queue) => jobCount(queue, 'waiting'),
+    Delayed: (queue) => jobCount(queue, 'delayed'),
+    Active: (queue) => jobCount(queue, 'active'),
+    Failed: (queue) => (queue.failed === 0 ? '0' : <Badge tone="bad">{jobCount(queue, 'failed')}</Badge>),
     Actions: ({ name, paused, writable }) => writable && button(paused ? 'resume-queue' : 'pause-queue', scope, name),
   };
-  const paging = usePages('queues', { scope, filter }, countEveryMs);
+  const paging = usePages('queues', { scope, filter, limitCounts: true }, countEveryMs);
   const empty = filter === '' ? 'No queue has jobs or is paused.' : 'No name starts with this text.';
   return <PagedTable paging={paging} columns={columns} idOf={({ name }) => name} empty={empty} />;
 }
@@ -49,7 +58,7 @@ export function JobQueues({ scope, filter }: { scope: string; filter: string }):
 export function FailedJobs({ scope, queue }: { scope: string; queue: string }): VNode {
   const paging = usePages('failed-jobs', { scope, queue });
   const columns: Columns<FailedJob> = {
-    Job: ({ id }) => <strong>{id}</strong>,
+    Job: ({ id }) => <strong>{visible(id)}</strong>,
     Failed: ({ failedAt }) => time(failedAt),
     Attempts: ({ attempts }) => attempts,
     Error: ({ error, stack }) => (
@@ -62,7 +71,7 @@ export function FailedJobs({ scope, queue }: { scope: string; queue: string }): 
     ),
     Data: ({ data }) => (
       <pre class="detail" tabIndex={0}>
-        {data}
+        {visible(data)}
       </pre>
     ),
     Actions: ({ id, cursor }) =>
@@ -74,8 +83,6 @@ export function FailedJobs({ scope, queue }: { scope: string; queue: string }): 
       ),
   };
   return (
-    <Card title={`Failed jobs of ${queue}`}>
-      <PagedTable paging={paging} columns={columns} idOf={({ key }) => key} empty="This queue has no failed jobs." />
-    </Card>
+    <PagedTable paging={paging} columns={columns} idOf={({ key }) => key} empty="This queue has no failed jobs." />
   );
 }

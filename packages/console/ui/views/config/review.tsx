@@ -12,7 +12,7 @@ interface Step {
   readonly done: string;
   readonly fields: ComponentChildren;
   /** @param expect the main release that the diff was made against */
-  readonly run: (field: Fields, expect: number) => Promise<void>;
+  readonly run: (field: Fields, expect: number) => Promise<unknown>;
 }
 
 /** The ways to finish a draft. Each shows the diff first. */
