@@ -160,6 +160,11 @@ test('job attempts, failed and lost jobs, and the last counts of a queue are rep
   await queue.counts();
   const states = ['waiting', 'delayed', 'active', 'failed'].map((state) => read(peer, 'queue_jobs', { state }));
   expect(await Promise.all(states)).toEqual([0, 1, 0, 1]);
+  const backlog = createQueue(peer, { name: 'backlog' });
+  await backlog.addBulk([{ data: 1 }, { data: 2 }]);
+  await backlog.counts();
+  await backlog.counts({ limit: 1 });
+  expect(await read(peer, 'queue_jobs', { queue: 'backlog', state: 'waiting' })).toBe(2);
 
   expect(await read(peer, 'queue_jobs_lost_total')).toBe(0);
   await queue.add('slow');

@@ -50,6 +50,25 @@ describe.concurrent.each(releasesWithQueues)('waiting, delayed, running and fail
     await drainAll(store);
   });
 
+  test('are listed and removed', async () => {
+    const options = { name: 'x', dataDir: path.join(folder, 'removed'), cluster };
+    await restoreBackup(fs.createReadStream(path.join(folder, 'queues.backup')), options);
+    await using peer = await openPeer(options);
+    const queue = createQueue<string>(peer, { name: 'logged' });
+    // The running job returns when its worker's lease ends.
+    await vi.waitFor(
+      async () => expect(await queue.counts({ limit: 2 })).toMatchObject({ active: 0, delayed: 1 }),
+      40_000,
+    );
+    const waiting = await queue.list('waiting');
+    const expected = ['delayed 0', 'retried 1', 'running 0', 'waiting 0'];
+    expect(waiting.map(({ id, attempts }) => `${id} ${attempts}`).sort()).toEqual(expected);
+    expect(await queue.list('delayed')).toMatchObject([{ id: 'tomorrow', data: 'tomorrow', priority: 0 }]);
+    expect(await queue.drain({ delayed: true })).toBe(5);
+    const { entries } = await peer.range({ prefix: '~recipes/queue/logged/' });
+    expect(entries.map(({ key }) => key)).toEqual([expect.stringContaining('/failed/failed/')]);
+  });
+
   test('run after a restore', async () => {
     const options = { name: 'x', dataDir: path.join(folder, 'restored'), cluster };
     await restoreBackup(fs.createReadStream(path.join(folder, 'queues.backup')), options);

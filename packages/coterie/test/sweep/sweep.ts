@@ -7,6 +7,7 @@ import { ModelEngine } from '@coterie/kv/testing';
 import { createKv } from '@coterie/kv';
 import { createCache, createCron, createRegistry } from '../../src/index.js';
 import { adapterScenarios } from './adapter-scenarios.js';
+import { backlogScenarios } from './backlog-scenarios.js';
 import { clockScenarios } from './clock-scenarios.js';
 import { closingScenarios } from './closing-scenarios.js';
 import { holderScenarios } from './holder-scenarios.js';
@@ -29,6 +30,7 @@ export const scenarios: Scenarios = {
   ...removalScenarios,
   ...outcomeScenarios,
   ...clockScenarios,
+  ...backlogScenarios,
 };
 
 /** Virtual time would not wait for the libraries that recipes load at their first use. */

@@ -25,14 +25,14 @@ export async function drainJobs(place: QueuePlace, opts: QueueDrainOptions | und
   checkFlag(delayed, 'delayed');
   const call = new Deadline(limits, place.clock);
   // A transaction takes its place among the caller's writes. A plain read could miss an `add` that was not awaited.
-  const { revision } = await place.kv.txn({ success: [] }, call.rest());
+  const { revision } = await place.kv.txn({ success: [] }, call.rest()).catch((error: unknown) => partly(error, 0));
   const drain = new Drain(place, call, revision, delayed);
   try {
     // Delayed jobs first: one that becomes due meanwhile is then found among the waiting ones.
     if (delayed) await drain.empty('delayed');
     await drain.empty('waiting');
   } catch (error) {
-    throw partly(error, drain.removed);
+    partly(error, drain.removed);
   }
   return drain.removed;
 }
@@ -121,10 +121,10 @@ class Drain {
   }
 }
 
-/** Earlier transactions stay applied, so the call as a whole must not claim that nothing was. */
-function partly(error: unknown, removed: number): unknown {
-  if (removed === 0 || !(error instanceof CoterieError)) return error;
+/** The outcome of one transaction is not that of the call: earlier ones stay applied, and later ones were not sent. */
+function partly(error: unknown, removed: number): never {
+  if (!(error instanceof CoterieError) || (removed === 0 && error.outcome !== 'applied')) throw error;
   const { code, message, stack: _stack, ...fields } = error;
   const text = `drain failed after it had removed at least ${removed} jobs: ${message}`;
-  return new CoterieError(code, { ...fields, message: text, cause: error, outcome: 'unknown' });
+  throw new CoterieError(code, { ...fields, message: text, cause: error, outcome: 'unknown' });
 }

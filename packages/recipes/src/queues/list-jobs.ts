@@ -1,6 +1,6 @@
 import { invalidWrite } from '@coterie/errors';
 import type { CallOptions } from '@coterie/kv';
-import { jobPriority, parseJobKey, type JobState } from '@coterie/kv/commands';
+import { jobPriority, parseJobKey, replicatedLimits, type JobState } from '@coterie/kv/commands';
 import { callOptions } from '../kernel/arguments.js';
 import { areaOf, unescaped } from '../kernel/names.js';
 import { integerIn } from '../kernel/numbers.js';
@@ -74,5 +74,5 @@ function keyAt(cursor: unknown): string {
   if (typeof cursor !== 'string') return '';
   const key = area + Buffer.from(cursor, 'base64url').toString();
   // Decoding skips what is not base64.
-  return cursorOf(key) === cursor ? key : '';
+  return cursorOf(key) === cursor && Buffer.byteLength(key) <= replicatedLimits.keyBytes ? key : '';
 }
