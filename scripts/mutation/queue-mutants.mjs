@@ -5,6 +5,16 @@ import { idle, withKvMethod } from './shared-parts.mjs';
 /** @type {Mutant['world']} */
 const world = { ...idle, remotes: 1, simulatedMs: 15_000, recipeClients: 8, recipesUsed: ['job queue'] };
 
+/** @type {Mutant['world']} */
+const drained = { ...world, recipesUsed: ['job drains'] };
+
+/** A drain whose transaction for each job is changed. @type {(change: (removal: any) => object) => Mutant['broken']} */
+const withRemovals = (change) => (drainJobs) => (place, opts) => {
+  const txn = (/** @type {{ success: any[] }} */ { success }, /** @type {unknown} */ limits) =>
+    place.kv.txn({ success: success.map(({ parts }) => place.kv.op.txn(change(parts))) }, limits);
+  return drainJobs(withKvMethod(place, 'txn', txn), opts);
+};
+
 /** Bugs of the job queue. @type {readonly Mutant[]} */
 export const queueMutants = [
   {
@@ -64,5 +74,29 @@ export const queueMutants = [
     why: 'a claim does not compare the pause key, so a busy worker goes on after a pause',
     seed: 1,
     world,
+  },
+  {
+    name: 'job-drained-although-claimed',
+    place: ['recipes/queues/drain-jobs', 'drainJobs'],
+    broken: withRemovals((removal) => ({ ...removal, compare: [] })),
+    why: 'a drain does not compare the job that it has read, so it counts a running job and frees its id',
+    seed: 1,
+    world: drained,
+  },
+  {
+    name: 'job-drained-without-its-id',
+    place: ['recipes/queues/drain-jobs', 'drainJobs'],
+    broken: withRemovals((removal) => ({ ...removal, success: removal.success.slice(0, 1) })),
+    why: 'a drain leaves the ids of its jobs in use',
+    seed: 1,
+    world: drained,
+  },
+  {
+    name: 'job-drained-although-newer',
+    place: ['recipes/queues/job-record', 'revisionOfOrder'],
+    broken: () => () => 0,
+    why: 'a drain of delayed jobs also removes the jobs that were added after its call',
+    seed: 1,
+    world: drained,
   },
 ];

@@ -112,6 +112,14 @@ describe('the whole stack in virtual time', { timeout: 300_000 }, () => {
       expect(report.counts[event], event).toBeGreaterThan(0);
   });
 
+  it('checks the drains of a job queue', async () => {
+    const world = { simulatedMs: 10_000, members: 3, lateMembers: 0, heldMs: 0, paceMs: 500, families: [] };
+    const report = await runSeed(1, { ...world, recipeClients: 8, recipesUsed: ['job drains'] });
+    expect(report.problems).toEqual([]);
+    for (const event of ['jobs drained', 'delayed jobs drained', 'job added during a drain'])
+      expect(report.counts[event], event).toBeGreaterThan(0);
+  });
+
   it('checks live configuration on members and remote clients, and replays it exactly', async () => {
     const world = { simulatedMs: 10_000, config: true, members: 3, lateMembers: 0, remotes: 2, families: [] };
     const report = await runSeed(1, world);

@@ -54,6 +54,8 @@ export class JobLedger {
   readonly unfinished = new Set<SimJob>();
   /** The ids that clients have passed to `cancel`. */
   readonly cancelable = new Set<string>();
+  /** Whether clients call `drain`. `DrainLedger` then checks each removal. */
+  isDrained = false;
   paused = false;
   /** Called after the checks of each revision, with the jobs that it has moved. */
   onRevision: ((revision: number, events: readonly RawEvent[], moved: readonly SimJob[]) => void) | undefined;
@@ -126,7 +128,7 @@ export class JobLedger {
       error?: string;
     };
     if (moves.has(move)) this.#context.count(`job ${move}`);
-    else if (!cancellations.has(move) || !this.cancelable.has(job.id!) || isLeaseEnd) wrong('');
+    else if (!cancellations.has(move) || !(this.isDrained || this.cancelable.has(job.id!)) || isLeaseEnd) wrong('');
     if (move === 'running to waiting' && isLeaseEnd) this.#context.count('job lost');
     if (state === 'running') {
       job.claimedAt = revision;

@@ -2,7 +2,7 @@ import { guardedLogger } from '@coterie/kv';
 import type { SeededRandom } from '@coterie/raft/testing';
 import {
   createQueue,
-  type ExtendedQueue,
+  type CoterieQueue,
   type QueueJob,
   type QueueJobOptions,
   type QueueOptions,
@@ -11,6 +11,7 @@ import {
 } from '@coterie/recipes';
 import { fastestRate } from '../faults/clock-faults.js';
 import { JobLedger } from './job-ledger.js';
+import type { Span } from './outcome-ledger.js';
 import { RecipeUse, serialBytes, type RecipeContext } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
 
@@ -26,7 +27,7 @@ export class JobQueues extends RecipeUse {
   override readonly counts = ['job deduplicated', 'job effects committed', 'job effects refused', 'queue paused'];
   protected readonly ledger: JobLedger;
   readonly #name: string;
-  readonly #queues = new Map<RecipeProcess, ExtendedQueue<number>>();
+  readonly #queues = new Map<RecipeProcess, CoterieQueue<number>>();
   /** What calls have returned. It is compared with the history at the end. */
   readonly #added = new Map<number, boolean>();
   readonly #completed: { readonly data: number; readonly revision: number }[] = [];
@@ -155,10 +156,21 @@ export class JobQueues extends RecipeUse {
     for (const prefix of [`${ledger.prefix}failed/`, ledger.effectsPrefix]) await app.kv.delete({ prefix });
   }
 
+  /** The last revision that is known to be committed. */
+  protected get recorded(): number {
+    return this.context.world.recorder.log.next - 1;
+  }
+
+  /** Ends at the newest revision that any member has applied. */
+  protected since(from: number): Span {
+    const applied = this.context.world.alive.map((member) => member.applied?.revision ?? 0);
+    return { from, to: Math.max(this.recorded, ...applied) };
+  }
+
   /** What the handle with this number has in addition. */
   protected queueOptions?(serial: number): Partial<QueueOptions>;
 
-  protected queueIn(app: RecipeProcess): ExtendedQueue<number> {
+  protected queueIn(app: RecipeProcess): CoterieQueue<number> {
     const randomBytes = serialBytes(this.#queues.size);
     const opts = { name: this.#name, failedRetentionMs: 20_000, clock: app.clock, logger: guardedLogger(undefined) };
     const queue =

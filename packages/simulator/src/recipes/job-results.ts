@@ -12,7 +12,7 @@ import {
   type RateLimiter,
 } from '@coterie/recipes';
 import { JobQueues, type Handler } from './job-queues.js';
-import { OutcomeLedger, type Answers, type Progress, type Span } from './outcome-ledger.js';
+import { OutcomeLedger, type Answers, type Progress } from './outcome-ledger.js';
 import { PermitWindows } from './permit-windows.js';
 import type { RecipeContext } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
@@ -101,13 +101,13 @@ export class JobResults extends JobQueues {
   #limiter(app: RecipeProcess, permits: { left: number }): RateLimiter {
     const { time } = this.context.world;
     const limiter = createRateLimiter(app.kv, { ...limit, clock: app.clock });
-    let last = { calledMs: -1, revision: this.#recorded };
+    let last = { calledMs: -1, revision: this.recorded };
     const take: RateLimiter['take'] = async (key, cost = 1, opts) => {
       const calledMs = time.now;
       if (calledMs > last.calledMs) {
-        const span = this.#since(last.revision);
+        const span = this.since(last.revision);
         this.#checks.push(() => !this.#outcomes.hadBacklog(span) && `an idle worker takes a permit at ${calledMs} ms`);
-        last = { calledMs, revision: this.#recorded };
+        last = { calledMs, revision: this.recorded };
       }
       const result = await limiter.take(key, cost, opts);
       if (result.ok) {
@@ -122,7 +122,7 @@ export class JobResults extends JobQueues {
   #hookCalled(hook: 'onCompleted' | 'onFailed', { id, data }: { id: string; data: number }, result?: unknown): void {
     const job = this.ledger.jobs[data]!;
     const calls = (this.#hooks[hook].get(data) ?? 0) + 1;
-    const { to } = this.#since(0);
+    const { to } = this.since(0);
     this.#hooks[hook].set(data, calls);
     this.context.count('job hook called');
     this.#checks.push(() => {
@@ -141,7 +141,7 @@ export class JobResults extends JobQueues {
     for (let n = random.nextInt(6); n > 0; n--) {
       await app.rest(random.nextInt(300));
       const id = this.#someId(random);
-      const from = this.#recorded;
+      const from = this.recorded;
       const status = await queue.get(id, limits);
       this.#answered('get', id, status, from);
       this.context.count(status?.state === 'active' && status.progress ? 'job progress read' : 'job status read');
@@ -151,7 +151,7 @@ export class JobResults extends JobQueues {
 
   async #awaitResult(app: RecipeProcess, random: SeededRandom): Promise<void> {
     const id = this.#someId(random);
-    const from = this.#recorded;
+    const from = this.recorded;
     await this.context.patiently(app, random, 'job results', async (opts) => {
       try {
         this.#answered('result', id, await this.queueIn(app).result(id, opts), from);
@@ -166,7 +166,7 @@ export class JobResults extends JobQueues {
   }
 
   #answered(call: keyof Answers, id: string, answer: unknown, from: number): void {
-    const span = this.#since(from);
+    const span = this.since(from);
     this.#checks.push(() => {
       const states = this.#outcomes.answersIn(id, span);
       const right = states.map((answers) => answers[call]);
@@ -192,7 +192,7 @@ export class JobResults extends JobQueues {
     await write({ kind: 'setQuota', prefix, bytes: random.pick([0, 2000]), range: prefixRange(prefix) });
     await app.rest(random.nextInt(1000));
     await write({ kind: 'removeQuota', prefix });
-    this.#outcomes.quotasUntil[quota] = this.#since(0).to;
+    this.#outcomes.quotasUntil[quota] = this.since(0).to;
   }
 
   /** Mostly that of an unfinished job. */
@@ -201,17 +201,6 @@ export class JobResults extends JobQueues {
     const running = [...unfinished].filter(({ state }) => state === 'running');
     const among = random.pick([running, [...unfinished], jobs.slice(-30)]);
     return (among.length > 0 ? random.pick(among).id : undefined) ?? `id-${random.nextInt(8)}`;
-  }
-
-  /** The last revision that is known to be committed. */
-  get #recorded(): number {
-    return this.context.world.recorder.log.next - 1;
-  }
-
-  /** Ends at the newest revision that any member has applied. */
-  #since(from: number): Span {
-    const applied = this.context.world.alive.map((member) => member.applied?.revision ?? 0);
-    return { from, to: Math.max(this.#recorded, ...applied) };
   }
 
   /** Runs the jobs that calls of `result` wait for. */

@@ -16,6 +16,7 @@ export const recipeNames = [
   'rate limiter',
   'topic',
   'job results',
+  'job drains',
   'job queue',
 ] as const;
 

@@ -10,6 +10,7 @@ import { Deletions } from './deletions.js';
 import { Discovery } from './discovery.js';
 import { DoubleBarriers } from './double-barriers.js';
 import { Elections } from './elections.js';
+import { JobDrains } from './job-drains.js';
 import { JobQueues } from './job-queues.js';
 import { JobResults } from './job-results.js';
 import { Jobs } from './jobs.js';
@@ -43,6 +44,7 @@ const uses: Readonly<Record<RecipeName, RecipeUseClass>> = {
   'rate limiter': RateLimiters,
   topic: SimTopics,
   'job results': JobResults,
+  'job drains': JobDrains,
   'job queue': JobQueues,
 };
 
@@ -92,6 +94,8 @@ interface Operation {
  * - `job results`: only a job's holder writes its progress, and its result in the revision that completes it. `get` and
  *   `result` answer with a state that the id had during the call. A hook follows a stored end, at most once. Each
  *   start has a permit, and idle workers take none.
+ * - `job drains`: a drain removes the jobs that wait throughout the call, and none that is added after it. It counts
+ *   exactly the jobs that it removes, so none that a worker has claimed.
  * - `discovery`, `drained`: views show real states, in order. A picked instance was healthy in a state that its process
  *   has seen, and has not left if that process is connected.
  * - `cache`: no value is older than an applied invalidation, though level 2 deletes nothing.
