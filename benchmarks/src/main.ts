@@ -35,6 +35,7 @@ const suites: Readonly<Record<string, () => Promise<Suite>>> = {
   channels: async () => (await import('./channels/channels-suite.js')).channelsSuite,
   groups: async () => (await import('./groups/groups-suite.js')).groupsSuite,
   queue: async () => (await import('./queue/queue-suite.js')).queueSuite,
+  backlog: async () => (await import('./backlog/backlog-suite.js')).backlogSuite,
   adapters: async () => (await import('./adapters/adapters-suite.js')).adaptersSuite,
   app: async () => (await import('./app/app-suite.js')).appSuite,
   growth: async () => (await import('./growth/growth-suite.js')).growthSuite,

@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createQueue, type AnyKv, type Queue } from 'coterie';
+import { createQueue, type AnyKv, type CoterieQueue, type Queue } from 'coterie';
 import { cycling, growthCase, inTurn, type GrowthCase, type Round, type Scene } from './growth-case.js';
 
 const documented = 'docs/recipes/queues.md';
 const hourMs = 3_600_000;
 const pollMs = 20;
 
-const queueOf = (kv: AnyKv, name = 'jobs'): Queue<unknown> => createQueue(kv, { name });
+const queueOf = (kv: AnyKv, name = 'jobs'): CoterieQueue<unknown> => createQueue(kv, { name });
 const addMany = (queue: Queue<unknown>, jobs: number, job: { delayMs?: number } = {}) =>
   queue.addBulk(Array.from({ length: jobs }, (_, n) => ({ data: n, ...job })));
 
@@ -124,6 +124,21 @@ export const queueCases: readonly GrowthCase[] = [
       return () => inTurn(10, () => queue.counts());
     },
   },
+  growthCase('queue-counts-limit', 'count up to 100 jobs', 500, async ({ peer, size }) => {
+    const queue = queueOf(peer);
+    await addMany(queue, size);
+    return () => inTurn(10, () => queue.counts({ limit: 100 }));
+  }),
+  growthCase('queue-list', 'list 100 waiting jobs', 500, async ({ peer, size }) => {
+    const queue = queueOf(peer);
+    await addMany(queue, size);
+    return () => inTurn(10, () => queue.list('waiting'));
+  }),
+  growthCase('queue-drain', 'remove a job with drain', 1_000, ({ peer, size, untimed }) => async () => {
+    const queue = queueOf(peer);
+    await untimed(() => addMany(queue, size));
+    return queue.drain();
+  }),
   growthCase('queue-counts-history', 'count, after completed jobs', 500, async (scene) => {
     await completeJobs(scene);
     const queue = queueOf(scene.peer);

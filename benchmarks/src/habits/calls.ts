@@ -139,6 +139,13 @@ export const everydayCalls: Readonly<Record<string, EverydayCall>> = {
   'cache-set': { ...callKinds['cache-set'], factory: 'createCache' },
   publish: { ...callKinds.publish, factory: 'createTopics' },
   'queue-add': callKinds['queue-add'],
+  'queue-list': {
+    seed: addJobs,
+    prepare: using(
+      queueOf,
+      async (queue, _, opts) => (await queue.list('waiting', { ...opts, limit: 1 }))[0]?.data === 0,
+    ),
+  },
   'queue-result': {
     seed: addJobs,
     prepare: using(queueOf, async (queue, n, opts) => (await queue.result(`job-${n}`, opts)) === n),
