@@ -15,8 +15,10 @@ const additions: string[] = [
   ...['coterie', 'coterie/mvcc', '@coterie/mvcc'].flatMap((entry) =>
     ['Count', 'Gap', 'Message', 'Options', 'Selection', 'Subscription'].map((name) => `${entry}: Channel${name}`),
   ),
-  ...['CoterieQueue', 'ListedJob', 'QueueCountsOptions', 'QueueDrainOptions', 'QueueListOptions', 'QueueListState'].map(
-    (name) => `coterie: ${name}`,
+  ...['coterie', 'coterie/recipes', '@coterie/recipes'].flatMap((entry) =>
+    ['CoterieQueue', 'ListedJob', 'QueueCountsOptions', 'QueueDrainOptions', 'QueueListOptions', 'QueueListState'].map(
+      (name) => `${entry}: ${name}`,
+    ),
   ),
 ];
 

@@ -14,7 +14,7 @@ export interface QueueCounts {
 
 /** Options of a queue's `counts`. */
 export interface QueueCountsOptions extends CallOptions {
-  /** Stops counting each state at this number, which then means "at least so many". By default, all jobs are counted. */
+  /** Stops counting each state at this number, so a state may have more jobs. By default, all jobs are counted. */
   limit?: number | undefined;
 }
 

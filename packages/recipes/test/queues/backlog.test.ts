@@ -22,11 +22,11 @@ const dataIn = async <T>(queue: CoterieQueue<T>, state: QueueListState) =>
   (await listAll(queue, state)).map(({ data }) => data);
 
 /** Runs `act` after each range read, before its caller gets the result. The reads of `act` do not count. */
-function afterReads(world: World, act: (read: number) => unknown): Disposable {
+function afterReads(world: World, act: (read: number) => unknown): void {
   const range = world.engine.range.bind(world.engine);
   let reads = 0;
   let isActing = false;
-  return vi.spyOn(world.engine, 'range').mockImplementation(async (...args) => {
+  vi.spyOn(world.engine, 'range').mockImplementation(async (...args) => {
     const result = await range(...args);
     if (isActing) return result;
     isActing = true;
@@ -115,7 +115,7 @@ describe('counts with a limit', () => {
     const { world, a } = threeProcesses();
     const queue = queueIn(a);
     await queue.addBulk(jobs(1_001));
-    using _ = afterReads(world, () => queue.add('new'));
+    afterReads(world, () => queue.add('new'));
     expect(await queue.counts({ limit: 5_000 })).toEqual(counted({ waiting: 1_001 }));
   });
 });
@@ -176,7 +176,7 @@ describe('drain', () => {
   ])('ends although a producer adds more than a page per read, with %s', async (_, priorityAt) => {
     const { world, a, b } = threeProcesses();
     await queueIn(a).addBulk([0, 1, 2].map((priority) => ({ data: 'old', priority })));
-    using _spy = afterReads(world, async (read) => {
+    afterReads(world, async (read) => {
       expect(read).toBeLessThan(4);
       await queueIn(b).addBulk(jobs(1_001, { priority: priorityAt(read) }));
     });
@@ -186,7 +186,7 @@ describe('drain', () => {
   it('needs no history', async () => {
     const { world, a, b } = threeProcesses();
     await queueIn(a).addBulk(jobs(1_001));
-    using _ = afterReads(world, async () => b.kv.compact((await b.kv.put('key', '')).revision));
+    afterReads(world, async () => b.kv.compact((await b.kv.put('key', '')).revision));
     expect(await queueIn(a).drain()).toBe(1_001);
   });
 
@@ -220,7 +220,7 @@ describe('drain', () => {
     const { world, a, b } = threeProcesses();
     const stop = new AbortController();
     await queueIn(a).addBulk(jobs(1_001));
-    using _ = afterReads(world, async (read) => {
+    afterReads(world, async (read) => {
       if (read !== 2) return;
       if (code === 'ERR_ABORTED') stop.abort();
       else await (code === 'ERR_TIMEOUT' ? world.pass(500) : a.close());
@@ -243,8 +243,10 @@ describe.each([false, true].flatMap((delayed) => upTo(delayed ? 4 : 2).map((read
         { data: 'soon', id: 'soon', delayMs: 100 },
         { data: 'x', id: 'x' },
       ]);
-      using _ = afterReads(world, (at) => at === read && act(queue, world));
+      const action = vi.fn(act);
+      afterReads(world, (at) => at === read && action(queue, world));
       const removed = await queueIn(a).drain({ delayed });
+      expect(action).toHaveBeenCalledOnce();
       const { waiting, delayed: later, active } = await queue.counts();
       const ids = (await world.keys()).filter((key) => key.startsWith(`${prefix}ids/`));
       expect(ids).toHaveLength(waiting + later + active);
