@@ -11,7 +11,7 @@ const drained = { ...world, recipesUsed: ['job drains'] };
 /** A drain whose transaction for each job is changed. @type {(change: (removal: any) => object) => Mutant['broken']} */
 const withRemovals = (change) => (drainJobs) => (place, opts) => {
   const txn = (/** @type {{ success: any[] }} */ { success }, /** @type {unknown} */ limits) =>
-    place.kv.txn({ success: success.map(({ parts }) => place.kv.op.txn(change(parts))) }, limits);
+    place.kv.txn({ success: success.map((removal) => ({ ...removal, parts: change(removal.parts) })) }, limits);
   return drainJobs(withKvMethod(place, 'txn', txn), opts);
 };
 
