@@ -31,7 +31,7 @@ const tidy = ['scripts/test/tidy.test.ts', 'scripts/test/readme-examples.long.te
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];
 const long = '**/*.long.test.ts';
 const released = [
-  'packages/coterie/test/released/{data,features,paged,queues,programs,queue-upgrade,state-machine}.long.test.ts',
+  'packages/coterie/test/released/{data,features,paged,queues,programs,queue-upgrade,expire-upgrade,state-machine}.long.test.ts',
   'packages/coterie/test/compare/releases.long.test.ts',
   'packages/raft/test/core/released-core.long.test.ts',
   'scripts/test/exports.long.test.ts',

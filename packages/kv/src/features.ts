@@ -28,13 +28,15 @@ export const featureLevels = {
   jobRecords: 8,
   /** Checkpoints store the leases in pages, which older builds cannot open. Apply does not change. */
   leasePages: 9,
+  /** A put can keep the stored value, so `expire` is one write. */
+  keptValues: 10,
 } as const;
 
 /** The level that a new cluster begins at. */
 export const firstFeatureLevel: number = featureLevels.base;
 
 /** The highest level that this build supports. */
-export const newestFeatureLevel: number = featureLevels.leasePages;
+export const newestFeatureLevel: number = featureLevels.keptValues;
 
 /** The lowest feature level that supports a request. Below it, the request counts as undecodable. */
 export function levelOf(request: WriteRequest | Operation): number {
@@ -46,6 +48,7 @@ export function levelOf(request: WriteRequest | Operation): number {
     case 'revokeLease':
       return request.within === undefined ? featureLevels.base : featureLevels.reach;
     case 'put':
+      if (request.keepValue === true) return featureLevels.keptValues;
       return request.enqueue === undefined ? featureLevels.base : featureLevels.counters;
     case 'delete':
       return request.claim === undefined ? featureLevels.base : featureLevels.counters;

@@ -1,3 +1,4 @@
+import { newestFeatureLevel as currentLevel } from '@coterie/kv/commands';
 import { freePorts } from '@coterie/examples/free-ports';
 import { MvccStateMachine, openStore, restoreStore, type KvStore } from '@coterie/mvcc';
 import { openLevelStore } from '@coterie/store';
@@ -178,9 +179,9 @@ describe('many keys with a TTL, and 0.5.0', () => {
       expected = await leasesOf(peer);
     }
     for (const open of [old, held, old]) await run(open, 8);
-    await run(() => openPeer(options), 9);
+    await run(() => openPeer(options), currentLevel);
     await expect(old()).rejects.toMatchObject({ code: 'ERR_FEATURE_LEVEL' });
-    await run(() => openPeer(options), 9);
+    await run(() => openPeer(options), currentLevel);
   });
 
   test('snapshots and backups have the same bytes at level 8', async () => {

@@ -48,6 +48,7 @@ export interface SharedContext extends ChannelContext {
   readonly member: string | undefined;
   readonly sharedName?: boolean | undefined;
   readonly answeredWrites: () => number;
+  readonly keepsValues?: Place['keepsValues'];
 }
 
 /**
@@ -80,6 +81,7 @@ export class KvView implements Placed {
       lifecycle: this.#core.lifecycle,
       logger: this.#core.logger,
       answeredWrites: this.#core.answeredWrites,
+      keepsValues: this.#core.keepsValues,
     });
   }
 
@@ -205,13 +207,14 @@ export class KvView implements Placed {
   }
 
   async expire(key: unknown, opts: ExpireOptions): Promise<boolean> {
-    const { pacer, random, member } = this.#core;
+    const { pacer, random, member, keepsValues } = this.#core;
     const binary = beforeSending(() => this.#codec.key(key, 'key'));
-    const retries = { pacer, random, attempts: this.#codec.limits.updateAttempts, logger: this.#codec.logger };
+    const { limits, logger } = this.#codec;
+    const context = { pacer, random, attempts: limits.updateAttempts, logger, keepsValues };
     // The key is copied now, because the caller may reuse its bytes before the last step.
     const copied = this.#codec.withKeys(keyCodec('bytes'));
     const view = new KvView(this.#core, copied) as unknown as AnyKv;
-    const run = () => expireWith(view, copied.decodeKey(binary, 0), opts, retries);
+    const run = () => expireWith(view, copied.decodeKey(binary, 0), opts, context);
     if (!callChannel.hasSubscribers) return run();
     return traceCall({ operation: 'expire', member, key: Buffer.from(binary, 'latin1').toString() }, run);
   }

@@ -91,7 +91,8 @@ class RequestCheck {
   }
 
   condition(request: Extract<WriteRequest, { kind: 'put' | 'delete' }>): void {
-    if ('enqueue' in request || 'claim' in request) throw invalidWrite('request', 'is valid only in a transaction');
+    if ('enqueue' in request || 'claim' in request || 'keepValue' in request)
+      throw invalidWrite('request', 'is valid only in a transaction');
     if (request.ifRevision === undefined) return;
     checkInteger(request.ifRevision, 'ifRevision');
     if (request.kind === 'delete' && onlyKey(request.range) === undefined) {
@@ -108,6 +109,8 @@ class RequestCheck {
         checkLeaseOfPut(operation);
         if (operation.enqueue === true && parseJobKey(operation.key) === undefined)
           throw invalidWrite('key', 'is not the key of a job');
+        if (operation.enqueue === true && operation.keepValue === true)
+          throw invalidWrite('keepValue', 'cannot be used for a new job');
         return;
       case 'delete':
         this.#range(operation.range);

@@ -27,6 +27,8 @@ export interface PutOperation {
   readonly ttlMs?: number;
   /** The key is that of a job, and apply fills in its place in the queue. Only within a transaction. */
   readonly enqueue?: true;
+  /** A key that exists keeps its value, so `value` is only for a missing key. Only within a transaction. */
+  readonly keepValue?: true;
 }
 export interface DeleteOperation {
   readonly kind: 'delete';

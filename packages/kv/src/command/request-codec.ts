@@ -27,6 +27,9 @@ export const operationTag = { put: 1, delete: 2, get: 3, range: 4, add: 5, txn: 
 /** Each is followed by the put or the delete that it changes. */
 const jobTag = { enqueue: 17, claim: 18 } as const;
 
+/** Followed by the put that it changes. */
+const keepValueTag = 19;
+
 /** Tags of settings. The rules for the tags of operations apply. */
 const settingTag = { setQuota: 12, removeQuota: 13, countQuota: 14, raiseLevel: 15 } as const;
 
@@ -83,6 +86,7 @@ function writeSetting(out: ByteWriter, request: SettingRequest): void {
 
 function writeOperation(out: ByteWriter, operation: Operation, ifRevision?: number): void {
   if (operation.kind === 'put' && operation.enqueue === true) out.u8(jobTag.enqueue);
+  if (operation.kind === 'put' && operation.keepValue === true) out.u8(keepValueTag);
   if (operation.kind === 'delete' && operation.claim !== undefined) {
     out.u8(jobTag.claim);
     out.uint(operation.claim.limit);
@@ -248,6 +252,9 @@ function readOperation(from: ByteReader, tag: number, depth: number): Operation 
       return readAdd(from);
     case operationTag.txn:
       return readTxn(from, depth);
+    case keepValueTag:
+      if (from.u8() !== operationTag.put) throw corrupt('only a put can keep a value');
+      return { ...(readOperation(from, operationTag.put, depth) as PutOperation), keepValue: true };
     case jobTag.enqueue:
     case jobTag.claim:
       return readJobOperation(from, tag, depth);

@@ -337,10 +337,11 @@ class Work {
   }
 
   #put(put: PutOperation): Extract<OperationResult, { kind: 'put' }> {
-    const { value, prev, lease, ttlMs } = put;
+    const { prev, lease, ttlMs } = put;
     const place =
       (this.#revision + 1).toString(16).padStart(14, '0') + this.events.length.toString(16).padStart(4, '0');
     const key = put.enqueue ? put.key.replace(/[0-9a-f]{18}(?=\/[^/]+\/[0-9]\.job$)/, place) : put.key;
+    const value = (put.keepValue && find(this.now, key)?.value) ?? put.value;
     const had = find(this.now, key)?.lease ?? 0;
     let chosen = lease === 'keep' ? had : (lease ?? 0);
     if (ttlMs !== undefined) chosen = this.leases.grant(0, ttlMs, true).id;

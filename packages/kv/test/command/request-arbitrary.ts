@@ -242,3 +242,13 @@ export const aJobRequest: fc.Arbitrary<KeyRequest> = fc.oneof(
       .map((success): KeyRequest => ({ kind: 'txn', compare: [], success, failure: [] })),
   },
 );
+
+/** Transactions whose puts keep the stored values. They need feature level 10. */
+export const aKeepingTxn: fc.Arbitrary<KeyRequest> = fc
+  .uniqueArray(aLeasedPut, { minLength: 1, maxLength: 3, selector: ({ key }) => key })
+  .map((puts) => ({
+    kind: 'txn',
+    compare: [],
+    success: puts.map((put) => ({ ...put, keepValue: true })),
+    failure: [],
+  }));

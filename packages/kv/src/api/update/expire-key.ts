@@ -1,5 +1,6 @@
-import { invalid } from '@coterie/errors';
+import { hasCode, invalid } from '@coterie/errors';
 import { checkLeaseRequest } from '../../command/check-lease.js';
+import type { CallControl } from '../../engine/engine.js';
 import { replicatedLimits } from '../../limits.js';
 import type { Entry } from '../entry.js';
 import type { ExpireOptions } from '../extended-kv.js';
@@ -9,43 +10,92 @@ import { integer } from '../options/arguments.js';
 import { options } from '../options/option-table.js';
 import { controlOf } from '../options/call-control.js';
 import { beforeSending, notSent } from '../outcome.js';
-import { placeOf } from '../place.js';
+import { placeOf, type Place } from '../place.js';
 import { Pacer } from '../runtime/pacing.js';
 import { systemClock, systemRandom, systemScheduler } from '../runtime/system-time.js';
 import { defaultKvLimits } from '../limits.js';
+import { isOp, keepValueOp } from '../txn/operations.js';
 import { deadline } from './update-key.js';
 import { updateLoop, type UpdateSteps } from './update-loop.js';
 
 /** A larger value is not sent twice, in the compare and in the put. */
 const comparedBytesMax = replicatedLimits.valueBytes / 16;
 
-/** How `expireKey` retries. */
-export interface ExpireRetries {
+type RawKv = Kv<unknown, Uint8Array>;
+
+/** What `expire` needs of its store. */
+export interface ExpireContext extends Pick<Place, 'logger' | 'keepsValues'> {
   readonly pacer: Pacer;
   readonly random: () => number;
   readonly attempts: number;
-  readonly logger?: Logger | undefined;
 }
 
-/** Implements `ExtendedKv.expire` on any `Kv`. */
+/** One validated call. */
+interface ExpireCall {
+  readonly key: unknown;
+  /** Undefined for no expiry. */
+  readonly ttlMs: number | undefined;
+  readonly signal: AbortSignal | undefined;
+  /** The control of the next step, with the time that is left. */
+  readonly left: () => CallControl;
+}
+
+/** Implements `ExtendedKv.expire` on any `Kv`. On an application's own `Kv`, it reads the key and then writes it. */
 export function expireKey(kv: AnyKv, key: unknown, opts: ExpireOptions, clock = systemClock): Promise<boolean> {
-  const [pacer, { logger }] = [new Pacer(clock, systemScheduler), placeOf(kv)];
-  return expireWith(kv, key, opts, { pacer, random: systemRandom, attempts: defaultKvLimits.updateAttempts, logger });
+  return expireIn(placeOf(kv), kv, key, opts, clock);
+}
+
+/** {@link expireKey} for a wrapper that passes its transactions on to a view in this place. */
+export function expireIn(
+  { logger, keepsValues }: Place,
+  kv: AnyKv,
+  key: unknown,
+  opts: ExpireOptions,
+  clock = systemClock,
+): Promise<boolean> {
+  const pacer = new Pacer(clock, systemScheduler);
+  const attempts = defaultKvLimits.updateAttempts;
+  return expireWith(kv, key, opts, { pacer, random: systemRandom, attempts, logger, keepsValues });
+}
+
+/** Nothing may be awaited before the write is issued, or a later call could overtake it. */
+export async function expireWith(
+  kv: AnyKv,
+  key: unknown,
+  opts: ExpireOptions,
+  context: ExpireContext,
+): Promise<boolean> {
+  const { pacer, logger, keepsValues } = context;
+  const { ttlMs, control } = beforeSending(() => ({ ttlMs: checkedTtl(opts, logger), control: controlOf(opts) }));
+  const call = { key, ttlMs, signal: control.signal, left: deadline(control, pacer) };
+  const raw = kv.withEncoding({ value: 'bytes' }) as RawKv;
+  const existed = keepsValues === undefined || keepsValues() === false ? undefined : await writeOnce(raw, call);
+  return existed ?? readAndWrite(raw, call, context);
+}
+
+/** @returns whether the key existed, or undefined if nothing was sent and `readAndWrite` must take over */
+async function writeOnce(raw: RawKv, { key, ttlMs, left }: ExpireCall): Promise<boolean | undefined> {
+  const put = raw.op.put(key, new Uint8Array(0), { ttlMs });
+  // A proxy of a view may have operations of its own. They would lose the flag, and store the empty value.
+  if (!isOp(put)) return undefined;
+  try {
+    return (await raw.txn({ compare: [raw.cmp.version(key, '>', 0)], success: [keepValueOp(put)] }, left())).succeeded;
+  } catch (error) {
+    // The read reports an invalid key as `key`, and not as a part of this transaction.
+    if (hasCode(error, 'ERR_FEATURE_LEVEL') || hasCode(error, 'ERR_INVALID_ARGUMENT')) return undefined;
+    throw error;
+  }
 }
 
 /**
  * Puts the key's stored bytes again with a new TTL, unless they have changed. It compares the value rather than the
  * revision, so that concurrent calls for one key, such as the requests of one web session, do not conflict.
  */
-export async function expireWith(
-  kv: AnyKv,
-  key: unknown,
-  opts: ExpireOptions,
-  { pacer, random, attempts, logger }: ExpireRetries,
+async function readAndWrite(
+  raw: RawKv,
+  { key, ttlMs, signal, left }: ExpireCall,
+  { pacer, random, attempts }: ExpireContext,
 ): Promise<boolean> {
-  const { ttlMs, control } = beforeSending(() => ({ ttlMs: checkedTtl(opts, logger), control: controlOf(opts) }));
-  const left = deadline(control, pacer);
-  const raw = kv.withEncoding({ value: 'bytes' }) as Kv<unknown, Uint8Array>;
   let seen: Entry<unknown, Uint8Array> | undefined;
   const steps: UpdateSteps = {
     async read() {
@@ -66,9 +116,9 @@ export async function expireWith(
       seen = results[0];
       return { revision, refused: () => ({ revision, entry: seen }) };
     },
-    pause: (ms) => pacer.sleep(ms, control.signal),
+    pause: (ms) => pacer.sleep(ms, signal),
     random,
-    remedy: 'expire reads before it writes, so it has no call order. Pass ttlMs to add or put instead',
+    remedy: 'below feature level 10, expire reads before it writes. Pass ttlMs to add or put instead',
   };
   return (await updateLoop(steps, (value) => value, attempts)).changed;
 }
