@@ -63,7 +63,7 @@ test.each([
   expect(err).toContain(remedy);
 });
 
-test('no cluster is named, or none answers', async () => {
+test('a missing cluster option exits with 2, and an unreachable cluster with 4', async () => {
   expect(await run({}, ['get', 'k'])).toMatchObject({ code: 2, err: expect.stringContaining('COTERIE_URLS') });
   const { port } = nobody.address() as AddressInfo;
   const away = ['--urls', `ws://127.0.0.1:${port}`, '--cluster', 'shell', '--timeout', '300'];
