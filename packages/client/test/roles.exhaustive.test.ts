@@ -107,7 +107,7 @@ const roles: Readonly<Record<string, (right: Right, inside: boolean) => boolean>
   later: () => false,
 };
 
-describe('what a client may do with keys', () => {
+describe("a client's permissions on keys", () => {
   for (const [name, may] of Object.entries(roles)) {
     it(`as ${name}`, async () => {
       const kv = clients.get(name)!;
@@ -123,7 +123,7 @@ describe('what a client may do with keys', () => {
 });
 
 describe('leases', () => {
-  it('are ended and tied to keys by those alone who may write all their keys', async () => {
+  it('can be revoked or given keys only by a client that may write all their keys', async () => {
     const writer = clients.get('writer')!;
     const foreign = await peer.lease({ ttlMs: 60_000 });
     await peer.put('out/tied', 'v', { lease: foreign });
@@ -145,7 +145,7 @@ describe('leases', () => {
     await foreign.revoke();
   });
 
-  it('that have no keys are safe from whoever guesses their ids', async () => {
+  it('without keys cannot be used by guessing their ids, and clients get random ids', async () => {
     const writer = clients.get('writer')!;
     const [ofPeer, ofRoot] = [await peer.lease({ ttlMs: 60_000 }), await clients.get('root')!.lease({ ttlMs: 60_000 })];
     expect(await allowed(() => writer.put('in/tied', 'v', { lease: ofPeer.id }))).toBe(false);
@@ -157,7 +157,7 @@ describe('leases', () => {
     await Promise.all([ofPeer, ofRoot, other].map((lease) => lease.revoke()));
   });
 
-  it('of members are refused in the same words, whatever keys they have', async () => {
+  it('of members are refused with the same message whether or not they have keys', async () => {
     const empty = await peer.lease({ ttlMs: 60_000 });
     const tied = await peer.lease({ ttlMs: 60_000 });
     await peer.put('out/secret-name', 'v', { lease: tied.id });
@@ -184,7 +184,7 @@ describe('leases', () => {
     await Promise.all([empty.revoke(), tied.revoke()]);
   });
 
-  it('are of no use to a client that has read their ids, and ids of its own choice are not for it', async () => {
+  it('cannot be used by another client that knows their id, and choosing an id needs full access', async () => {
     const owner = clients.get('writer')!;
     const other = clients.get('admin')!;
     const { id } = await owner.lease({ ttlMs: 60_000 });
@@ -212,7 +212,7 @@ describe('leases', () => {
     await whole.revoke();
   });
 
-  it('are renewed whoever has tied keys to them', async () => {
+  it('can be renewed by their owner even if a peer attached keys that the owner may not write', async () => {
     const own = await clients.get('writer')!.lease({ ttlMs: 60_000 });
     const other = await clients.get('writer')!.lease({ ttlMs: 60_000 });
     await peer.put('out/tied', 'v', { lease: own.id });
@@ -224,8 +224,8 @@ describe('leases', () => {
   });
 });
 
-describe('a lease of somebody else', () => {
-  it('is kept alive only by who may write all its keys, and a refusal leaves the other renewals alone', async () => {
+describe("another client's lease", () => {
+  it('can be renewed only with write access to all its keys, and a refusal fails no other renewal', async () => {
     const [reader, root, writer] = ['reader', 'root', 'writer'].map((name) => clients.get(name)!);
     const lock = await root!.lease({ ttlMs: 60_000 });
     await root!.put('in/lock', 'v', { lease: lock });
@@ -246,8 +246,8 @@ describe('a lease of somebody else', () => {
   });
 });
 
-describe('leases that a client shares', () => {
-  it('are over at once when they have ended, or may not be kept alive any more, and others are not', async () => {
+describe('leases that a client keeps alive through attachLease', () => {
+  it('end at once when they are revoked or their renewal is denied, without affecting its own leases', async () => {
     const [root, writer] = ['root', 'writer'].map((name) => clients.get(name)!);
     const [ended, taken] = await Promise.all([root!.lease({ ttlMs: 3_000 }), root!.lease({ ttlMs: 3_000 })]);
     const own = await writer!.lease({ ttlMs: 3_000 });
@@ -262,7 +262,7 @@ describe('leases that a client shares', () => {
     await Promise.all([own.revoke(), taken.revoke()]);
   });
 
-  it('are not taken for later ones with the same id', async () => {
+  it('are not confused with later leases that have the same id', async () => {
     const [root, writer] = ['root', 'writer'].map((name) => clients.get(name)!);
     const first = await root!.lease({ id: 78, ttlMs: 20_000 });
     await root!.put('in/first', 'v', { lease: first });
@@ -275,7 +275,7 @@ describe('leases that a client shares', () => {
     await second.revoke();
   });
 
-  it('do not keep those of a closing client from being given back', async () => {
+  it("do not stop close() from revoking the client's other leases if one revocation is denied", async () => {
     const client = await connect({ name: 'writer', urls: [url], cluster: { id: 'roles', secret: secretOf('writer') } });
     const leases = await Promise.all(Array.from({ length: 300 }, () => client.lease({ ttlMs: 60_000 })));
     await Promise.all(leases.map((lease, at) => client.put(`in/closing/${at}`, 'v', { lease })));
@@ -286,8 +286,8 @@ describe('leases that a client shares', () => {
   });
 });
 
-describe('a lease that its client ends while a peer ties a key to it', () => {
-  it('goes only without that key', async () => {
+describe("a client's revoke that races with a peer attaching a key to the lease", () => {
+  it('never deletes a key that the client may not write', async () => {
     const writer = clients.get('writer')!;
     await vi.waitFor(() => expect(peer.status().featureLevel).toBe(newestFeatureLevel), { timeout: 20_000 });
     for (let round = 0; round < 100; round++) {
@@ -304,8 +304,8 @@ describe('a lease that its client ends while a peer ties a key to it', () => {
   });
 });
 
-describe('a hook that lets a client write and not read', () => {
-  it('keeps the values from it that an answer would show', async () => {
+describe('an allow hook that grants write but not read access', () => {
+  it('refuses writes whose result would reveal a stored value', async () => {
     const blind = clients.get('blind')!;
     await peer.put('in/secret', '41');
     expect(await allowed(() => blind.put('in/new', 'v'))).toBe(true);
@@ -324,7 +324,7 @@ describe('a hook that lets a client write and not read', () => {
 });
 
 describe('the status', () => {
-  it('has the quotas of keys that the client may read', async () => {
+  it('lists only the quotas of prefixes that the client may read', async () => {
     await peer.quotas.set({ prefix: 'out/acme', bytes: 1_000_000 });
     const prefixesOf = async (name: string): Promise<readonly string[]> => {
       const { quotas } = (await clients.get(name)!.status()) as unknown as PeerStatus;
@@ -335,15 +335,15 @@ describe('the status', () => {
     expect(await prefixesOf('reader')).toEqual([]);
   });
 
-  it('is refused as a rejection where its options are wrong', async () => {
+  it('rejects instead of throwing if its options are invalid', async () => {
     await expect(clients.get('root')!.status({ timeoutMs: -1 })).rejects.toMatchObject({
       code: 'ERR_INVALID_ARGUMENT',
     });
   });
 });
 
-describe('what is of the whole store', () => {
-  it('takes the role of an admin on all keys', async () => {
+describe('compaction', () => {
+  it('requires the admin role on all keys', async () => {
     const { revision } = await peer.put('in/k', 'w');
     for (const name of ['reader', 'writer', 'admin', 'hooked'])
       expect(await allowed(() => clients.get(name)!.compact(revision - 1)), name).toBe(false);
@@ -352,7 +352,7 @@ describe('what is of the whole store', () => {
 });
 
 describe('a refusal', () => {
-  it('names the client, the key and what it may do, and leaves what comes after it alone', async () => {
+  it("names the client, the key and the client's roles, and does not affect the next write", async () => {
     const writer = clients.get('writer')!;
     const [refused, done] = await Promise.allSettled([writer.put('out/k', 'v'), writer.put('in/after', 'v')]);
     expect(done.status).toBe('fulfilled');
@@ -367,7 +367,7 @@ describe('a refusal', () => {
 
   const refusals: readonly [string, { name?: string; id: string; secret?: string }, string, RegExp][] = [
     ['a wrong secret', { name: 'writer', id: 'roles', secret: secretOf('reader') }, 'ERR_UNAUTHENTICATED', /secret/],
-    ['a name that nobody knows', { name: 'nobody', id: 'roles', secret }, 'ERR_UNAUTHENTICATED', /nobody/],
+    ['an unknown name', { name: 'nobody', id: 'roles', secret }, 'ERR_UNAUTHENTICATED', /nobody/],
     ['no secret', { id: 'roles' }, 'ERR_UNAUTHENTICATED', /secret/],
     [
       'the secret of a client, without its name',
@@ -377,7 +377,7 @@ describe('a refusal', () => {
     ],
     ['another cluster', { id: 'other', secret }, 'ERR_INVALID_ARGUMENT', /cluster\.id.*other/],
   ];
-  it.each(refusals)('of %s names it', async (_, { id, secret: given, ...rest }, code, message) => {
+  it.each(refusals)('of %s names the cause', async (_, { id, secret: given, ...rest }, code, message) => {
     const options = { ...rest, urls: [url], cluster: { id, secret: given } };
     await expect(connect(options)).rejects.toMatchObject({ code, message: expect.stringMatching(message) as string });
   });
