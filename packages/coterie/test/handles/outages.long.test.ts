@@ -80,7 +80,7 @@ test.skipIf(process.platform === 'win32').each([false, true])(
   },
 );
 
-test('workers of one synchronous run belong together, and a later run replaces them unless it opts out', async () => {
+test('queue workers started in one tick coexist, and later ones replace them unless replace is false', async () => {
   using warnings = collectWarnings();
   await using site = await Site.of(1);
   const queue = createQueue(await site.open('shared host'), { name: 'q' });

@@ -65,7 +65,7 @@ describe.each(releases)('data of %s', (release) => {
       fs.copyFileSync(new URL(program, import.meta.url), path.join(folder, program));
   });
 
-  test('a store: read whole, written on, and back while the level is held', async () => {
+  test('a store opens with all its data, accepts writes, and can be downgraded under featureLevelMax', async () => {
     const open = (): Promise<KvStore> => openStore({ dir: at('store'), featureLevelMax: newestFeatureLevel });
     const store = await open();
     expect(await read(store)).toEqual(was('store'));
@@ -74,7 +74,7 @@ describe.each(releases)('data of %s', (release) => {
     expect(await readByRelease('store', at('store'))).toEqual(after);
   });
 
-  test.each(['solo', 'killed'])('a peer of its own (%s): likewise, with its quotas', async (name) => {
+  test.each(['solo', 'killed'])('a solo peer (%s) keeps its data and quotas, and can be downgraded', async (name) => {
     const { quotas, ...state } = was(name) as State & { quotas: unknown };
     const open = (): Promise<Peer> => solo(name, at(name), newestFeatureLevel);
     const peer = await open();
@@ -135,7 +135,7 @@ describe.each(releases)('data of %s', (release) => {
     await peer.close();
   });
 
-  test('a backup of today is restored by it while the level is held', async () => {
+  test('that release restores a backup that the current build made under featureLevelMax', async () => {
     const store = await openStore({ featureLevelMax: newestFeatureLevel });
     await goOn(store, 'today/');
     const { revision, entries, content } = await read(store);
@@ -154,7 +154,7 @@ describe('many keys with a TTL, and 0.5.0', () => {
     load = createRequire(path.join(root, 'unpaged', 'program.js'));
   });
 
-  test('a held upgrade rolls back. After the rise, 0.5.0 refuses the directory and leaves it whole', async () => {
+  test('a downgrade works at level 8; at level 9, 0.5.0 refuses the directory without damaging it', async () => {
     const options = { name: 'a', dataDir: path.join(root, 'ttl'), cluster: { id: 'released', solo: true as const } };
     const old = (): Promise<Peer> => load('coterie').openPeer(options);
     const held = (): Promise<Peer> => openPeer({ ...options, featureLevelMax: 8 });

@@ -117,7 +117,7 @@ class Upgrade {
 }
 
 test.each(releases)(
-  'a cluster of %s is upgraded under load, taken back and upgraded again',
+  'a cluster of %s is upgraded under load, downgraded and upgraded again',
   { timeout: 240_000 },
   async (release) => {
     const folder = path.join(root, release);
