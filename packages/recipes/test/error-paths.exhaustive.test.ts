@@ -323,7 +323,7 @@ describe('cron', () => {
     expect(logger.warn).toHaveBeenCalledWith({ job: 'j' }, expect.stringContaining('scheduled twice'));
   });
 
-  it('does not take an unreadable history for a cleared one', async () => {
+  it('does not mistake an unreadable history for a cleared one', async () => {
     const { world, a } = threeProcesses();
     const history = new RunHistory(a.kv, 'j');
     expect(await history.clearedSince(99, {})).toBe(false);
