@@ -10,7 +10,7 @@ const anySeed = (): number => Number(process.env['SIM_SEED'] ?? 1 + Math.floor(M
 
 // The limit only catches hangs. A case takes up to a minute of a busy machine, depending on the seed that it draws.
 describe('the whole stack in virtual time', { timeout: 300_000 }, () => {
-  it('survives faults, comes together again and loses nothing', async () => {
+  it('survives faults, converges and loses no write', async () => {
     const first = anySeed();
     for (let seed = first; seed < first + 4; seed++) {
       const report = await runSeed(seed, { simulatedMs: 20_000, config: true });
@@ -38,7 +38,7 @@ describe('the whole stack in virtual time', { timeout: 300_000 }, () => {
     expect(counts['rebuild ended']).toBeGreaterThan(0);
   });
 
-  it('sends no damaged entry that it reads back, and brings those who lack it up to date', async () => {
+  it('never sends a damaged log entry, and still catches up the members that lack it', async () => {
     const families = ['damage', 'network', 'crashes'] as const;
     const options = { logMemoryBytes: 0, trailingEntries: 50 };
     const world = { families, options, members: 3, lateMembers: 0, paceMs: 100, leaseClients: 0, remotes: 0 };
@@ -52,7 +52,7 @@ describe('the whole stack in virtual time', { timeout: 300_000 }, () => {
   });
 
   // In these a deliberate bug is to show, so that nothing else may. In 23 a leader still holds the feature level.
-  it.each([anySeed(), 23])('finds nothing in the drills of seed %i', async (seed) => {
+  it.each([anySeed(), 23])('finds no violation in the fault drills of seed %i', async (seed) => {
     const options = { electionTimeoutMs: 300, heartbeatMs: 30 };
     const drills = [
       'deposed',
@@ -86,7 +86,7 @@ describe('the whole stack in virtual time', { timeout: 300_000 }, () => {
     expect((await runSeed(428_040_005, { meanMs: 240_000, remotes: 0 })).problems).toEqual([]);
   });
 
-  it('keeps the promises of locks, elections, barriers and jobs', async () => {
+  it('upholds the guarantees of locks, elections, barriers and jobs', async () => {
     const seed = anySeed();
     const report = await runSeed(seed, { simulatedMs: 20_000, recipes: true, config: true });
     expect(report.problems, `replay: npm run sim -- --seed ${seed} --seconds 20 --recipes`).toEqual([]);
@@ -129,7 +129,7 @@ describe('the whole stack in virtual time', { timeout: 300_000 }, () => {
     expect(await runSeed(1, world)).toEqual(report);
   });
 
-  it('keeps the promises of clients without a replica, event for event', async () => {
+  it('upholds the guarantees of remote clients, and replays exactly', async () => {
     const seed = anySeed();
     const world = { simulatedMs: 10_000, paceMs: 60, remotes: 4 };
     const report = await runSeed(seed, world);
@@ -137,7 +137,7 @@ describe('the whole stack in virtual time', { timeout: 300_000 }, () => {
     expect((await runSeed(seed, world)).eventHash, `seed ${seed}`).toBe(report.eventHash);
   });
 
-  it('repeats a seed event for event', async () => {
+  it('replays a seed deterministically', async () => {
     const once = await runSeed(7, { simulatedMs: 10_000 });
     expect(once.acked).toBeGreaterThan(0);
     expect(await runSeed(7, { simulatedMs: 10_000 })).toEqual(once);
