@@ -10,8 +10,11 @@ describe('CoterieError', () => {
     expect(back).toMatchObject({ code: 'ERR_COMPACTED', compactRevision: 7, message: 'gone' });
   });
 
-  it('is retryable exactly for the codes that say so', () => {
-    expect(retryableCodes.has('ERR_COMPACTED')).toBe(false);
+  it('is retryable if its code is, unless its outcome is unknown', () => {
+    expect(new CoterieError('ERR_COMPACTED', { message: 'gone', compactRevision: 7 }).retryable).toBe(false);
+    expect(retryableCodes.has('ERR_NO_LEADER')).toBe(true);
+    expect(new CoterieError('ERR_NO_LEADER', { message: 'no leader' }).retryable).toBe(true);
+    expect(new CoterieError('ERR_NO_LEADER', { message: 'no leader', outcome: 'unknown' }).retryable).toBe(false);
   });
 
   it('includes its code in its stack and in inspect output, but not in its name', () => {
