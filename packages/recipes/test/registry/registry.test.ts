@@ -151,7 +151,7 @@ describe('the registry', () => {
     expect([portsOf(service), portsOf(inView)]).toEqual([[], [4]]);
   });
 
-  test('tells what changes, and a slow reader the latest', async () => {
+  test('gives a slow reader only the latest instances', async () => {
     const { world, a, service } = await setUp();
     const ending = new AbortController();
     const watch = service.watch({ signal: ending.signal });
