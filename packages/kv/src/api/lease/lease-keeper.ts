@@ -54,6 +54,8 @@ export class LeaseKeeper implements LeaseOwner {
   readonly #passive = { count: 0, untilMs: -Infinity };
   /** The explicit renewals that wait for the next microtask. */
   #merged: MergedRenewals | undefined;
+  /** Set when a close has revoked the leases. It may still wait for messages, and would not revoke a new one. */
+  #hasRevoked = false;
 
   constructor(engine: KvEngine, clock: KvClock, lifecycle: KvLifecycle) {
     this.engine = engine;
@@ -93,6 +95,7 @@ export class LeaseKeeper implements LeaseOwner {
 
   /** @throws CoterieError ERR_LEASE_EXISTS, ERR_OVERLOADED, and the errors of any write */
   async grant(codec: ViewCodec, id: number, ttlMs: number, keepAlive: boolean, control: CallControl): Promise<KvLease> {
+    if (keepAlive) this.#assertRevocable();
     const sent = this.now();
     const result = await this.engine.write({ kind: 'grantLease', id, ttlMs }, control);
     invariant(result.kind === 'grantLease', 'the engine answers what it was asked', { got: result.kind });
@@ -102,11 +105,17 @@ export class LeaseKeeper implements LeaseOwner {
 
   /** @throws CoterieError ERR_LEASE_NOT_FOUND, and the errors of any write */
   async attach(codec: ViewCodec, id: number, keepAlive: boolean, control: CallControl): Promise<KvLease> {
+    if (keepAlive) this.#assertRevocable();
     const sent = this.now();
     const result = await this.engine.write({ kind: 'attachLease', id, renew: keepAlive }, control);
     invariant(result.kind === 'attachLease', 'the engine answers what it was asked', { got: result.kind });
     const policy: LeasePolicy = { keepAlive, closeRevokes: keepAlive };
     return this.#hold(new KvLease(this, codec, result, policy, sent));
+  }
+
+  #assertRevocable(): void {
+    if (this.#hasRevoked)
+      throw new CoterieError('ERR_CLOSED', { message: 'the store is closed', outcome: 'not-applied' });
   }
 
   forget(lease: KvLease): void {
@@ -221,6 +230,7 @@ export class LeaseKeeper implements LeaseOwner {
       );
       if (failed?.status === 'rejected') throw asError(failed.reason);
     }
+    this.#hasRevoked = true;
   };
 }
 
