@@ -12,11 +12,26 @@ function spin(): void {
   for (const untilMs = performance.now() + 1; performance.now() < untilMs;);
 }
 
+type Message = { value: string };
+type Listener = (message: Message) => unknown;
+
+/** A listener can do its work at once or after an `await`, and need not return its promise. */
+const styles = {
+  sync: (work: Listener) => work,
+  async: (work: Listener) => (message: Message) => Promise.resolve(message).then(work),
+  detached: (work: Listener) => (message: Message) => void Promise.resolve(message).then(work),
+};
+
 /** Resolves once messages of `from` reach `to`, so that no gap of the start can lose a later one. */
 async function connected(from: CoterieKv, to: CoterieKv): Promise<void> {
-  let heard = 0;
-  await to.subscribe('probe', () => heard++, quiet);
-  await expect.poll(() => from.publish('probe', '').then(() => heard), patient).toBeGreaterThan(0);
+  let heard = '';
+  await to.subscribe('probe', ({ value }) => (heard = value), quiet);
+  await expect.poll(() => from.publish('probe', 'first').then(() => heard), patient).toBe('first');
+  // The last probe arrives alone. A batch of cheap calls would let the next slice be larger.
+  for (const value of ['behind the others', 'alone']) {
+    await from.publish('probe', value);
+    await expect.poll(() => heard, patient).toBe(value);
+  }
 }
 
 describe.each(kinds)('%s', (kind) => {
@@ -32,35 +47,42 @@ describe.each(kinds)('%s', (kind) => {
     expect(error).toMatchObject({ code: 'ERR_CLOSED', outcome: 'not-applied' });
   });
 
-  const senders = kind === 'store' ? ['itself'] : ['itself', 'another member'];
-  test.each(senders.flatMap((from) => ['sync', 'async'].map((style) => [from, style])))(
-    'a burst from %s reaches a slow %s listener over many event-loop iterations',
-    async (from, style) => {
-      await using site = await Site.of(from === 'itself' ? 1 : 2);
-      const other = from === 'itself' ? undefined : await site.other(1);
-      const kv = await site.open(kind, { logger: false });
-      const publisher = other ?? kv;
-      const values: string[] = [];
-      const run = { length: 0, longest: 0 };
-      const listener = ({ value }: { value: string }) => {
-        if (run.length++ === 0) setImmediate(() => (run.length = 0));
-        run.longest = Math.max(run.longest, run.length);
-        values.push(value);
-        spin();
-      };
-      await kv.subscribe(
-        'c',
-        style === 'sync' ? listener : (message) => Promise.resolve(message).then(listener),
-        quiet,
-      );
-      await connected(publisher, kv);
-      const sent = Array.from({ length: 300 }, (_, n) => String(n));
-      await Promise.all(sent.map((value) => publisher.publish('c', value)));
-      await expect.poll(() => values, patient).toEqual(sent);
-      // A slower machine fits fewer into an iteration.
-      expect(run.longest).toBeLessThan(40);
-    },
-  );
+  /** Sends a burst. @returns the most calls of `work` in one event-loop iteration */
+  async function longestRun(from: string, style: keyof typeof styles, work: () => void): Promise<number> {
+    await using site = await Site.of(from === 'itself' ? 1 : 2);
+    const other = from === 'itself' ? undefined : await site.other(1);
+    const kv = await site.open(kind, { logger: false });
+    const publisher = other ?? kv;
+    const values: string[] = [];
+    const run = { length: 0, longest: 0 };
+    const listener = ({ value }: Message) => {
+      if (run.length++ === 0) setImmediate(() => (run.length = 0));
+      run.longest = Math.max(run.longest, run.length);
+      values.push(value);
+      work();
+    };
+    await kv.subscribe('c', styles[style](listener), quiet);
+    await connected(publisher, kv);
+    const sent = Array.from({ length: work === spin ? 300 : 3_000 }, (_, n) => String(n));
+    await Promise.all(sent.map((value) => publisher.publish('c', value)));
+    await expect.poll(() => values, patient).toEqual(sent);
+    return run.longest;
+  }
+
+  describe.each(kind === 'store' ? ['itself'] : ['itself', 'another member'])('a burst from %s', (from) => {
+    test.each(['sync', 'async', 'detached'] as const)(
+      'reaches a slow %s listener over many event-loop iterations',
+      async (style) => {
+        // A slower machine fits fewer into an iteration.
+        expect(await longestRun(from, style, spin)).toBeLessThan(40);
+      },
+    );
+
+    test('reaches a fast async listener in larger slices', async () => {
+      // A member whose iterations are long would otherwise fall behind, and hold up its publishers.
+      expect(await longestRun(from, 'async', nothing)).toBeGreaterThan(40);
+    });
+  });
 });
 
 test.each(['peer', 'thread'] as const)('leave() of a %s sends what was published', async (kind) => {
@@ -108,6 +130,22 @@ test.each(['channels', 'lease'])('close() revokes leases despite a backlog, with
   const published = Array.from({ length: 20_000 }, () => kv.publish('c', '', { timeoutMs: Infinity }).catch(nothing));
   await Promise.all([kv.close(), ...published]);
   expect(await site.server!.get('k')).toBeUndefined();
+});
+
+test('close() grants no more leases while it waits for a backlog, because it has revoked the others', async () => {
+  await using site = await Site.of(1);
+  const kv = await site.open('client', { logger: false, closeTimeoutMs: 120_000 });
+  await kv.lease({ ttlMs: 600_000 });
+  await site.server!.subscribe('c', spin, quiet);
+  let unsent = 2_000;
+  const publish = () => kv.publish('c', 'x'.repeat(1_000), { timeoutMs: Infinity }).then(() => unsent--);
+  const closed = Promise.all([...Array.from({ length: unsent }, publish), kv.close()]);
+  const grantAll = async () => {
+    for (;;) await kv.lease({ ttlMs: 600_000 });
+  };
+  await expect(grantAll()).rejects.toMatchObject({ code: 'ERR_CLOSED' });
+  expect(unsent).toBeGreaterThan(0);
+  await closed;
 });
 
 test('close() of a client with a lease and an unsent message ends in an outage', async () => {

@@ -225,7 +225,7 @@ export class HandleChannels implements CloseListener {
         this.#subscribers.receive(record);
         if (isStarting && !this.#subscribers.isStarting) this.#schedule();
       },
-      takeDeferredMs: () => this.#subscribers.takeDeferredMs(),
+      takeDeferredMs: () => this.#subscribers.deferred.takeMs(),
       accepted: (refusal) => {
         if (this.#attempt !== attempt) return;
         this.#outbox.accepted(refusal);

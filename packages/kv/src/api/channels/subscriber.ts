@@ -57,11 +57,10 @@ export class Subscriber {
     this.#controller.abort(this.#ended ?? new CoterieError('ERR_CLOSED', { message: 'the subscription is closed' }));
   }
 
-  /** @returns whether the listener has returned a promise */
-  deliver({ name, value, number: revision }: ChannelRecord): boolean {
+  deliver({ name, value, number: revision }: ChannelRecord): void {
     const { codec, listener } = this.parts;
     // A view cannot name the channel whose name is its namespace.
-    if (name.length === codec.namespace.length) return false;
+    if (name.length === codec.namespace.length) return;
     let message: ChannelMessage<unknown, unknown>;
     try {
       const channel = codec.keys.decode(name.slice(codec.namespace.length));
@@ -70,9 +69,9 @@ export class Subscriber {
       const remedy = 'Publish and subscribe with the same encoding';
       const fields = { channel: shownName(name), code: 'ERR_DECODING', error: describeThrown(error), remedy };
       this.#logger.error(fields, "a message cannot be decoded with this view's encoding, and was skipped");
-      return false;
+      return;
     }
-    return this.#call(listener, message);
+    this.#call(listener, message);
   }
 
   /** @returns false if the application has no `onGap` */
@@ -82,15 +81,12 @@ export class Subscriber {
     return onGap !== undefined;
   }
 
-  #call<T>(fn: (argument: T) => unknown, argument: T): boolean {
+  #call<T>(fn: (argument: T) => unknown, argument: T): void {
     try {
       const result = inRootContext(() => fn(argument)) as Partial<PromiseLike<unknown>> | null | undefined;
-      if (typeof result?.then !== 'function') return false;
-      result.then(undefined, (error: unknown) => this.#failed(error));
-      return true;
+      if (typeof result?.then === 'function') result.then(undefined, (error: unknown) => this.#failed(error));
     } catch (error) {
       this.#failed(error);
-      return false;
     }
   }
 

@@ -1,21 +1,17 @@
 import { CoterieError, fromPlainError, type PlainError } from '@coterie/errors';
-import { sliceMs } from '../../channels/hub-turns.js';
 import { InterestTable } from '../../channels/interest-table.js';
 import { recordKinds, type ChannelRecord } from '../../channels/records.js';
 import type { Logger } from '../logger.js';
 import type { KvClock } from '../runtime/system-time.js';
+import { DeferredWork } from './deferred-work.js';
 import { shownName, Subscriber, type SubscriberParts } from './subscriber.js';
 
 /** In this time, a handle logs at most one gap, and one subscription that has ended. */
 const logIntervalMs = 10_000;
-/**
- * What a listener does after an `await` runs before the event loop does, but cannot be timed. So a slice has at most 16
- * calls of asynchronous listeners, and 256 of others, which may have resolved a promise.
- */
-const deferredMs = { async: sliceMs / 16, sync: sliceMs / 256 } as const;
 
 /** The subscriptions of one handle. It passes messages on, and turns the hub's notices into starts and gaps. */
 export class Subscribers {
+  readonly deferred: DeferredWork;
   readonly #logger: Logger;
   readonly #clock: Pick<KvClock, 'now'>;
   readonly #onRefused: (subscriber: Subscriber, error: CoterieError) => void;
@@ -27,7 +23,6 @@ export class Subscribers {
   /** The calls of `subscribe` that have not settled. */
   #starting = 0;
   #lastId = 0;
-  #deferredMs = 0;
   readonly #loggedMs = { gap: -Infinity, end: -Infinity };
 
   constructor(
@@ -35,6 +30,7 @@ export class Subscribers {
     clock: Pick<KvClock, 'now'>,
     onRefused: (subscriber: Subscriber, error: CoterieError) => void,
   ) {
+    this.deferred = new DeferredWork(clock);
     this.#logger = logger;
     this.#clock = clock;
     this.#onRefused = onRefused;
@@ -90,12 +86,6 @@ export class Subscribers {
     else if (kind === recordKinds.refused) this.#refused(record);
   }
 
-  takeDeferredMs(): number {
-    const ms = this.#deferredMs;
-    this.#deferredMs = 0;
-    return ms;
-  }
-
   /** Reports the break. The next connection's confirmation reports its end. */
   disconnected(): void {
     this.#gapBegan(Infinity);
@@ -115,7 +105,8 @@ export class Subscribers {
     // A subscription that a listener adds must not get the message that it was added for.
     for (const subscriber of this.#table.match(message.name)) {
       if (subscriber.id > lastId || subscriber.hasEnded) continue;
-      this.#deferredMs += subscriber.deliver(message) ? deferredMs.async : deferredMs.sync;
+      this.deferred.addCall();
+      subscriber.deliver(message);
     }
   }
 

@@ -27,5 +27,10 @@ export const systemClock: KvClock = {
 /** The process's event loop. */
 export const systemScheduler: KvScheduler = { defer: (fn) => void setImmediate(fn) };
 
+/** Runs a function once no microtask is left, and before the event loop goes on. Call it from a microtask. */
+export function afterMicrotasks(fn: () => void): void {
+  process.nextTick(fn);
+}
+
 /** Randomness for backoff jitter. */
 export const systemRandom = (): number => Math.random();
