@@ -118,6 +118,21 @@ describe('counts with a limit', () => {
     afterReads(world, () => queue.add('new'));
     expect(await queue.counts({ limit: 5_000 })).toEqual(counted({ waiting: 1_001 }));
   });
+
+  it('reads all pages of the running jobs, which it counts first, at one revision', async () => {
+    const { world, a } = threeProcesses();
+    const queue = queueIn(a);
+    const { runs, handler } = held();
+    await queue.addBulk(jobs(1_001));
+    for (const concurrency of [1_000, 1]) queue.process(handler, { concurrency });
+    await world.settle();
+    afterReads(world, async () => {
+      for (const run of runs) run.finish();
+      await world.settle();
+    });
+    expect(await queue.counts({ limit: 5_000 })).toEqual(counted({ active: 1_001 }));
+    expect(await queue.counts()).toEqual(counted({}));
+  });
 });
 
 describe('drain', () => {
@@ -181,6 +196,26 @@ describe('drain', () => {
       await queueIn(b).addBulk(jobs(1_001, { priority: priorityAt(read) }));
     });
     expect(await queueIn(a).drain()).toBe(3);
+  });
+
+  it.each([false, true])('goes on after a page of jobs that have become due, with delayed: %s', async (delayed) => {
+    const { world, a } = threeProcesses();
+    const queue = queueIn(a);
+    await queue.addBulk([...jobs(1_000, { delayMs: 100 }), { data: 'on the second page' }]);
+    afterReads(world, (read) => read === 0 && world.pass(300));
+    const waiting = delayed ? 0 : 1_000;
+    expect([await queue.drain({ delayed }), await queue.counts()]).toEqual([1_001 - waiting, counted({ waiting })]);
+  });
+
+  it('goes on after a page of jobs that were copied from a store with a higher revision', async () => {
+    const source = threeProcesses().a;
+    for (const value of upTo(20)) await source.kv.put('key', String(value));
+    await queueIn(source).addBulk(jobs(1_001));
+    const { a } = threeProcesses();
+    const copies = [];
+    for await (const { key, value } of source.kv.iterate({ prefix })) copies.push(a.kv.op.put(key, value));
+    while (copies.length > 0) await a.kv.txn({ success: copies.splice(0, 100) });
+    expect([await queueIn(a).drain(), await queueIn(a).counts()]).toEqual([1_001, counted({})]);
   });
 
   it('needs no history', async () => {
