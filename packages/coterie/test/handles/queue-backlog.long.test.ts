@@ -38,13 +38,19 @@ test('a client needs the role read to list and count, and write to drain, on thi
     return createQueue(site.keep(await connect({ name, urls: Object.values(site.peers), cluster })), { name: 'q' });
   };
   const [reader, writer] = [await open('read'), await open('write')];
+  const denied = { code: 'ERR_PERMISSION', outcome: 'not-applied' };
+  // With no job to remove, a drain changes no key, and so needs no more than the role read.
+  expect([await reader.drain(), await reader.drain({ delayed: true })]).toEqual([0, 0]);
+  await writer.add(2, { id: 'later', delayMs: 3_600_000 });
+  expect(await reader.drain()).toBe(0);
+  await expect(reader.drain({ delayed: true })).rejects.toMatchObject(denied);
   await writer.add(1, { id: 'x' });
-  await expect(reader.drain()).rejects.toMatchObject({ code: 'ERR_PERMISSION', outcome: 'not-applied' });
+  for (const delayed of [false, true]) await expect(reader.drain({ delayed })).rejects.toMatchObject(denied);
   expect([await reader.list('waiting'), await reader.counts({ limit: 5 })]).toMatchObject([
     [{ id: 'x' }],
-    { waiting: 1 },
+    { waiting: 1, delayed: 1 },
   ]);
-  expect(await writer.drain({ delayed: true })).toBe(1);
+  expect(await writer.drain({ delayed: true })).toBe(2);
 });
 
 test.each([7, 8, 9])('a full store is drained at feature level %i, with lowered limits', async (featureLevelMax) => {
