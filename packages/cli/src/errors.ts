@@ -37,9 +37,14 @@ const remedies: Partial<Record<ErrorCode, string>> = {
   ERR_LOCK_LOST: 'check what the command did before you run it again',
 };
 
+const serveInstead =
+  "run the member with 'coterie serve --data-dir DIR' (docs/operations/recovery.md#the-application-cannot-start)";
+
 function remedyOf({ code, message }: CoterieError): string | undefined {
   if (code === 'ERR_NO_LEADER' && message.includes('the shared peer of'))
-    return 'check that the application is running';
+    return `check that the application is running. If it cannot start, ${serveInstead}`;
+  if (code === 'ERR_INVALID_ARGUMENT' && message.includes('has no shared peer'))
+    return `pass --urls for a member that runs. If its application cannot start, ${serveInstead}`;
   // The limit on a stall is fixed.
   if (code === 'ERR_TIMEOUT' && message.includes('made no progress')) return 'check the storage and its connection';
   return remedies[code];

@@ -31,7 +31,7 @@ function unhostedDirectory(): string {
 }
 
 describe('a command with --data-dir advises checking the application', () => {
-  const advice = /^ERR_NO_LEADER: .*; check that the application is running\n$/;
+  const advice = /^ERR_NO_LEADER: .*; check that the application is running\. .*coterie serve --data-dir.*\n$/;
 
   test('if no process holds the directory', async () => {
     expect(await printedFor(connectWith({ 'data-dir': unhostedDirectory() }))).toMatch(advice);

@@ -9,6 +9,9 @@ import { preparePeer, type PreparedPeer } from './assembly/start-engine.js';
 import { HostedMember } from './calls/hosted-member.js';
 import { openPeerHandle } from './open-peer.js';
 import type { PeerOptions, ReplicaOptions } from './options/peer-options.js';
+import type { StandIn } from './options/stand-in.js';
+
+type HostOptions = (PeerOptions | ReplicaOptions) & { readonly dataDir: string };
 
 /**
  * Validates the options of a shared peer, and creates its directory. In the result, `dataDir` is the real path.
@@ -43,10 +46,18 @@ export async function prepareSharedPeer(given: PeerOptions | ReplicaOptions): Pr
  * @returns undefined if the directory is in use, or `signal` has aborted
  * @throws CoterieError as `openPeer`, after releasing the lock
  */
-export async function tryHostPeer(
-  options: (PeerOptions | ReplicaOptions) & { readonly dataDir: string },
-  signal: AbortSignal,
-  meterOwner?: object,
+export function tryHostPeer(options: HostOptions, signal: AbortSignal, meterOwner?: object): Promise<Peer | undefined> {
+  return tryHost(options, { signal, meterOwner });
+}
+
+/** Like {@link tryHostPeer}, for a member that runs in place of its application. */
+export function hostStandIn(options: HostOptions, standIn: StandIn): Promise<Peer | undefined> {
+  return tryHost(options, { standIn });
+}
+
+async function tryHost(
+  options: HostOptions,
+  { signal, meterOwner, standIn }: { signal?: AbortSignal; meterOwner?: object | undefined; standIn?: StandIn },
 ): Promise<Peer | undefined> {
   const { dir, lock: locks } = diskPorts(options.dataDir, undefined);
   let lock: DataDirLock;
@@ -61,7 +72,8 @@ export async function tryHostPeer(
   lock.keepCrashMark?.(true);
   try {
     ensureWorkingDirectory();
-    if (!signal.aborted) peer = await openPeerHandle(options, { check: () => undefined, take: async () => lock });
+    const held = { check: () => undefined, take: async () => lock };
+    if (signal?.aborted !== true) peer = await openPeerHandle(options, held, standIn);
     if (peer !== undefined) meterRecipes(peer, options, meterOwner);
     return peer;
   } finally {
@@ -70,7 +82,7 @@ export async function tryHostPeer(
   }
 }
 
-function meterRecipes(peer: Peer, { dataDir, cluster }: Parameters<typeof tryHostPeer>[0], owner?: object): void {
+function meterRecipes(peer: Peer, { dataDir, cluster }: HostOptions, owner?: object): void {
   const meter = recipeMeterOf(placeOf(peer).store, owner);
   if (owner !== undefined) return;
   const expected = { clusterId: cluster.id, name: peer.name };

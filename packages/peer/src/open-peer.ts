@@ -13,6 +13,7 @@ import { withGatewayHost } from './clients/gateway-host.js';
 import { serveLocally } from './clients/serve-locally.js';
 import { diskStorage, memoryStorage, PortStorage, sharedPorts } from './data-dir/port-storage.js';
 import type { PeerOptions, ReplicaOptions } from './options/peer-options.js';
+import type { StandIn } from './options/stand-in.js';
 import { ThreadedPeer } from './thread/threaded-peer.js';
 
 /**
@@ -40,8 +41,9 @@ interface RunningEngine {
 export async function openPeerHandle(
   options: PeerOptions | ReplicaOptions,
   held?: DataDirPorts['lock'],
+  standIn?: StandIn,
 ): Promise<Peer> {
-  const prepared = await preparePeer(options);
+  const prepared = { ...(await preparePeer(options)), standIn };
   const { logger, limits } = prepared;
   const { thread = false, closeTimeoutMs = 5000 } = options;
   const open: RunningEngine =

@@ -36,3 +36,7 @@ export type { SystemPorts } from './replica/replica.js';
 export { runEngineWorker } from './thread/worker-main.js';
 export { HostedMember } from './calls/hosted-member.js';
 export { backupStatusKey, type BackupStatus } from './metrics/backup-meter.js';
+export { foreignOwner } from './data-dir/foreign-owner.js';
+export { hostStandIn } from './host-peer.js';
+export { memberIdentity, readStoredMember, type StoredMember } from './offline/stored-member.js';
+export type { StandIn } from './options/stand-in.js';

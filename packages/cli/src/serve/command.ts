@@ -10,10 +10,14 @@ export const serveCommand: CommandSpec = {
     'serve --name NAME --cluster ID --peers NAME=URL,… [OPTIONS]',
     'serve --name NAME --cluster ID --listen HOST:PORT --join URL,… [OPTIONS]',
     'serve --config FILE',
+    'serve --data-dir DIR [OPTIONS]',
   ],
   operands: [0, 0],
   description: `Without options, runs a single member on loopback and prints how to use it. Logs go to standard error.
 SIGTERM and SIGINT hand over leadership and exit with 0.
+
+With --data-dir and no name, cluster or members, runs the member of that directory without its application.
+Pass only its secret and TLS options. Other commands then reach it with --data-dir.
 
 Every option is also a variable (--data-dir is COTERIE_DATA_DIR) and a key of the --config file (dataDir).
 An option overrides its variable, which overrides the file.

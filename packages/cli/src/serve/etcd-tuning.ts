@@ -10,9 +10,14 @@ import { hasOwnAddresses } from './sources.js';
 
 /** Whether this is an etcd start command, to which etcd's defaults apply. */
 export function isEtcdCommand(settings: Settings): boolean {
+  return !hasOwnAddresses(settings) && hasEtcdSettings(settings);
+}
+
+/** Whether any setting is one of etcd's. */
+export function hasEtcdSettings(settings: Settings): boolean {
   const ofEtcd = ([name, { origin }]: readonly [string, Setting]): boolean =>
     Object.hasOwn(etcdFlags, name) || unsupported(name) !== undefined || origin.startsWith('ETCD_');
-  return !hasOwnAddresses(settings) && [...settings.all].some(ofEtcd);
+  return [...settings.all].some(ofEtcd);
 }
 
 /** Warns of each etcd flag that has no effect. @throws CoterieError ERR_INVALID_ARGUMENT if it cannot be ignored */

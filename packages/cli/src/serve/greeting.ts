@@ -1,7 +1,7 @@
-import type { PeerOptions } from '@coterie/peer';
 import { resolve } from 'node:path';
 import { invocation, shellWord } from '../invocation.js';
 import { escapeControls } from '../text-encoding.js';
+import type { Plan } from './plan.js';
 
 /** The addresses of a running member. */
 export interface Served {
@@ -13,18 +13,22 @@ export interface Served {
 }
 
 /** What is printed once the member is ready. A single unsecured member is a first try, so it also shows commands. */
-export function greeting({ name, url, http, etcd, consoles }: Served, options: PeerOptions, script: string): string {
-  const { cluster, listen, dataDir = '' } = options;
+export function greeting({ name, url, http, etcd, consoles }: Served, plan: Plan, script: string): string {
+  const { cluster, listen, dataDir = '' } = plan.peer;
   const lines = [
     `Member '${name}' of cluster '${cluster.id}' is ready.`,
-    ...(url === undefined ? [] : [`  address   ${url}`]),
+    ...(url === undefined || url === '' ? [] : [`  address   ${url}`]),
     `  data      ${resolve(dataDir)}`,
     ...http.map((each) => `  metrics   ${each}/metrics`),
     ...consoles.map((each) => `  console   ${each}`),
     ...etcd.map((each) => `  etcd API  ${each}`),
   ];
   const alone = Object.keys(cluster.peers ?? {}).length === 1 && cluster.join === undefined;
-  if (alone && url !== undefined && cluster.secret === undefined && listen?.tls === undefined) {
+  if (plan.standIn !== undefined) {
+    lines.push('', 'It runs without its application. Commands reach it through its directory:');
+    lines.push(`  ${invocation(script)} status --data-dir ${shellWord(dataDir)}`);
+    lines.push('', 'Press Ctrl-C to stop it before you start the application.');
+  } else if (alone && url !== undefined && cluster.secret === undefined && listen?.tls === undefined) {
     const target = `--urls ${shellWord(url)} --cluster ${cluster.id}${cluster.insecure === true ? ' --insecure' : ''}`;
     const coterie = invocation(script);
     const clusterText = `{ id: '${cluster.id}'${cluster.insecure === true ? ', insecure: true' : ''} }`;

@@ -65,7 +65,8 @@ export function peersOf(settings: Settings): Readonly<Record<string, string>> | 
   return Object.fromEntries(pairs.map(([name, url]) => [name, memberUrl(origin, url)]));
 }
 
-async function listenAddress(
+/** Where to listen, by default so that `url` reaches the member. @throws CoterieError ERR_INVALID_ARGUMENT */
+export async function listenAddress(
   settings: Settings,
   url: string | undefined,
   join: readonly string[] | undefined,
@@ -88,7 +89,7 @@ async function listenAddress(
 }
 
 /** `--cert-file` serves the member's port, unless that is plain and an https:// client URL uses the certificate. */
-function memberTls(settings: Settings, url: string | undefined): Placement['tls'] {
+export function memberTls(settings: Settings, url: string | undefined): Placement['tls'] {
   if (usesSecretTls(settings)) return 'secret';
   const secure = url === undefined ? undefined : /^wss:/i.test(url);
   const forClients = settings.list('listen-client-urls')?.some((each) => /^https:/i.test(each)) === true;

@@ -1,6 +1,7 @@
 import { invalid } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import type { PeerOptions } from '@coterie/peer';
+import type { StandIn } from '@coterie/peer/parts';
 import type { EtcdOptions } from '@coterie/etcd-gateway';
 import { parseAddress, parseEndpoint } from './addresses.js';
 import { withConsole, type HttpPlan } from './console-plan.js';
@@ -10,10 +11,13 @@ import { checkEtcdFlags, isEtcdCommand, quotaBytesOf, refuseEtcdData, withEtcdTu
 import { peerOptionsOf } from './peer-options.js';
 import { certificateFiles, ownPlacement } from './placement.js';
 import type { Settings } from './settings.js';
+import { standInPlanOf } from './stand-in.js';
 
 /** Everything that `serve` starts. */
 export interface Plan {
   readonly peer: PeerOptions;
+  /** Set if an existing member runs without its application. */
+  readonly standIn: StandIn | undefined;
   readonly http: readonly HttpPlan[];
   readonly gateways: readonly EtcdOptions[];
   /** The store-wide quota. 0 leaves it unchanged. */
@@ -23,15 +27,20 @@ export interface Plan {
 /** Turns settings into options, before anything is created. @throws CoterieError ERR_INVALID_ARGUMENT */
 export async function planOf(settings: Settings, logger: Logger): Promise<Plan> {
   checkEtcdFlags(settings, logger);
-  const etcd = isEtcdCommand(settings);
-  const placement = await (etcd ? etcdPlacement(settings, logger) : ownPlacement(settings));
-  refuseEtcdData(settings, placement.dataDir);
-  const peer = withEtcdTuning(settings, await peerOptionsOf(settings, placement));
+  const stored = await standInPlanOf(settings, logger);
+  const peer = stored?.peer ?? (await configuredPeer(settings, logger));
   const gateways = planGateways(settings, peer, logger);
-  const plan = { peer, gateways, http: httpOf(settings, peer, logger), quotaBytes: quotaBytesOf(settings) };
-  if (placement.tls === 'secret') refuseUnusedFiles(settings, plan);
-  if (etcd) await checkToken(settings, peer);
+  const http = httpOf(settings, peer, logger);
+  const plan = { peer, standIn: stored?.standIn, gateways, http, quotaBytes: quotaBytesOf(settings) };
+  if (peer.listen?.tls === 'secret') refuseUnusedFiles(settings, plan);
+  if (isEtcdCommand(settings)) await checkToken(settings, peer);
   return plan;
+}
+
+async function configuredPeer(settings: Settings, logger: Logger): Promise<PeerOptions> {
+  const placement = await (isEtcdCommand(settings) ? etcdPlacement(settings, logger) : ownPlacement(settings));
+  refuseEtcdData(settings, placement.dataDir);
+  return withEtcdTuning(settings, await peerOptionsOf(settings, placement));
 }
 
 /** An ignored CA would admit callers without the certificate that the operator meant to require. */

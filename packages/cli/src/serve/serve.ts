@@ -12,9 +12,10 @@ import { inTermsOfFlags, withFlagNames } from './flag-names.js';
 import { greeting } from './greeting.js';
 import { HttpListener } from './http-listener.js';
 import { createLogger } from './logger.js';
-import { planOf } from './plan.js';
+import { planOf, type Plan } from './plan.js';
 import type { Settings } from './settings.js';
 import { readSettings } from './sources.js';
+import { openStandIn } from './stand-in.js';
 
 /** What must be closed, in the order in which it was opened. */
 type Opened = { close(): Promise<void> }[];
@@ -49,8 +50,7 @@ async function start(settings: Settings, logger: Logger, opened: Opened, script:
     listeners.push(await HttpListener.open(origin, address, tls && { files: tls, logger }));
     opened.push(listeners.at(-1)!);
   }
-  const peer = await openPeer({ ...plan.peer, logger });
-  opened.push(peer);
+  const peer = await openMember(plan, logger, opened);
   const monitoring = createHttpHandler(peer, { processMetrics: true });
   for (const [at, listener] of listeners.entries()) {
     const options = plan.http[at]!.console;
@@ -80,13 +80,20 @@ async function start(settings: Settings, logger: Logger, opened: Opened, script:
         logger.error({ error }, `${settings.origin('quota-backend-bytes')} could not be applied`);
       });
       const url = served.url ?? peer.status().members.find(({ name }) => name === peer.name)?.url;
-      process.stdout.write(greeting({ ...served, url }, plan.peer, script));
+      process.stdout.write(greeting({ ...served, url }, plan, script));
     },
     // The member keeps running: `peer.closed` reports a failure that it cannot recover from.
     (error: unknown) => {
       if (peer.status().state !== 'closed') logger.warn({}, inTermsOfFlags(String(error), settings));
     },
   );
+  return peer;
+}
+
+async function openMember({ peer: options, standIn }: Plan, logger: Logger, opened: Opened): Promise<Peer> {
+  if (standIn !== undefined) return openStandIn({ peer: { ...options, logger }, standIn }, opened);
+  const peer = await openPeer({ ...options, logger });
+  opened.push(peer);
   return peer;
 }
 

@@ -8,6 +8,7 @@ import { ClientServer } from '../clients/client-server.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import { configuredDiscovery, type ConfiguredDiscovery } from '../discovery/configured-source.js';
 import { completeOptions } from '../discovery/replica-defaults.js';
+import { keepRoles } from '../membership/membership-policy.js';
 import { EngineMeter } from '../metrics/engine-meter.js';
 import { warnOfLastingTrouble } from '../metrics/lasting-trouble.js';
 import { keptHistory, resolvePeerLimits, type PeerLimits } from '../options/peer-limits.js';
@@ -16,6 +17,7 @@ import { asksForCertificates } from '../options/check-options.js';
 import { autopilotOf, warnOfIgnoredOptions } from '../options/ignored-options.js';
 import { advertisedUrl } from '../options/join-options.js';
 import type { PeerOptions, ReplicaOptions } from '../options/peer-options.js';
+import type { StandIn } from '../options/stand-in.js';
 
 /** The default of the option `requestTimeoutMs`. */
 export const defaultRequestTimeoutMs = 10_000;
@@ -30,6 +32,7 @@ export interface PreparedPeer {
   readonly warns?: boolean;
   readonly autopilot: AutopilotSettings | undefined;
   readonly discovery: ConfiguredDiscovery | undefined;
+  readonly standIn?: StandIn | undefined;
 }
 
 /** An open peer without its handle, for handles in other threads and for tests of the engine boundary. */
@@ -61,15 +64,14 @@ export async function preparePeer(given: PeerOptions | ReplicaOptions): Promise<
 
 /** Assembles an engine in the current thread, opens its data and listens. */
 export async function startEngine(prepared: PreparedPeer, storage: PeerStorage): Promise<OpenEngine> {
-  const { options, limits, logger, autopilot, discovery } = prepared;
+  const { options, limits, logger, autopilot, discovery, standIn } = prepared;
   const { name, cluster } = options;
   const peers = cluster.peers ?? (cluster.solo === true ? { [name]: '' } : {});
   const url = advertisedUrl(options);
   const join = cluster.join && [...cluster.join];
   const ownClock = new SystemClock();
   const clients = new ClientServer(options.clients, logger, cluster.secret !== undefined);
-  const transport =
-    cluster.solo === true ? undefined : (options.transport ?? wsTransport(options, clients, logger, discovery));
+  const transport = cluster.solo === true ? undefined : (options.transport ?? wsTransport(prepared, clients));
   const clock = options.clock ?? ownClock;
   const { electionTimeoutMs } = limits.node;
   const dataDir = options.dataDir === undefined ? undefined : storage.path;
@@ -84,6 +86,8 @@ export async function startEngine(prepared: PreparedPeer, storage: PeerStorage):
     learner: options.learner ?? cluster.learner,
     zone: options.zone,
     autopilot,
+    standIn,
+    policy: standIn !== undefined && options.autopilot === undefined ? keepRoles : undefined,
     joinTimeoutMs: options.limits?.joinTimeoutMs as number | undefined,
     clientNames: Object.keys(options.clients ?? {}),
     ports: { clock, turns: systemTurns, wall: systemWall, random: systemRandom },
@@ -127,20 +131,16 @@ function holdsProcess(transport: Transport | undefined): transport is Transport 
   return typeof ref === 'function' && typeof unref === 'function';
 }
 
-function wsTransport(
-  options: PeerOptions,
-  clients: ClientServer,
-  logger: Logger,
-  discovery?: ConfiguredDiscovery,
-): Transport {
+function wsTransport({ options, logger, discovery, standIn }: PreparedPeer, clients: ClientServer): Transport {
   const listen = options.listen!;
   const { tls, origins } = listen;
   const { secret, lenient, insecure } = options.cluster;
   const served = typeof tls === 'object' ? { ...tls, requestCert: asksForCertificates(listen) } : tls;
+  const ownPort = { port: listen.port!, host: listen.host, path: standIn?.path };
   return new WsTransport({
     listen:
       listen.server === undefined
-        ? { ...(listen.streams ? { streams: listen.streams } : { port: listen.port, host: listen.host }), tls: served }
+        ? { ...(listen.streams ? { streams: listen.streams } : ownPort), tls: served }
         : { server: listen.server, path: listen.path },
     tls,
     origins,

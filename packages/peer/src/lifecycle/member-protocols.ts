@@ -39,7 +39,7 @@ export function memberProtocols(
   const { directory, problems, health } = view;
   const { clock, random } = parts.ports;
   const { electionTimeoutMs, heartbeatMs } = parts.options;
-  const { join, zone, joinTimeoutMs, clientNames } = parts;
+  const { join, zone, joinTimeoutMs, clientNames, standIn } = parts;
   const autopilot = parts.autopilot && new Autopilot(parts.autopilot, electionTimeoutMs, parts.logger);
   const policy = parts.policy ?? autopilot;
   const common: MemberContext = {
@@ -64,8 +64,9 @@ export function memberProtocols(
     joinTimeoutMs,
     clientNames,
     bootstrapsAlone: mayBootstrap({}, join !== undefined) && alone,
+    keepsRecord: standIn?.keepsRecord,
     // A restored member lists only itself in order to start, and `coterie serve` does that by default.
-    hasList: directory.hasList && !(alone && isRestoredUid(identity.uid!)),
+    hasList: standIn?.hasList ?? (directory.hasList && !(alone && isRestoredUid(identity.uid!))),
     tracker: new MemberTracker(health, transport.snapshotBytes, electionTimeoutMs),
     termAt: (index) => node.termAt(index),
     change: (change, records) => node.changeMembership(change, records),

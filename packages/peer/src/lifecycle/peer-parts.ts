@@ -9,6 +9,7 @@ import type { IntegrityOptions } from '../integrity/integrity-monitor.js';
 import type { MembershipPolicy } from '../membership/membership-policy.js';
 import type { EngineMeter } from '../metrics/engine-meter.js';
 import type { AutopilotSettings } from '../options/autopilot-options.js';
+import type { StandIn } from '../options/stand-in.js';
 import type { SystemPorts } from '../replica/replica.js';
 
 /** The configuration and dependencies of a `PeerEngine`. */
@@ -37,6 +38,8 @@ export interface PeerParts {
   readonly policy?: MembershipPolicy | undefined;
   /** Undefined if autopilot is off. `policy` takes precedence. */
   readonly autopilot?: AutopilotSettings | undefined;
+  /** Set while the member runs without its application. */
+  readonly standIn?: StandIn | undefined;
   readonly ports: SystemPorts;
   readonly storage: PeerStorage;
   /** Carries messages between links. Omitted for a solo peer. */

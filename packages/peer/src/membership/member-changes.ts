@@ -14,6 +14,8 @@ import { storableUrl } from './member-url.js';
 /** The dependencies of {@link MemberChanges}. */
 export interface MemberChangesHost extends Omit<ChangeLeaderHost, 'movedTo'> {
   readonly zone?: string | undefined;
+  /** Whether this member's record stays as it is, even if its options differ. */
+  readonly keepsRecord?: boolean | undefined;
   /** Whether an empty directory with this peer's options would bootstrap a cluster without asking any other peer. */
   readonly bootstrapsAlone: boolean;
   /** The identity as it is stored now. */
@@ -103,7 +105,7 @@ export class MemberChanges {
       this.announce(status, again);
     }
     if (again) this.#adviseJoin();
-    this.#describe(status);
+    if (this.#host.keepsRecord !== true) this.#describe(status);
   }
 
   /**
@@ -148,7 +150,7 @@ export class MemberChanges {
   get #movedTo(): string | undefined {
     const { url, founders, name } = this.#host.stored();
     const { url: now, members } = this.#host.directory;
-    if (now === '') return undefined;
+    if (now === '' || this.#host.keepsRecord === true) return undefined;
     const own = members.findLast((member) => member.name === name);
     // A directory that was restored without a peer list has no address, and no operator has set one in a basic record.
     if (own !== undefined && (own.url === '' || (own.rev === undefined && own.url !== now))) return now;

@@ -43,3 +43,6 @@ export const promoteAll: MembershipPolicy = {
     return next === undefined ? undefined : { promote: [next.id] };
   },
 };
+
+/** For a member that does not know its application's policy. It would promote the spare learners of autopilot. */
+export const keepRoles: MembershipPolicy = { next: () => undefined };

@@ -5,6 +5,7 @@ import type { DiscoverySource, Listing } from '../discovery/source.js';
 import type { AutopilotSettings } from '../options/autopilot-options.js';
 import type { PeerLimits } from '../options/peer-limits.js';
 import type { PeerOptions } from '../options/peer-options.js';
+import type { StandIn } from '../options/stand-in.js';
 
 /** The ports between the application's thread and the engine's. */
 export const channels = {
@@ -36,6 +37,7 @@ export interface EngineSetup {
   readonly options: PeerOptions;
   readonly limits: PeerLimits;
   readonly autopilot: AutopilotSettings | undefined;
+  readonly standIn?: StandIn | undefined;
   /** Whether the application has a logger. */
   readonly logs: boolean;
   /** Whether it has the default logger instead, which needs only warnings and errors. */

@@ -49,13 +49,14 @@ export class ThreadedPeer {
    * @throws the errors of `openPeer`, after the worker has exited
    */
   static async open(prepared: PreparedPeer, held?: DataDirPorts['lock']): Promise<ThreadedPeer> {
-    const { options, limits, autopilot } = prepared;
+    const { options, limits, autopilot, standIn } = prepared;
     const source = options.cluster.discovery && prepared.discovery?.parts.source;
     const host = new ApplicationHost(options.dataDir, source, held);
     const setup = {
       options: { ...portableOptions(options), dataDir: host.dataDir },
       limits,
       autopilot,
+      standIn,
       logs: Boolean(options.logger),
       warns: prepared.warns === true,
       shared: held !== undefined,

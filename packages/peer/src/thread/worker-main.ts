@@ -54,12 +54,12 @@ class EngineWorker implements WorkerControl {
   async open(setup: EngineSetup): Promise<PeerStatus> {
     const options = withBuffers(setup.options);
     const { cluster } = options;
-    const { limits, autopilot, warns } = setup;
+    const { limits, autopilot, standIn, warns } = setup;
     const [silent, { warn, error }] = [guardedLogger(undefined), this.#logger];
     const logger: Logger = warns ? { ...silent, warn, error } : setup.logs ? guardedLogger(this.#logger) : silent;
     const discovery = setup.source ? this.#remoteDiscovery(setup.source, cluster.expect) : configuredDiscovery(cluster);
     const storage = this.#storage(options.dataDir, setup);
-    const started = await startEngine({ options, limits, logger, warns, autopilot, discovery }, storage);
+    const started = await startEngine({ options, limits, logger, warns, autopilot, discovery, standIn }, storage);
     const { engine } = started;
     if (setup.shared) await serveLocally(engine, options, logger);
     // Only the port keeps this thread alive, so that `idle` can detect when the engine has no work left.

@@ -1,0 +1,121 @@
+import { CoterieError, invalid } from '@coterie/errors';
+import { isPlainObject, type Logger } from '@coterie/kv';
+import type { Peer, PeerOptions } from '@coterie/peer';
+import { hostStandIn, memberIdentity, readStoredMember, type StandIn, type StoredMember } from '@coterie/peer/parts';
+import fs from 'node:fs';
+import path from 'node:path';
+import { hostAndPort, isWildcard, loopback, memberUrl } from './addresses.js';
+import { hasEtcdSettings } from './etcd-tuning.js';
+import { peerOptionsOf } from './peer-options.js';
+import { defaultClusterId, defaultName, listenAddress, memberTls } from './placement.js';
+import type { Settings } from './settings.js';
+
+/** An existing member that runs without its application. */
+export interface StandInPlan {
+  readonly peer: PeerOptions;
+  readonly standIn: StandIn;
+}
+
+/** The files that the host of a shared peer adds to a directory. */
+const hostFiles = ['SOCKET', 'ANCHOR'];
+
+/**
+ * Takes the member from its directory, if the settings name only that. Undefined if the settings alone decide.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT; the errors of `readStoredMember`
+ */
+export async function standInPlanOf(settings: Settings, logger: Logger): Promise<StandInPlan | undefined> {
+  const dataDir = settings.path('data-dir');
+  if (dataDir === undefined || settings.has('name', 'cluster', 'peers', 'join', 'dns')) return undefined;
+  if (hasEtcdSettings(settings) || !needsStandIn(dataDir)) return undefined;
+  const member = await readStoredMember(dataDir);
+  const given = await (isOffline(member, settings)
+    ? soloOptions(member, settings, dataDir)
+    : listeningOptions(member, settings, dataDir));
+  const peer = {
+    zone: member.zone,
+    featureLevelMax: member.featureLevel,
+    ...(limitsHistory(given) ? {} : { autoCompact: false }),
+    ...given,
+  };
+  if (member.urls.length > 1) {
+    const unreachable = 'members that use listen.streams or a custom transport cannot be reached';
+    logger.info({ urls: member.urls }, `connecting to the stored addresses over TCP: ${unreachable}`);
+  }
+  const keepsRecord = !settings.has('advertise', 'zone');
+  const { pathname } = new URL(peer.advertise ?? `ws://${loopback}`);
+  return { peer, standIn: { keepsRecord, hasList: member.hasList, path: pathname } };
+}
+
+/** Whether the directory has a member that the default name, cluster and list would not start. */
+function needsStandIn(dataDir: string): boolean {
+  const identity = memberIdentity(dataDir);
+  if (identity === undefined) return false;
+  const { name, clusterId, book, founders = [] } = identity;
+  return name !== defaultName || clusterId !== defaultClusterId || (book === undefined && founders.length > 1);
+}
+
+const isWebSocketUrl = (url: string): boolean => /^wss?:/i.test(url);
+
+/** A sole member without an address opens no port unless it is asked to, because it may have no secret. */
+function isOffline({ url, urls }: StoredMember, settings: Settings): boolean {
+  return urls.length === 1 && !isWebSocketUrl(url) && !settings.has('listen', 'advertise');
+}
+
+async function soloOptions(member: StoredMember, settings: Settings, dataDir: string): Promise<PeerOptions> {
+  const { name, clusterId } = member;
+  const unused = { listen: { host: loopback, port: 0 }, tls: undefined, advertise: undefined };
+  const options = await peerOptionsOf(settings, { name, clusterId, dataDir, ...unused });
+  return { ...options, listen: undefined, cluster: { id: clusterId, secret: options.cluster.secret, solo: true } };
+}
+
+async function listeningOptions(member: StoredMember, settings: Settings, dataDir: string): Promise<PeerOptions> {
+  const { name, clusterId, urls } = member;
+  const foreign = urls.length === 1 ? undefined : urls.find((url) => !isWebSocketUrl(url));
+  if (foreign !== undefined) {
+    const remedy = 'run a script that only calls openPeer with the options of the application';
+    const problem = `has the address '${foreign}' of a custom transport, and serve has only WebSockets`;
+    throw invalid(settings.origin('data-dir'), `${problem}: ${remedy}`);
+  }
+  const given = settings.text('advertise');
+  const stored = isWebSocketUrl(member.url) ? member.url : undefined;
+  const known = given === undefined ? stored : memberUrl(settings.origin('advertise'), given);
+  const tls = memberTls(settings, known);
+  const listen = await listenAddress(settings, known, undefined);
+  const dialed = isWildcard(listen.host) ? { ...listen, host: loopback } : listen;
+  const advertise = known ?? `${tls === undefined ? 'ws' : 'wss'}://${hostAndPort(dialed)}`;
+  const peers = member.peers && { ...member.peers, [name]: advertise };
+  // The directory finds the members itself. `join` only stands for the way in which the application found them.
+  const join = peers === undefined ? urls.map((url) => (url === member.url ? advertise : url)) : undefined;
+  const options = await peerOptionsOf(settings, { name, clusterId, dataDir, listen, tls, advertise, peers, join });
+  return join !== undefined && member.learner && !settings.has('learner') ? { ...options, learner: true } : options;
+}
+
+function limitsHistory({ limits }: PeerOptions): boolean {
+  return isPlainObject(limits) && ['historyRevisions', 'historyMs', 'historyBytes'].some((name) => name in limits);
+}
+
+/**
+ * Opens the member as the host of a shared peer, so that commands reach it with `--data-dir`.
+ *
+ * @param opened receives what must be closed, in the order in which it was opened
+ * @throws CoterieError as `openPeer`
+ */
+export async function openStandIn(
+  { peer: options, standIn }: StandInPlan,
+  opened: { close(): Promise<void> }[],
+): Promise<Peer> {
+  const dataDir = fs.realpathSync.native(options.dataDir!);
+  const added = hostFiles.map((name) => path.join(dataDir, name)).filter((file) => !fs.existsSync(file));
+  const peer = await hostStandIn({ ...options, dataDir }, standIn);
+  if (peer === undefined) {
+    const message = `another process has just opened the data directory ${dataDir}: stop the application first`;
+    throw new CoterieError('ERR_DATA_DIR_IN_USE', { message });
+  }
+  // After the peer has closed, because a host restores these files. So does the next one, if it has just started.
+  const removeAdded = async (): Promise<void> => {
+    await Promise.allSettled(added.map((file) => fs.promises.rm(file)));
+  };
+  opened.push({ close: removeAdded }, peer);
+  return peer;
+}

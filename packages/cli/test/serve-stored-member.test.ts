@@ -1,0 +1,137 @@
+import { freePorts } from '@coterie/examples/free-ports';
+import { openStore } from '@coterie/mvcc';
+import { openPeer, restoreBackup, type PeerOptions } from '@coterie/peer';
+import { MemoryNetwork } from '@coterie/raft';
+import { unpack } from '@coterie/test-support/archive';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
+import fs from 'node:fs';
+import path from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { fixture, releases } from '../../coterie/test/released/released-build.mjs';
+import { planOf } from '../src/serve/plan.js';
+import { readSettings } from '../src/serve/sources.js';
+
+const fresh = temporaryPaths();
+const solo = { name: 'a', cluster: { id: 'shop', solo: true } } as const;
+
+/** A plan is only data: no address in these tests is dialed. */
+async function plan(dataDir: string, flags = '', variables: Record<string, string> = {}) {
+  const logged: string[] = [];
+  const log = (_: object, message = ''): void => void logged.push(message);
+  const settings = await readSettings(['--data-dir', dataDir, ...flags.split(' ').filter(Boolean)], variables, String);
+  return { ...(await planOf(settings, { debug: log, info: log, warn: log, error: log })), logged };
+}
+
+async function directoryOf(options: PeerOptions): Promise<string> {
+  const dataDir = fresh();
+  await using peer = await openPeer({ ...options, dataDir });
+  await peer.ready();
+  return dataDir;
+}
+
+/** The first of two members whose transport is the application's own. */
+async function overOwnTransport(scheme: string): Promise<string> {
+  const network = new MemoryNetwork();
+  const cluster = { id: 'shop', peers: { a: `${scheme}://a`, b: `${scheme}://b` } };
+  const dataDir = fresh();
+  await using a = await openPeer({ name: 'a', dataDir, cluster, transport: network.transport() });
+  await using b = await openPeer({ name: 'b', cluster, transport: network.transport() });
+  await Promise.all([a.ready(), b.ready()]);
+  return dataDir;
+}
+
+function releasedData(): string {
+  const folder = fresh();
+  unpack(fixture(releases.at(-1)!, 'data.br'), folder);
+  return folder;
+}
+
+describe('serve takes the member from its directory', () => {
+  test('and keeps its history, unless the configuration limits it', async () => {
+    const dataDir = await directoryOf({ ...solo, featureLevelMax: 6 });
+    expect((await plan(dataDir)).peer).toMatchObject({ ...solo, featureLevelMax: 6, autoCompact: false });
+    const config = `${fresh()}.json`;
+    fs.writeFileSync(config, JSON.stringify({ limits: { historyRevisions: 5 } }));
+    expect((await plan(dataDir, `--config ${config}`)).peer.autoCompact).toBeUndefined();
+    fs.rmSync(config);
+  });
+
+  test('without opening a port for a solo member', async () => {
+    expect((await plan(await directoryOf(solo))).peer.listen).toBeUndefined();
+  });
+
+  test('also if its store is damaged, so that it can rebuild it', async () => {
+    const dataDir = path.join(releasedData(), 'grown', 'b');
+    fs.writeFileSync(path.join(dataDir, 'REBUILD'), '');
+    const { peer } = await plan(dataDir);
+    expect([peer.name, peer.cluster.join?.length]).toEqual(['b', 4]);
+  });
+
+  test('but not a removed one', async () => {
+    await expect(plan(path.join(releasedData(), 'grown', 'gone'))).rejects.toMatchObject({ code: 'ERR_REMOVED' });
+  });
+
+  test.skipIf(process.geteuid?.() !== 0)("but not as root from another user's", async () => {
+    const dataDir = await directoryOf(solo);
+    fs.chownSync(path.join(dataDir, 'store'), 65_534, 65_534);
+    await expect(plan(dataDir)).rejects.toThrow('belongs to user 65534');
+  });
+
+  test('and explains that it cannot use the transport of the application', async () => {
+    await expect(plan(await overOwnTransport('memory'))).rejects.toThrow(/memory:\/\/a.*custom transport/);
+    expect((await plan(await overOwnTransport('ws'))).logged.join()).toContain('listen.streams');
+  });
+});
+
+describe('serve uses only its settings', () => {
+  test.each([
+    ['--name a', {}],
+    ['--cluster shop', {}],
+    ['--name a --peers a=ws://127.0.0.1:7001', {}],
+    ['--listen 7002 --join ws://127.0.0.1:7001', {}],
+    ['--dns members.test:7001', {}],
+    ['--listen-client-urls http://127.0.0.1:2379', {}],
+    ['--listen 7002 --quota-backend-bytes 1000000', {}],
+    ['', { COTERIE_NAME: 'a' }],
+    ['', { COTERIE_CLUSTER: 'shop' }],
+    ['', { ETCD_NAME: 'a' }],
+  ])("with '%s' and %j", async (flags, variables) => {
+    const { standIn, peer } = await plan(await directoryOf(solo), flags, variables);
+    expect([standIn, peer.featureLevelMax]).toEqual([undefined, undefined]);
+  });
+
+  const directories: Record<string, () => Promise<string> | string> = {
+    'does not exist': fresh,
+    'is empty': () => fs.mkdirSync(fresh(), { recursive: true })!,
+    'has the default member': () => directoryOf({ name: 'default', cluster: { id: 'default', solo: true } }),
+    'belongs to a store': () => path.join(releasedData(), 'store'),
+    'belongs to a state machine': () => path.join(releasedData(), 'machine', 'a'),
+    'never became a member': async () => {
+      const [port = 0, other] = await freePorts(2);
+      const peers = { a: `ws://127.0.0.1:${port}`, b: `ws://127.0.0.1:${other}` };
+      const dataDir = fresh();
+      await (await openPeer({ name: 'a', dataDir, listen: { port }, cluster: { id: 'shop', peers } })).close();
+      return dataDir;
+    },
+    'was restored, and adopts the first list of members': async () => {
+      const [dataDir, backup] = [fresh(), fresh()];
+      await using store = await openStore({});
+      await store.backup(fs.createWriteStream(backup));
+      await restoreBackup(fs.createReadStream(backup), { name: 'a', dataDir, cluster: { id: 'shop' } });
+      return dataDir;
+    },
+  };
+  test.each(Object.entries(directories))('for a directory that %s', async (_, make) => {
+    const dataDir = await make();
+    const files = (): unknown => fs.existsSync(dataDir) && fs.readdirSync(dataDir, { recursive: true });
+    const before = files();
+    const { standIn, peer } = await plan(dataDir);
+    expect([standIn, peer.name, peer.cluster.id, peer.autoCompact]).toEqual([
+      undefined,
+      'default',
+      'default',
+      undefined,
+    ]);
+    expect(files()).toEqual(before);
+  });
+});
