@@ -30,9 +30,15 @@ afterAll(() => fs.rmSync(root, { recursive: true, force: true }));
 const solo = (name: string, dataDir: string, featureLevelMax?: number): Promise<Peer> =>
   openPeer({ name, dataDir, cluster: { id: 'released', solo: true }, featureLevelMax });
 
+/** A backup fails unless the keys match the content sum, which the release has stored. */
+async function expectBackup(kv: Peer | KvStore, { revision }: Pick<State, 'revision'>): Promise<void> {
+  expect(await kv.backup(new WritableStream<Uint8Array>())).toMatchObject({ revision });
+}
+
 /** What is written from here on is there too when it is opened again. */
 async function writesOn<T extends Peer | KvStore>(kv: T, again: () => Promise<T>): Promise<State> {
   const before = await read(kv);
+  await expectBackup(kv, before);
   await goOn(kv, 'today/');
   const after = await read(kv);
   // Keys, the newest of which are new, and all that happened since, in the order in which it happened.
@@ -41,6 +47,7 @@ async function writesOn<T extends Peer | KvStore>(kv: T, again: () => Promise<T>
   await kv.close();
   const reopened = await again();
   expect(await read(reopened)).toEqual(after);
+  await expectBackup(reopened, after);
   await reopened.close();
   return after;
 }
@@ -104,6 +111,7 @@ describe.each(releases)('data of %s', (release) => {
       for (const peer of open) {
         expect(await read(peer), peer.name).toEqual(state);
         expect(await peer.quotas.list(), peer.name).toEqual(quotas);
+        await expectBackup(peer, state);
       }
       await expectPast(open[0]!, state);
       await goOn(open[1]!, 'today/');
@@ -125,6 +133,7 @@ describe.each(releases)('data of %s', (release) => {
     await restoreStore(file(), { dir, bumpRevisions });
     const store = await openStore({ dir });
     expect(await read(store)).toMatchObject(restored);
+    await expectBackup(store, restored);
     await store.close();
 
     const dataDir = at(`${name}-restored-peer`);
@@ -132,6 +141,7 @@ describe.each(releases)('data of %s', (release) => {
     const peer = await solo('x', dataDir);
     await peer.ready();
     expect(await read(peer)).toMatchObject(restored);
+    await expectBackup(peer, restored);
     await peer.close();
   });
 

@@ -1,6 +1,8 @@
+import { CoterieError } from '@coterie/errors';
 import type { EngineStream } from '@coterie/kv';
 import { crc32c } from '@coterie/wal';
 import {
+  ContentSum,
   encodeBlock,
   encodeItem,
   encodedState,
@@ -43,6 +45,9 @@ const noSessions = new Uint8Array(0);
  * Streams a backup on demand. Nothing is read ahead, so a slow reader costs one page.
  *
  * Sessions are left out, because their clients cannot use a restored cluster.
+ *
+ * If the keys on disk are not those of the state, the stream fails with ERR_CORRUPT before its end block, and so does
+ * the store.
  */
 export function backupStream(source: BackupSource): EngineStream<BackupChunk> {
   const { view, state } = source;
@@ -86,12 +91,29 @@ async function* backupChunks(source: BackupSource): AsyncGenerator<Uint8Array, v
   yield block(backupKinds.header, encodeHeader({ ...origin, revision: state.revision }));
   const saved = await encodedState({ ...state, sessions: noSessions }, defer);
   for await (const piece of streamStateBlock(backupKinds.state, saved, defer)) yield counted(piece);
-  let keys = 0;
+  const found = new ContentSum();
   for await (const page of view.scan({ range: { start: '' }, reverse: false, pageBytes: backupBlockBytes })) {
-    keys += page.length;
+    for (const { record } of page) found.add(record.crc32c);
     yield block(backupKinds.keys, encodePage(page));
   }
-  yield encodeBlock(backupKinds.end, encodeEnd({ keys, bytes, crc32c: sum }));
+  checkComplete(found, source);
+  yield encodeBlock(backupKinds.end, encodeEnd({ keys: found.keys, bytes, crc32c: sum }));
+}
+
+/**
+ * A damaged table can hide a record or expose an older one without any read failing. A restore would reject that backup.
+ *
+ * A scan that is cut short throws, so a difference is never due to a view that has ended.
+ */
+function checkComplete(found: ContentSum, { state, view }: BackupSource): void {
+  if (found.equals(new ContentSum(state.contentSum, state.keys))) return;
+  const difference =
+    found.keys === state.keys
+      ? `its ${found.keys} keys do not match their content sum`
+      : `it has ${found.keys} keys instead of ${state.keys}`;
+  const error = new CoterieError('ERR_CORRUPT', { message: `the backup found the store damaged: ${difference}` });
+  view.reportDamage?.(error);
+  throw error;
 }
 
 function encodePage(page: readonly KeyedRecord[]): Uint8Array {

@@ -28,8 +28,11 @@ const storeLimits = { segmentBytes: 4096, recentBytes: 1, cacheBytes: 1 };
 const rounds = 4;
 const keys = ['key-1', 'key-2', 'key-3', 'key-4', 'key-5'];
 const victim = 'key-3';
-/** Where the damage is: in the newest record on disk, or in an earlier version in the history. */
-type Place = 'value' | 'head' | 'key' | 'history';
+/**
+ * Where the damage is: in the newest record on disk, or in an earlier version in the history. A flip in LevelDB's
+ * sequence number hides the record, which only a comparison of content sums detects.
+ */
+type Place = 'value' | 'head' | 'key' | 'sequence' | 'history';
 
 /** Long and random enough that LevelDB does not compress the block, so a flip hits the intended byte. */
 function valueOf(key: string, round: number): string {
@@ -84,7 +87,10 @@ async function modelBed(): Promise<Bed> {
   const { files, background } = disk;
   const ports = { ...memoryPorts(), files, background, ordered, newRunner, storeLimits };
   await fill(ports);
-  const bits: Readonly<Record<Exclude<Place, 'history' | 'key'>, number>> = { value: 8 * 60, head: 8 * 20 };
+  const bits: Readonly<Record<Exclude<Place, 'history' | 'key' | 'sequence'>, number>> = {
+    value: 8 * 60,
+    head: 8 * 20,
+  };
   const flip = async (place: Place): Promise<void> => {
     if (place === 'history') {
       const found = flipIn(
@@ -96,7 +102,7 @@ async function modelBed(): Promise<Bed> {
       return;
     }
     const kv = `memory/store/store-1/kv`;
-    if (place !== 'key') {
+    if (place !== 'key' && place !== 'sequence') {
       expect(ordered.flipBit(kv, `k${victim}`, bits[place])).toBe(true);
       return;
     }
@@ -104,7 +110,7 @@ async function modelBed(): Promise<Bed> {
     const record = store.getSync(`k${victim}`, undefined)!;
     const batch = store.batch();
     batch.delete(`k${victim}`);
-    batch.put('kkey-;', record);
+    if (place === 'key') batch.put('kkey-;', record);
     await new Promise<unknown>((done) => batch.write({ sync: true }, done));
     await new Promise<unknown>((done) => store.close(done));
   };
@@ -168,7 +174,7 @@ async function realBed(): Promise<Bed> {
     const folder = path.join(dir, 'store', 'store-1', place === 'history' ? '' : 'kv');
     const ending = place === 'history' ? '.history' : '.ldb';
     // In a table: the stored key, 8 bytes of LevelDB's own, the head of 36 bytes, the value.
-    const offset = { value: 40, head: -16, key: -36 - 8 - 1, history: 50 }[place];
+    const offset = { value: 40, head: -16, key: -36 - 8 - 1, sequence: -36 - 2, history: 50 }[place];
     const found = flipIn(
       fs
         .readdirSync(folder)
@@ -260,14 +266,14 @@ const calls: Readonly<Record<string, readonly [(store: LocalStore) => Promise<un
       return bytes > 500;
     },
     true,
-    ['value', 'head', 'key'],
+    ['value', 'head', 'key', 'sequence'],
   ],
 };
 
 /** Internal operations, which use the store without a `Kv`. */
 const works: Readonly<Record<string, readonly [(store: Store) => Promise<unknown>, readonly Place[]]>> = {
-  'the export of a snapshot': [(store) => store.openSnapshot(), ['value', 'head', 'key', 'history']],
-  scrub: [(store) => verifyStore(store), ['value', 'head', 'key', 'history']],
+  'the export of a snapshot': [(store) => store.openSnapshot(), ['value', 'head', 'key', 'sequence', 'history']],
+  scrub: [(store) => verifyStore(store), ['value', 'head', 'key', 'sequence', 'history']],
   'computing the content hash': [(store) => store.contentHash(), ['value', 'head', 'key']],
 };
 
