@@ -18,7 +18,7 @@ async function freeAddress(): Promise<string> {
 }
 
 describe('a transport over node:net', () => {
-  transportSuite(async () => new NetTransport(), test, { snapshots: 'required' });
+  transportSuite(async () => new NetTransport(), test, { snapshots: 'required', silenceMs: 6_000 });
 
   test('loses no acknowledged write in a cluster of three processes, one of which is killed', async () => {
     const program = fileURLToPath(new URL('../dist/custom-transport/main.js', import.meta.url));

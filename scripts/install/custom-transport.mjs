@@ -33,7 +33,7 @@ export function customTransport(folder) {
   fs.mkdirSync(`${folder.path}/transport`);
   folder.write('transport/package.json', '{ "type": "module" }');
   folder.write('transport/conformance.ts', program);
-  for (const file of ['address.ts', 'exchanges.ts', 'frames.ts', 'net-transport.ts'])
+  for (const file of ['address.ts', 'exchanges.ts', 'frames.ts', 'keep-alive.ts', 'net-transport.ts'])
     folder.write(`transport/${file}`, fs.readFileSync(new URL(file, example), 'utf8'));
   const flags = ['--strict', '--skipLibCheck', 'false', '--target', 'es2023', '--module', 'nodenext'];
   folder.run(process.execPath, tsc, ...flags, '--types', 'node', 'transport/conformance.ts');

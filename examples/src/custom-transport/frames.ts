@@ -2,7 +2,16 @@ import type { NodeId, SnapshotMeta } from 'coterie/raft';
 import type net from 'node:net';
 
 /** What goes over a socket: u32 length of the body, u8 kind, body. */
-export const kinds = { hello: 1, messages: 2, bytes: 3, chunk: 4, commit: 5, position: 6, committed: 7 } as const;
+export const kinds = {
+  hello: 1,
+  messages: 2,
+  bytes: 3,
+  chunk: 4,
+  commit: 5,
+  position: 6,
+  committed: 7,
+  ping: 8,
+} as const;
 const headBytes = 5;
 const frameBytesMax = 64 << 20;
 
@@ -35,7 +44,7 @@ export function write(socket: net.Socket, kind: number, body: Uint8Array = new U
   process.nextTick(() => socket.uncork());
 }
 
-/** The frames of a socket. Ends with it; throws for a frame that is too long. */
+/** The frames of a socket, without its pings. Ends with it; throws for a frame that is too long. */
 export async function* frames(socket: net.Socket): Frames {
   let [parts, have, need] = [[] as Buffer[], 0, headBytes];
   for await (const part of socket as AsyncIterable<Buffer>) {
@@ -48,7 +57,7 @@ export async function* frames(socket: net.Socket): Frames {
       need = headBytes + length;
       parts = [all];
       if (have < need) break;
-      yield { kind: all[4]!, body: all.subarray(headBytes, need) };
+      if (all[4] !== kinds.ping) yield { kind: all[4]!, body: all.subarray(headBytes, need) };
       parts = [all.subarray(need)];
       have -= need;
       need = headBytes;

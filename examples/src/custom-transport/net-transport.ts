@@ -7,12 +7,11 @@ import net from 'node:net';
 import { placeOf } from './address.js';
 import { answer, ask, receiveSnapshot } from './exchanges.js';
 import { frames, kinds, readHello, readPosition, write, writeHello } from './frames.js';
+import { keepAlive } from './keep-alive.js';
 
 /** What may wait for one peer; raft sends again what is dropped beyond it. */
 const waitingBytesMax = 32 << 20;
 const chunkBytes = 256 << 10;
-/** A connection that has not said who it is by then is closed. */
-const helloMs = 5_000;
 
 /** No secret and no encryption: whoever can dial the port can be a member. For networks where that is all right. */
 export class NetTransport implements raft.Transport {
@@ -117,12 +116,12 @@ export class NetTransport implements raft.Transport {
 
   #keep(socket: net.Socket): net.Socket {
     this.#sockets.add(socket);
+    keepAlive(socket);
     return socket.on('error', () => undefined).on('close', () => this.#sockets.delete(socket));
   }
 
   /** A socket that another member has dialed. Whatever is wrong with it closes it, and nothing else. */
   async #serve(socket: net.Socket): Promise<void> {
-    socket.setTimeout(helloMs, () => socket.destroy());
     try {
       const incoming = frames(socket);
       const { id, cluster, snapshot, caller } = await readHello(incoming);
@@ -130,7 +129,6 @@ export class NetTransport implements raft.Transport {
       if (cluster !== handler?.clusterId) return;
       if (typeof caller === 'string') await answer(handler, caller, socket, incoming);
       if (caller !== undefined || !this.#peers.has(id)) return;
-      socket.setTimeout(0);
       // Behind a snapshot nothing comes any more: the loop ends at once.
       if (snapshot !== undefined)
         await receiveSnapshot((signal) => handler.onSnapshot(id, snapshot, { signal }), socket, incoming);

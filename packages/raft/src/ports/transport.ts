@@ -11,7 +11,7 @@ export interface TransportPeer {
 /**
  * Why a peer is unreachable.
  *
- * - `lost`: an established connection broke.
+ * - `lost`: an established connection broke or went silent.
  * - `refused`: the host refused the connection, so the process is gone.
  * - `unreachable`: no connection could be established.
  * - `overflow`: messages were dropped because the peer reads them too slowly.
@@ -137,7 +137,13 @@ export interface TransportHandler {
   onRequest?(caller: TransportCaller, bytes: Uint8Array): Uint8Array;
 }
 
-/** Carries messages between members. `WsTransport` implements it over WebSockets, and `MemoryNetwork` in memory. */
+/**
+ * Carries messages between members. `WsTransport` implements it over WebSockets, and `MemoryNetwork` in memory.
+ *
+ * A transport must detect a connection that has gone silent, close it, report it as `lost`, and dial again. Raft only
+ * keeps calling `send`, so a connection that stays open and delivers nothing would partition its member for good. A
+ * connection that is idle, or slowly delivers a large message, is not silent.
+ */
 export interface Transport {
   /**
    * Binds and starts accepting connections.

@@ -86,6 +86,10 @@ export class TransportEnds {
     this.#dial = dial;
   }
 
+  get usesTcp(): boolean {
+    return this.#dial === undefined;
+  }
+
   /** A peer that is not running, at an address where nothing listens. */
   async absent(): Promise<TransportPeer> {
     const id = ++lastId;
@@ -169,10 +173,11 @@ export async function quiet(end: TransportEnd): Promise<void> {
   end.messages.length = 0;
 }
 
-/** @throws Error when `holds` is still false after the margin */
-export async function until(what: string, holds: () => boolean): Promise<void> {
+/** @throws Error when `holds` is still false after `expectedMs` and the margin */
+export async function until(what: string, holds: () => boolean, expectedMs = 0): Promise<void> {
+  const limitMs = expectedMs + marginMs;
   for (let waited = 0; !holds(); waited += pollMs) {
-    if (waited >= marginMs) throw new Error(`waited ${marginMs} ms in vain: ${what}`);
+    if (waited >= limitMs) throw new Error(`waited ${limitMs} ms in vain: ${what}`);
     await pause(pollMs);
   }
 }

@@ -1,3 +1,4 @@
+import { invalid } from '@coterie/errors';
 import type { Duplex } from 'node:stream';
 import type { Transport, TransportPeer } from '../ports/transport.js';
 import { suiteOf, type Register, type Suite } from './suite.js';
@@ -5,6 +6,7 @@ import { TransportEnds } from './transport-ends.js';
 import * as faults from './transport-faults.js';
 import * as members from './transport-members.js';
 import * as messages from './transport-messages.js';
+import * as silence from './transport-silence.js';
 import * as snapshots from './transport-snapshots.js';
 
 /** Options of {@link transportSuite}. */
@@ -24,6 +26,15 @@ export interface TransportSuiteOptions {
    * the suite opens no socket, and addresses are `ws://NAME.invalid`. Default: TCP on loopback.
    */
   readonly dial?: ((url: URL) => Duplex | Promise<Duplex>) | undefined;
+  /**
+   * The longest time in ms that the transport takes to close a connection on which nothing arrives, at most 600,000.
+   * Setting it adds four tests: a silent connection is replaced, and one that is idle, slow or in a blocked process is
+   * kept. Each takes a little longer than this time, and the last blocks the event loop.
+   *
+   * They put a TCP relay between two transports. So they are skipped with `dial`, and for a transport that does not
+   * connect to the addresses of its peers. Default: these tests are left out.
+   */
+  readonly silenceMs?: number | undefined;
 }
 
 type Body = (ends: TransportEnds, mode: snapshots.SnapshotMode) => Promise<void>;
@@ -54,6 +65,20 @@ const cases: readonly (readonly [string, Body])[] = [
   ['ends a snapshot when it closes', snapshots.endsSnapshotsOnClose],
 ];
 
+const silenceMsMax = 600_000;
+
+function silenceCases(silenceMs: number | undefined): typeof cases {
+  if (silenceMs === undefined) return [];
+  if (!(Number.isFinite(silenceMs) && silenceMs > 0 && silenceMs <= silenceMsMax))
+    throw invalid('silenceMs', `must be a number above 0 and at most ${silenceMsMax}`);
+  return [
+    ['dials again when a connection goes silent', (ends) => silence.redialsSilentConnections(ends, silenceMs)],
+    ['keeps an idle connection', (ends) => silence.keepsIdleConnections(ends, silenceMs)],
+    ['keeps a connection while a large frame arrives slowly', (ends) => silence.keepsSlowConnections(ends, silenceMs)],
+    ['keeps a connection after a blocked event loop', (ends) => silence.keepsConnectionsWhileBlocked(ends, silenceMs)],
+  ];
+}
+
 /**
  * The conformance suite for a {@link Transport}. It tests the guarantees that Raft relies on.
  *
@@ -62,6 +87,7 @@ const cases: readonly (readonly [string, Body])[] = [
  *   {@link TransportSuiteOptions.dial} for other networks.
  * @param register a test runner's `test(name, run)`. Default: the global `test` or `it`. If there is none, run
  *   `suite.tests` yourself.
+ * @throws CoterieError ERR_INVALID_ARGUMENT for an invalid `silenceMs`
  * @example
  * ```ts
  * import { test } from 'node:test';
@@ -85,7 +111,7 @@ export function transportSuite(
       await ends.close();
     }
   };
-  return suiteOf('transport', cases, run, register);
+  return suiteOf('transport', [...cases, ...silenceCases(options.silenceMs)], run, register);
 }
 
 function globalRegister(): Register | undefined {
