@@ -21,7 +21,7 @@ export function nextPageRecords(pageRecords: number | undefined): number | undef
 
 /**
  * A cursor that checks each page for skipped blocks before returning it. Neither an application nor apply could notice
- * that a range lacks keys.
+ * that a range lacks keys. Damage that LevelDB can still parse is not reported, and can hide keys all the same.
  */
 export class CheckedCursor implements OrderedCursor {
   readonly #open: (rest: OrderedRange) => PageReader;
