@@ -101,7 +101,7 @@ async function* backupChunks(source: BackupSource): AsyncGenerator<Uint8Array, v
 }
 
 /**
- * A damaged table can hide a record or expose an older one without any read failing. A restore would reject that backup.
+ * A damaged table can hide a record or expose an older one without any read failing. A restore rejects such a backup.
  *
  * A scan that is cut short throws, so a difference is never due to a view that has ended.
  */
