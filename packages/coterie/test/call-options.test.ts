@@ -158,6 +158,14 @@ describe('without a logger', () => {
       for (const kv of [fenced, peer])
         expect(await refusal(calls[name]!, kv, { ifRevison: 0 })).toContain('ifRevison is not an option');
     });
+
+    it('are suggested for a name without its unit, if the call takes them', async () => {
+      for (const option of ['ttlMs', 'timeoutMs']) {
+        const takes = (await treatment(name, peer, option)) === 'used';
+        const message = await refusal(calls[name]!, peer, { [option.slice(0, -2)]: 1 });
+        expect(message?.includes(`did you mean ${option}, in milliseconds?`), option).toBe(takes);
+      }
+    });
   });
 
   it('covers every call of a view and every operation', () => {

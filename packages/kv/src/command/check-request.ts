@@ -6,9 +6,14 @@ import { inRange, onlyKey } from './key-range.js';
 import type { AddOperation, Comparison, JobClaim, Operation, TxnOperation, WriteRequest } from './operation.js';
 import { checkLeaseOfPut, checkLeaseRequest, checkTtl } from './check-lease.js';
 import { nestingMax } from './request-codec.js';
+import { shownKey } from './shown-key.js';
 
 /** An upper bound of the encoded size of an operation or a command header, excluding keys and values. */
 const overheadBytes = 64;
+
+/** Nesting is no remedy, because a nested transaction counts as a part of its branch. */
+const writtenTwice = 'combine the changes into one write, such as one add of the sum';
+const writtenAndDeleted = 'leave the key out of the delete, or drop its write';
 
 /**
  * Validates a write before anything is sent.
@@ -166,7 +171,7 @@ class RequestCheck {
       if (operations.length === 1 || effects.length === from) continue;
       earlier ??= new Written();
       // All are checked before any is added, because the two branches of a nested transaction exclude each other.
-      for (let at = from; at < effects.length; at++) if (earlier.meets(effects[at]!)) throw duplicateKey();
+      for (let at = from; at < effects.length; at++) earlier.check(effects[at]!);
       for (let at = from; at < effects.length; at++) earlier.add(effects[at]!);
     }
   }
@@ -208,12 +213,12 @@ class Written {
   readonly #puts = new Set<BinaryKey>();
   readonly #deletes: KeyRange[] = [];
 
-  /** A put conflicts with a put or a delete of its key. Deletes may overlap. */
-  meets(effect: Effect): boolean {
-    if (typeof effect === 'string')
-      return this.#puts.has(effect) || this.#deletes.some((range) => inRange(effect, range));
-    for (const key of this.#puts) if (inRange(key, effect)) return true;
-    return false;
+  /** A put conflicts with a put or a delete of its key. Deletes may overlap. @throws CoterieError ERR_DUPLICATE_KEY */
+  check(effect: Effect): void {
+    if (typeof effect !== 'string') {
+      for (const key of this.#puts) if (inRange(key, effect)) throw duplicateKey(key, writtenAndDeleted);
+    } else if (this.#puts.has(effect)) throw duplicateKey(effect, writtenTwice);
+    else if (this.#deletes.some((range) => inRange(effect, range))) throw duplicateKey(effect, writtenAndDeleted);
   }
 
   add(effect: Effect): void {
@@ -256,9 +261,9 @@ function tooManyOps(what: string, limit: number): CoterieError {
   });
 }
 
-function duplicateKey(): CoterieError {
+function duplicateKey(key: BinaryKey, advice: string): CoterieError {
   return new CoterieError('ERR_DUPLICATE_KEY', {
-    message: 'a branch of the transaction changes one key twice',
+    message: `a branch of the transaction changes the key ${shownKey(key)} twice: ${advice}`,
     outcome: 'not-applied',
   });
 }

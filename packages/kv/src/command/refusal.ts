@@ -27,7 +27,7 @@ const texts: Readonly<Record<Refusal['code'], string>> = {
   ERR_TOO_MANY_OPS: 'the transaction has too many operations',
   ERR_NO_SPACE: 'the write would exceed a quota of live bytes: delete keys, or raise the quota',
   ERR_NOT_A_NUMBER: 'the value is not a decimal integer',
-  ERR_DUPLICATE_KEY: 'the transaction changes one key twice',
+  ERR_DUPLICATE_KEY: 'the transaction changes one key twice: combine the changes into one write',
   ERR_CONFLICT: 'an addition in the failure branch would exceed its bounds',
   ERR_CORRUPT: 'the command cannot be decoded by this version',
   ERR_LEASE_NOT_FOUND: 'the lease expired, was revoked or never existed',
@@ -49,12 +49,26 @@ const limitNames: Readonly<Record<number, string>> = {
   [replicatedLimits.leaseKeys / 2]: 'half of leaseKeys',
 };
 
+/** The limits that the delete of a range can reach. A refusal does not say which operation did. */
+const deleteLimits: readonly number[] = [
+  replicatedLimits.changesPerRevision,
+  replicatedLimits.revisionBytes,
+  replicatedLimits.scanKeys,
+  replicatedLimits.scanBytes,
+];
+
+function adviceAt(limit: number): string {
+  const name = limitNames[limit];
+  if (name === undefined) return '';
+  const clear = deleteLimits.includes(limit) ? '. To delete a large range in slices, call clear(kv, range)' : '';
+  return `; this is ${name}: split the operation or narrow its ranges${clear}`;
+}
+
 /** The error that a caller sees. Its outcome is always known: not applied. */
 export function refusalError(refusal: Refusal): CoterieError {
   const { kind: _, code, ...fields } = refusal;
   const figures = Object.entries(fields).map(([name, value]) => ` (${name} ${value})`);
-  const name = refusal.code === 'ERR_TOO_LARGE' ? limitNames[refusal.limit] : undefined;
-  const advice = name === undefined ? '' : `; this is ${name}: split the operation or narrow its ranges`;
+  const advice = refusal.code === 'ERR_TOO_LARGE' ? adviceAt(refusal.limit) : '';
   const message = texts[code] + figures.join('') + advice;
   // A retry frees no leases: the application that holds too many has to release some.
   const lasting = code === 'ERR_OVERLOADED' ? { retryable: false } : {};

@@ -64,6 +64,31 @@ describe('the duplicate-key rule', () => {
     ],
     ['two puts of a key in the failure branch', txn([], [put('a'), put('a')]), 'ERR_DUPLICATE_KEY'],
   ])('checking a transaction with %s gives $2', (_, request, expected) => expect(codeOf(request)).toBe(expected));
+
+  const binaryOf = (text: string): string => Buffer.from(text).toString('latin1');
+  describe.each<[string, string, string]>([
+    ['a plain key', 'shop/stock', '"shop/stock"'],
+    ['a key in UTF-8', binaryOf('stühle'), '"stühle"'],
+    ['a key with control characters', binaryOf('a\n\x1b\x9b\u202e"'), String.raw`"a\n\u001b\u009b\u202e\""`],
+    ['a binary key', '\xff\x00a', 'hex:ff0061'],
+    ['a long key', binaryOf('😀'.repeat(101)), `"${'😀'.repeat(100)}"…`],
+    ['a long binary key', '\xff'.repeat(101), `hex:${'ff'.repeat(50)}…`],
+  ])('the error shows %s', (_, key, shown) => {
+    test.each<[string, Operation[], string]>([
+      ['two adds', [add(key), add(key)], 'one add'],
+      ['two puts, one of them nested', [put(key), txn([put(key)])], 'one write'],
+      ['a put and a later delete', [put(key), del(key)], 'out of the delete'],
+      ['a range delete and a later put', [del('a', '\xff'.repeat(102)), put(key)], 'out of the delete'],
+    ])('for %s', (_, operations, advice) => {
+      const check = () => checkRequest(txn([put('0'), ...operations]));
+      expect(check).toThrow(`the key ${shown} `);
+      expect(check).toThrow(advice);
+    });
+  });
+
+  test('a range delete that leaves out the key, as the error advises, is accepted', () => {
+    expect(codeOf(txn([del('a', 'b'), del('b\0', 'c'), put('b')]))).toBe('ok');
+  });
 });
 
 describe('operations are counted as etcd does', () => {

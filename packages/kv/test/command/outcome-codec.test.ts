@@ -6,6 +6,7 @@ import { keptBytes, keptForm } from '../../src/command/stored-outcome.js';
 import type { OperationResult, RawEntry, WriteResult } from '../../src/command/operation.js';
 import { readOutcome, writeOutcome } from '../../src/command/outcome-codec.js';
 import { type CommandOutcome, type Refusal, refusalError } from '../../src/command/refusal.js';
+import { replicatedLimits } from '../../src/limits.js';
 
 const entry: RawEntry = { key: 'k', value: Uint8Array.of(1), createRevision: 2, modRevision: 3, version: 1, lease: 0 };
 const aNumber = fc.maxSafeNat();
@@ -140,3 +141,11 @@ test('a refusal becomes an error with the same code and fields, and the outcome 
     expect(refusalError(refusal)).toMatchObject({ code, outcome: 'not-applied', ...fields });
   }
 });
+
+test.each(['changesPerRevision', 'revisionBytes', 'scanKeys', 'scanBytes'] as const)(
+  'the refusal at the limit %s, which a delete can reach, names clear',
+  (name) => {
+    const { message } = refusalError({ kind: 'refused', code: 'ERR_TOO_LARGE', limit: replicatedLimits[name] });
+    expect(message).toContain('clear(kv, range)');
+  },
+);

@@ -1,6 +1,7 @@
 import { invalid } from '@coterie/errors';
 import { emitsWarnings, guardedLogger, type Logger } from '../logger.js';
 import { isPlainObject, kindOf } from './arguments.js';
+import { nearestName } from './option-checks.js';
 
 interface Row {
   readonly takes: readonly string[];
@@ -84,11 +85,20 @@ export function options<T extends object>(
   for (const name in opts) {
     if (row?.takes.includes(name) === true || opts[name] === undefined) continue;
     // A misspelt condition must not turn into an unconditional write.
-    if (!known.has(name)) throw invalid(`${argument}.${name}`, 'is not an option');
+    if (!known.has(name))
+      throw invalid(`${argument}.${name}`, `is not an option${suggestion(name, row?.takes ?? [...known])}`);
     // Null restricts nothing, and released programs may pass it.
     if (row !== undefined && opts[name] !== null) refuseOrWarn(call, row, name, logger);
   }
   return opts;
+}
+
+function suggestion(given: string, names: readonly string[]): string {
+  // Redis and etcd count a `ttl` in seconds, so renaming the option is not enough.
+  const withUnit = names.find((name) => name.toLowerCase() === `${given.toLowerCase()}ms`);
+  if (withUnit !== undefined) return `: did you mean ${withUnit}, in milliseconds?`;
+  const near = nearestName(given, names);
+  return near === undefined ? '' : `: did you mean ${near}?`;
 }
 
 function refuseOrWarn(call: string, { takes, refuses }: Row, name: string, logger: Logger | undefined): void {
