@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import { connect, connectLocal, type ClientOptions, type ClusterClient } from '@coterie/client';
-import { CoterieError, invalid } from '@coterie/errors';
+import { CoterieError, hasCode, invalid } from '@coterie/errors';
 import { monotonicNow, pause } from '@coterie/system';
 import { readSecretFile } from './input.js';
 import { credentialOptions, type Options } from './options.js';
@@ -29,7 +29,18 @@ export async function connectWith(options: Options, keepAliveMs?: number): Promi
     name: options.name,
     tls: tlsOf(options),
     requestTimeoutMs: requestTimeoutMs(options),
+  }).catch((error: unknown) => {
+    if (!hasCode(error, 'ERR_INVALID_ARGUMENT') || error.argument !== 'cluster.secret') throw error;
+    throw secretError(secret, error);
   });
+}
+
+/** The client's own error names its option, and a command has no use for a new secret. */
+function secretError(secret: string | undefined, cause: CoterieError): CoterieError {
+  const fault =
+    secret === undefined ? 'is missing' : 'is too short (16 characters are needed, and 32 with --tls secret)';
+  const advice = 'pass the secret that the members use, or with --name that of the account';
+  return invalid('--secret-file', `or COTERIE_SECRET ${fault}: ${advice}`, cause);
 }
 
 /** How long a directory may have no holder between two hosts. */

@@ -67,3 +67,15 @@ describe('a backup command advises checking the storage', () => {
     expect(await printedFor(backup)).toMatch(advice);
   });
 });
+
+test.each([
+  ['no secret', '', 'secret'],
+  ['a secret that is too short for TLS', 'x'.repeat(20), 'secret'],
+  ['a secret that is too short', 'x', undefined],
+])("a command with %s asks for the cluster's own", async (_, secret, tls) => {
+  vi.stubEnv('COTERIE_SECRET', secret);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const line = await printedFor(connectWith({ urls: 'wss://127.0.0.1:1', cluster: 'test', ...(tls && { tls }) }));
+  expect(line).toMatch(/^ERR_INVALID_ARGUMENT: --secret-file or COTERIE_SECRET .*that the members use/);
+  expect(line).not.toContain('coterie secret');
+});

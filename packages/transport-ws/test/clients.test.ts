@@ -98,6 +98,12 @@ it('a dial error suggests wss: when a TLS port is dialed without TLS', async () 
   await expect(dialFrom({ peer })()).rejects.toThrow('if it uses TLS, write wss: in its address');
 });
 
+it('a dial error suggests ws: when a plain port is dialed with TLS', async () => {
+  const end = await open(1, { clients });
+  const peer = { ...end.peer, address: end.peer.address.replace('ws:', 'wss:') };
+  await expect(dialFrom({ peer })()).rejects.toThrow(/it does not use TLS.*write ws: in its address/);
+});
+
 it.skipIf(lacks('loopbackAddresses'))(
   'a refused dial to a host with several addresses names each address in its error',
   async () => {

@@ -54,5 +54,6 @@ export function checkSecretTls(option: string, argument: string, given: string |
   const secrets = [given ?? []].flat();
   if (secrets.length > 0 && secrets.every((secret) => normalizeSecret(secret).length >= secretCharactersMin)) return;
   const needed = `must have ${secretCharactersMin} characters or more with ${option} 'secret'`;
-  throw invalid(argument, `${secrets.length === 0 ? 'is required, and ' : ''}${needed}: \`coterie secret\` prints one`);
+  const advice = 'use the one that the members have, or for a new cluster or account one from `coterie secret`';
+  throw invalid(argument, `${secrets.length === 0 ? 'is required, and ' : ''}${needed}: ${advice}`);
 }

@@ -32,6 +32,8 @@ export function explainDialError(error: NodeJS.ErrnoException): NodeJS.ErrnoExce
   }
   if (/alert.handshake.failure/i.test(error.message))
     return reworded("it refuses the TLS handshake: if it uses tls: 'secret', set that here too", noCertificate);
+  if (/wrong.version.number|packet.length.too.long/i.test(error.message))
+    return reworded('it does not use TLS: enable TLS there, or write ws: in its address and dial without TLS');
   return error.message === '' ? reworded(error.code ?? error.name) : error;
 }
 
