@@ -137,6 +137,25 @@ test.each(['flag', 'variable'])("restore reads serve's configuration file from i
   expect(fs.existsSync(path.join(dataDir, 'IDENTITY'))).toBe(true);
 });
 
+test.each<[string, string[], Record<string, string>, RegExp]>([
+  ['no addresses', [], {}, /--data-dir=\S+\n {2}Add your usual .*--tls secret.*COTERIE_SECRET/s],
+  ['wss: addresses', ['--peers', 'a=wss://127.0.0.1:7001'], {}, /7001"? --tls secret --secret-file SECRET_FILE\n/],
+  ['a secret', ['--peers', 'a=wss://127.0.0.1:7001'], { COTERIE_SECRET: 'x'.repeat(32) }, /7001"? --tls secret\n/],
+  ['ws: addresses', ['--peers', 'a=ws://127.0.0.1:7001'], {}, /7001"?\n/],
+])('with %s, restore says how to start the member securely', async (_, args, variables, expected) => {
+  const { out } = await run(variables, [
+    'restore',
+    await backedUp(),
+    '--name',
+    'a',
+    '--data-dir',
+    directory(),
+    ...args,
+  ]);
+  expect(out).toMatch(/usual addresses, TLS and secret.*application/s);
+  expect(out).toMatch(expected);
+});
+
 test('without a member list, restore says how to add members', async () => {
   const { out } = await run({}, ['restore', await backedUp(), '--data-dir', directory()]);
   expect(out).toContain('--join URL_OF_THIS_MEMBER');

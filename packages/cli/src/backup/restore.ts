@@ -9,7 +9,7 @@ import { numberOption } from '../quantities.js';
 import { withFlagNames } from '../serve/flag-names.js';
 import { defaultClusterId, defaultDataDir, defaultName, peersOf } from '../serve/placement.js';
 import { Settings } from '../serve/settings.js';
-import { coterieVariables, fileOf } from '../serve/sources.js';
+import { coterieVariables, fileOf, hasOwnAddresses } from '../serve/sources.js';
 import { environment } from '../system-process.js';
 import { withBackup } from './backup-source.js';
 import { jumpAbove } from './stored-backups.js';
@@ -34,14 +34,32 @@ export const restore: Command = async ({ operands, options, out, script }) => {
     const list = peers === undefined ? '' : ` --peers ${shellWord(settings.list('peers')!.join(','))}`;
     const place = `--name ${name} --cluster ${id} --data-dir=${shellWord(dataDir)}`;
     const text = `Restored ${keysText(report.keys)} into ${dataDir}. Revisions continue from ${report.revision}.
-Start this member with its usual settings. For example:
-  ${invocation(script)} serve${config} ${place}${list}
+Start this member with its usual addresses, TLS and secret. If it runs in your application, start that with this
+directory, the name ${name} and the cluster id ${id}. Otherwise:
+  ${invocation(script)} serve${config} ${place}${list}${missingSecurity(settings, peers?.[name])}
 Then start the others with empty directories. Unless they use DNS or discovery, add this (cluster.join in code),
 or they can bootstrap a second, empty cluster:
   --join ${shellWord(settings.text('advertise') ?? peers?.[name] ?? 'URL_OF_THIS_MEMBER')}`;
     await out.line([text], { name, dataDir, clusterId: id, ...report });
   });
 };
+
+/**
+ * The end of the `serve` command, for what neither a backup nor the settings say about the member.
+ *
+ * @param listed the member's address in `--peers`
+ */
+function missingSecurity(settings: Settings, listed: string | undefined): string {
+  if (!settings.has('config') && !hasOwnAddresses(settings))
+    return `
+  Add your usual --peers or --listen, TLS (--tls secret, or certificates) and secret (--secret-file, or COTERIE_SECRET).
+  Without them, the member listens only on loopback.`;
+  if (!/^wss:/i.test(settings.text('advertise') ?? listed ?? '')) return '';
+  const secret = settings.has('secret', 'secret-file', 'ca-file') ? '' : ' --secret-file SECRET_FILE';
+  if (settings.has('tls', 'cert-file')) return secret;
+  return ` --tls secret${secret}
+  With certificates, replace --tls secret by your --cert-file, --key-file and --ca-file.`;
+}
 
 /** With the variables and the file of `serve`, both commands use the same directory. */
 async function serveSettings(options: Options): Promise<Settings> {
