@@ -63,6 +63,26 @@ test('secrets are never printed, and survive the import of an export', async () 
   expect((await namespace.current())?.items['password']).toBe('hunter2');
 });
 
+test.each([
+  ['12', 'number'],
+  ['1.5e3', 'number'],
+  ['false', 'boolean'],
+  ['12 --dry-run', 'number'],
+  ['12 --type text', undefined],
+  ['12 --type json', undefined],
+  ['007', undefined],
+  ['twelve', undefined],
+])('set with the new value %s hints at the type %s', async (args, type) => {
+  const set = `set hints/${args.replaceAll(' ', '')} fee ${args} --author ann`;
+  const { code, out, err } = await config(set);
+  expect([code, out]).toEqual([0, expect.stringMatching(/^added\tfee\t\S+\n[^\n]+\n$/)]);
+  const hint = `hint: 'fee' is stored as text; to store a ${type}, repeat the command with --type json\n`;
+  expect(err).toBe(type === undefined ? '' : hint);
+  if (args !== '12') return;
+  expect((await config(set.replace('fee 12', 'fee 13'))).err).toBe('');
+  expect(await json(`${set} --type json`)).toMatchObject([{ changes: [{ to: 12 }] }]);
+});
+
 test('set keeps the type of an item, and changes can be compared, rolled back and audited', async () => {
   expect((await config('set c port 80')).err).toContain('--author is required');
   await json('set c port 80 --type json --author ann');

@@ -27,13 +27,23 @@ export const set: Command = async (call) => {
   const text = operand === '-' ? await readValue() : operand;
   const draft = await (await namespaceOf(call)).draft();
   refuseSecrets(draft, [key]);
-  const oldType = typeOf((Object.hasOwn(draft.items, key) ? draft.items[key] : undefined) ?? '');
+  const isNew = !Object.hasOwn(draft.items, key);
+  const oldType = typeOf((isNew ? undefined : draft.items[key]) ?? '');
   const value = type === 'json' || (type === undefined && oldType !== 'string') ? await jsonValueOf(text) : text;
   if (type === undefined && typeOf(value) !== oldType)
     throw invalid('VALUE', `must be of type ${oldType}, like the current value; --type text or json changes the type`);
   if (value === undefined) throw invalid('VALUE', 'must be JSON without duplicate keys or numbers that need rounding');
-  return publish(call, draft.set(key, value), change);
+  const exitCode = await publish(call, draft.set(key, value), change);
+  if (isNew && type === undefined) await hintAtType(key, text);
+  return exitCode;
 };
+
+/** An application whose schema expects the other type would refuse the release. */
+async function hintAtType(key: string, text: string): Promise<void> {
+  const type = /^(true|false|[-+.\deE]+)$/.test(text) ? typeOf(await jsonValueOf(text)) : undefined;
+  if (type === 'number' || type === 'boolean')
+    printError(`hint: '${key}' is stored as text; to store a ${type}, repeat the command with --type json`);
+}
 
 /** Standard input with `\n` line endings, and without the final ones that `echo` and editors add. */
 async function readValue(): Promise<string> {
