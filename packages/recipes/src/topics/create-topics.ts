@@ -4,6 +4,7 @@ import { backgroundOf, type BackgroundOptions } from '../kernel/background.js';
 import { Call } from '../kernel/call.js';
 import { keyOf } from '../kernel/names.js';
 import { systemRandomBytes } from '../kernel/system-random.js';
+import { warnOfBinaryData } from './binary-data.js';
 import { BroadcastSource } from './broadcast-source.js';
 import { GroupSource } from './group-source.js';
 import type { TopicSubscription } from './message.js';
@@ -62,7 +63,12 @@ export interface TopicsOptions extends BackgroundOptions {
 }
 
 function topicAt<T>(place: TopicPlace, publisher: Publisher, random: () => number): Topic<T> {
-  const publishOp = (data: T): AnyOp => publisher.operation(place, jsonText(data, 'data'));
+  const textOf = (data: T): string => {
+    const text = jsonText(data, 'data');
+    warnOfBinaryData(place, data, text);
+    return text;
+  };
+  const publishOp = (data: T): AnyOp => publisher.operation(place, textOf(data));
   const deadLettersOf = (group: string): TopicPlace => ({
     ...place,
     prefix: `${place.prefix}dead/${groupPart(group)}/`,
@@ -73,7 +79,7 @@ function topicAt<T>(place: TopicPlace, publisher: Publisher, random: () => numbe
     publishOp,
     async publish(data, opts) {
       const call = new Call(callOptions(opts), place.clock);
-      const text = jsonText(data, 'data');
+      const text = textOf(data);
       const options = { ttlMs: place.retention.ms, signal: opts?.signal, timeoutMs: opts?.timeoutMs };
       const { revision } = await place.kv.put(publisher.keyFor(place, text), text, options);
       // The message is stored, so a timeout or an abort only ends this wait.
