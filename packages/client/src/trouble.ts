@@ -1,6 +1,6 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
-import { describeLag, endedWait } from '@coterie/system';
+import { describeFirstWait, describeLag, endedWait } from '@coterie/system';
 import type { MemberPool } from './member-pool.js';
 import { hasStopped } from './member-reports.js';
 
@@ -18,7 +18,8 @@ function troubleOf({ outage, report }: MemberPool): string | undefined {
     return `the state of '${report.name}' is '${report.state}'${outage === undefined ? '' : `, and ${outage.message}`}`;
   if (outage !== undefined || report === undefined || report.leader !== undefined) return outage?.message;
   const problems = report.problems?.map(({ name, url, message }) => `; '${name}' (${url}): ${message}`).join('') ?? '';
-  return `'${report.name}' ${report.history === null ? notJoinedText : 'has no leader'}${problems}`;
+  const wait = report.state === 'starting' ? `; ${describeFirstWait(report.name)}` : '';
+  return `'${report.name}' ${report.history === null ? notJoinedText : 'has no leader'}${wait}${problems}`;
 }
 
 /** Adds the cause to the error of a call that timed out. Any other error is returned as it is. */

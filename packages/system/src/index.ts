@@ -49,4 +49,4 @@ export {
 } from './system-timers.js';
 export { coterieVersion } from './version.js';
 export { ensureWorkingDirectory } from './system-working-directory.js';
-export { describeLag, describeShortage, endedWait, lacksDescriptor } from './shortages.js';
+export { describeFirstWait, describeLag, describeShortage, endedWait, lacksDescriptor } from './shortages.js';

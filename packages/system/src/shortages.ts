@@ -19,5 +19,10 @@ export function describeLag(member: string, entries = 1): string {
   return `${lag}: check its link, disk and CPU, and see limits.lagBytes, which makes writes wait for a slow member`;
 }
 
+/** The cause and the remedy for a call that times out on a member that has not had a leader yet. */
+export function describeFirstWait(member: string): string {
+  return `'${member}' has had no leader since it started, and its program can wait for one with \`await ready()\``;
+}
+
 /** Whether an `ERR_OVERLOADED` ended a wait. An immediate refusal says nothing about the member's speed. */
 export const endedWait = ({ message }: Error): boolean => /timed out|until the deadline/.test(message);

@@ -23,7 +23,8 @@ export function explainNoLeader(
   // Without a replica, ERR_NO_LEADER comes from the join and already has more detail.
   if (leaderless && (error.code === 'ERR_TIMEOUT' || (error.code === 'ERR_NO_LEADER' && replica !== undefined))) {
     const isMember = replica !== undefined || (parts.join ?? parts.discovery) !== undefined;
-    return noLeaderError(lifecycle.view.problems, error, timeoutMs, outcome, isMember);
+    const { problems, hadLeader } = lifecycle.view;
+    return noLeaderError(problems, error, timeoutMs, outcome, isMember, hadLeader ? undefined : parts.name);
   }
   return outcome === undefined || error.outcome !== undefined ? error : errorForCall(error, outcome);
 }

@@ -1,4 +1,5 @@
 import { CoterieError, describeThrown, type Outcome } from '@coterie/errors';
+import { describeFirstWait } from '@coterie/system';
 import type { PeerProblems } from '../network/peer-problems.js';
 
 /** The store is unreadable but the log is intact, so the state can be rebuilt from another member. */
@@ -32,6 +33,7 @@ export function errorForCall(error: CoterieError, outcome: Outcome | undefined):
  *
  * @param outcome set for a write, which was never proposed
  * @param member whether this peer is a member yet
+ * @param starting the name of this peer, if it has had no leader since it started
  */
 export function noLeaderError(
   problems: PeerProblems,
@@ -39,10 +41,12 @@ export function noLeaderError(
   timeoutMs: number,
   outcome: 'not-applied' | undefined,
   member: boolean,
+  starting: string | undefined,
 ): CoterieError {
   // Only a bootstrap needs all peers.
   const first = member ? '' : ' (a new cluster starts only when all its peers are connected)';
-  const message = `no leader within ${Math.round(timeoutMs)} ms${first}. ${problems.describe()}`;
+  const wait = starting === undefined ? '' : `${describeFirstWait(starting)}. `;
+  const message = `no leader within ${Math.round(timeoutMs)} ms${first}. ${wait}${problems.describe()}`;
   const known = outcome === undefined ? {} : { outcome };
   return new CoterieError('ERR_NO_LEADER', { message, problems: problems.shown(), cause, ...known });
 }
