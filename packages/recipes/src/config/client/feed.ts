@@ -12,6 +12,7 @@ import type { Release } from '../release.js';
 import { decodeHead, decodeRelease, type Head, type ReleaseRef } from '../storage/records.js';
 import { highestRemoved, withSnapshot } from '../storage/snapshot.js';
 import { LiveState, reusedVersions } from './live-state.js';
+import { remedyOf } from './refusal.js';
 
 /** A watch is silent both when nothing changes and when the quorum is lost. A periodic read tells the two apart. */
 const probeIntervalMs = 5_000;
@@ -218,11 +219,13 @@ export class Feed {
   /** Logs each problem once for as long as it lasts. */
   #log(problems: readonly unknown[]): void {
     const { logger, name } = this.#context;
-    const messages = new Set(problems.map(String));
-    for (const error of messages)
-      if (!this.#logged.has(error))
-        logger.warn({ warning: 'CONFIG', namespace: name, error }, 'keeping the last good configuration');
-    this.#logged = messages;
+    const remedies = new Map(problems.map((problem) => [String(problem), remedyOf(problem)]));
+    for (const [error, remedy] of remedies) {
+      if (this.#logged.has(error)) continue;
+      const fields = { warning: 'CONFIG', namespace: name, error, ...(remedy !== undefined && { remedy }) };
+      logger.warn(fields, 'keeping the last good configuration');
+    }
+    this.#logged = new Set(remedies.keys());
   }
 
   #notify(): void {

@@ -4,6 +4,7 @@ import type { Context } from '../context.js';
 import { select, type ConfigTarget } from '../gray/rules.js';
 import { acceptedRelease, type ConfigItems, type Release } from '../release.js';
 import { damaged, type GrayRecord, type Head, type ReleaseRef, type StoredRelease } from '../storage/records.js';
+import { noteRefusal } from './refusal.js';
 
 /** Which release an instance gets, and why. */
 export interface Assignment<C = ConfigItems> {
@@ -127,7 +128,11 @@ export class LiveState {
         if (known !== undefined && (stored === undefined || stored.text === known.stored.text))
           return { accepted: known };
         if (stored?.info.hash !== ref.hash) throw damaged(keys.release(ref.version), 'was deleted or replaced');
-        const accepted = await accept(context, stored, signal);
+        const accepted = await accept(context, stored, signal).catch((error: unknown) => {
+          if (error instanceof CoterieError)
+            noteRefusal(context, error, stored.info, previous?.accepted?.release.version);
+          throw error;
+        });
         if (ref.version <= this.#highest) reusedVersions.add(accepted.release);
         return { accepted };
       } catch (error) {

@@ -15,6 +15,7 @@ import { FeedClient, type ConfigClient } from './client.js';
 import type { Feed } from './feed.js';
 import { LastGoodFile } from './last-good-file.js';
 import { accept, type Accepted } from './live-state.js';
+import { refusedStart, unansweredStart } from './refusal.js';
 
 /** Options of `namespace.client()`. `signal` and `timeoutMs` apply to opening only. */
 export interface ConfigClientOptions extends CallOptions {
@@ -60,14 +61,15 @@ export async function openClient<C>(
     );
   const catchUp = (feed: Feed): Promise<void> =>
     feed.catchUp(deadline).catch((error: unknown) => {
+      if (lastGood === undefined) throw unansweredStart(context, error);
       // The file bridges an outage. It must not hide missing permissions.
-      if (lastGood === undefined || signal?.aborted === true || isForbidden(error) || storeIsClosed(error)) throw error;
+      if (signal?.aborted === true || isForbidden(error) || storeIsClosed(error)) throw error;
       context.logger.warn({ namespace: context.name, error: String(error) }, 'starting from the last-good file');
     });
   const client = await onFeed(catchUp, (feed) => new FeedClient<C>(context, feed, { target, file }));
   try {
     if (lastGood !== undefined) client.startFrom(lastGood);
-    if (client.release === undefined && client.problem !== undefined) throw client.problem;
+    if (client.release === undefined && client.problem !== undefined) throw refusedStart(context, client.problem);
     const reported = report ? client.startReporting() : undefined;
     if (reported !== undefined && client.feed.connected) {
       const waitLimits = { signal, timeoutMs: Math.min(firstReportMs, timeoutMs ?? Infinity) };
