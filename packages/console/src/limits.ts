@@ -7,6 +7,9 @@ export const limits = Object.freeze({
   /** Records, and their bytes, that one request reads to count or filter them. */
   scanRecords: 20_000,
   scanBytes: 4 * 1024 * 1024,
+  /** The least time between two searches for refused releases, and the timeout of each of their reads. */
+  refusalSearchMs: 5_000,
+  refusalReadMs: 1_000,
   /** Bytes of one read from the store, unless a single entry is larger. */
   readBytes: 256 * 1024,
   /** Bytes of a value in a list, and in the view of one key. */

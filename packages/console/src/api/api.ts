@@ -23,6 +23,7 @@ import { queueActions, queueReads } from './job-queues.js';
 import { keyActions, keyReads } from './keys.js';
 import { fieldText } from './listing.js';
 import { Recorder } from './recorder.js';
+import { RefusedReleases } from './refused-releases.js';
 import { serviceActions, serviceReads } from './services.js';
 
 type Route = (input: never, call: Call) => Promise<unknown>;
@@ -63,6 +64,7 @@ export class Api {
   readonly #settings: Settings;
   readonly #gate: Gate;
   readonly #recorder: Recorder;
+  readonly #refusedReleases: RefusedReleases;
   readonly #backups = new BackupDownload();
   readonly #admission = new Admission();
 
@@ -73,6 +75,7 @@ export class Api {
     this.#settings = settings;
     this.#gate = new Gate(this.#host, settings);
     this.#recorder = new Recorder(peer);
+    this.#refusedReleases = new RefusedReleases(this.#host.engine);
   }
 
   /** @throws HttpError, CoterieError */
@@ -161,7 +164,7 @@ export class Api {
       consistency: acts ? 'linearizable' : 'serializable',
       signal: timeoutSignal(timeoutMs),
     });
-    return { peer, engine, settings, user, recorder: this.#recorder };
+    return { peer, engine, settings, user, recorder: this.#recorder, refusedReleases: this.#refusedReleases };
   }
 
   #sessionOf(request: IncomingMessage, identity: Identity | undefined): Session {

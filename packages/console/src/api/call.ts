@@ -8,6 +8,7 @@ import { limits } from '../limits.js';
 import type { Settings } from '../options.js';
 import type { ActionResults, Actions, Reads } from '../protocol.js';
 import type { Recorder } from './recorder.js';
+import type { RefusedReleases } from './refused-releases.js';
 
 /** What a route works with. */
 export interface Call {
@@ -15,6 +16,7 @@ export interface Call {
   readonly engine: GatewayEngine;
   readonly settings: Settings;
   readonly recorder: Recorder;
+  readonly refusedReleases: RefusedReleases;
   readonly user: User;
 }
 

@@ -1,8 +1,10 @@
+import { prefixRange } from '@coterie/kv/commands';
 import type { MemberInfo } from '@coterie/peer';
 import { wallNow } from '@coterie/system';
-import type { Member, Status } from '../protocol.js';
+import { limits } from '../limits.js';
+import type { Member, Problem, Status } from '../protocol.js';
 import type { ActionRoutes, Call, ReadRoutes } from './call.js';
-import { problemsOf } from './problems.js';
+import { problemsOf, releaseProblem } from './problems.js';
 
 /** Only the leader knows the lags. A dead leader must not delay the view that reports its death. */
 const leaderReportMs = 200;
@@ -16,20 +18,31 @@ function memberOf({ name, url, voter, role, healthy, joining, lag, zone }: Membe
   return { name, url, role: role ?? (voter ? 'voter' : 'learner'), healthy, joining: joining === true, lag, zone };
 }
 
+async function releaseProblems({ refusedReleases, user }: Call): Promise<Problem[]> {
+  const visible = (await refusedReleases.list()).filter(({ prefix }) => user.may('read', prefixRange(prefix)));
+  return visible.slice(0, limits.pageGroups).map(releaseProblem);
+}
+
 export const clusterReads: Pick<ReadRoutes, 'status' | 'cluster'> = {
   status: async (_, call) => statusOf(call),
 
   async cluster(_, call) {
     const { peer, recorder, user } = call;
     const asking = peer.members.list({ timeoutMs: leaderReportMs }).catch(() => undefined);
-    const [listed, roster] = await Promise.all([asking, recorder.roster(call.engine), recorder.sample()]);
+    const [listed, roster, refused] = await Promise.all([
+      asking,
+      recorder.roster(call.engine),
+      releaseProblems(call),
+      recorder.sample(),
+    ]);
     const status = peer.status();
     const sees = (prefix: string): boolean => user.rights?.sees(prefix) !== false;
     const members = (listed ?? status.members).map((member): Member => {
       const { version, liveBytes } = roster.find(({ name }) => name === member.name) ?? {};
       return { ...memberOf(member), version, liveBytes: sees('') ? liveBytes : undefined };
     });
-    const [problems, quotas] = [problemsOf(status, members, sees), status.quotas.filter(({ prefix }) => sees(prefix))];
+    const problems = [...problemsOf(status, members, sees), ...refused];
+    const quotas = status.quotas.filter(({ prefix }) => sees(prefix));
     const { backups, leaders, samples } = recorder;
     return { ...statusOf(call), now: wallNow(), members, quotas, problems, backups, leaders, samples };
   },

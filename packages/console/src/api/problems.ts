@@ -1,6 +1,7 @@
 import type { PeerStatus } from '@coterie/peer';
 import { describeShortage } from '@coterie/system';
 import type { Member, Problem } from '../protocol.js';
+import type { Refused } from './refused-releases.js';
 
 const quotaWarningShare = 0.9;
 
@@ -38,6 +39,17 @@ function quorumProblem(members: readonly Member[]): Problem | undefined {
   return {
     title: 'No further voter may fail',
     remedy: `${up} of ${voters.length} voters respond, which is just a quorum. ${first} before you restart one.`,
+  };
+}
+
+/** The problem of instances that refuse a release. */
+export function releaseProblem({ namespace, instances, problem, isGray }: Refused): Problem {
+  const undo = isGray ? 'Abandon the gray release' : 'Roll back';
+  return {
+    title: `${instances === 1 ? '1 instance refuses' : `${instances} instances refuse`} a release of '${namespace}'`,
+    remedy:
+      `${problem}. ${undo} or publish a valid release, under Configuration. ` +
+      'Do so before an instance restarts: without a fallbackFile, it may fail to start',
   };
 }
 
