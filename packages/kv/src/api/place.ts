@@ -22,7 +22,8 @@ export interface Place {
   readonly scheduler?: KvScheduler | undefined;
   /** Aborts when the store begins to close, before any of its hooks. */
   readonly closing?: AbortSignal | undefined;
-  readonly lifecycle?: Pick<KvLifecycle, 'enlist' | 'ending' | 'position' | 'timeoutMs'> | undefined;
+  readonly lifecycle?:
+    Partial<Pick<KvLifecycle, 'enlist' | 'ending' | 'position' | 'timeoutMs' | 'failed' | 'closed'>> | undefined;
   /** The default logger of the recipes on the store. */
   readonly logger?: Logger | undefined;
   /** Counts the writes, lease renewals included, that the store has answered through any of its views. */

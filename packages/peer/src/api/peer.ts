@@ -52,7 +52,10 @@ export interface Peer extends CoterieKv, AsyncDisposable {
    *   `cluster.peers`
    */
   ready(opts?: CallOptions): Promise<void>;
-  /** Resolves with the reason once this peer has stopped serving. Never rejects. */
+  /**
+   * Resolves with the reason once this peer has stopped serving. Never rejects. After a failure or a removal, waits
+   * reject with its `error`, but subscriptions and workers last until `close`.
+   */
   readonly closed: Promise<PeerClosed>;
   /** Returns the current status synchronously. Indexes and the revision may be one heartbeat old. */
   status(): PeerStatus;

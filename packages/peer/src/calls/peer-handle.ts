@@ -68,8 +68,16 @@ export class PeerHandle extends KvHandle implements Peer {
     this.#parts = parts;
     this.#status = parts.initial;
     this.name = parts.name;
+    const failure = new AbortController();
+    this.lifecycle.failed = failure.signal;
     this.closed = parts.engine.stopped(null, {}).then(
-      ({ reason, error }): PeerClosed => (error === undefined ? { reason } : { reason, error: fromPlainError(error) }),
+      ({ reason, error: plain }): PeerClosed => {
+        if (plain === undefined) return { reason };
+        const error = fromPlainError(plain);
+        // First, so that an application that closes the peer now cannot hide the cause from the recipes' waits.
+        failure.abort(error);
+        return { reason, error };
+      },
       () => ({ reason: 'closed' as const }),
     );
     this.members = memberCalls({

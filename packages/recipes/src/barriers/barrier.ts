@@ -24,7 +24,7 @@ export interface Barrier {
   /**
    * Waits until the barrier is released. Resolves immediately if it is not set.
    *
-   * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED
+   * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED; the error of a failed or removed peer
    */
   wait(opts?: CallOptions): Promise<void>;
 }

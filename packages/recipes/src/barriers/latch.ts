@@ -29,7 +29,7 @@ export interface Latch {
    * Waits until the latch is open. May be called before `init`.
    *
    * @throws CoterieError ERR_CONFLICT if the latch is deleted during the wait and not created again within 2 s;
-   *   ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED
+   *   ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED; the error of a failed or removed peer
    */
   wait(opts?: CallOptions): Promise<void>;
   /**

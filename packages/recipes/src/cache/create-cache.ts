@@ -18,7 +18,7 @@ export interface Cache<V> extends Closable {
   /**
    * Resolves when the cache follows invalidations. Calling it is optional.
    *
-   * @throws CoterieError ERR_PERMISSION, ERR_CLOSED
+   * @throws CoterieError ERR_PERMISSION, ERR_CLOSED; the error of a failed or removed peer
    */
   ready(opts?: CallOptions): Promise<void>;
   /**

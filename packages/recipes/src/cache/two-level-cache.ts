@@ -5,6 +5,7 @@ import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { afterUserCode, closedError } from '../kernel/errors.js';
 import { countHandle, unclosedHandles } from '../kernel/handle-count.js';
+import { assertNoFailure, onFailure } from '../kernel/peer-failure.js';
 import { report } from '../kernel/report.js';
 import { systemRandom } from '../kernel/system-random.js';
 import { TaskScope } from '../kernel/task-scope.js';
@@ -68,6 +69,7 @@ export class TwoLevelCache {
   #setTurns = 0;
   readonly #scope = new TaskScope(() => this.#release());
   #uncount: (() => void) | undefined;
+  #unlisten: (() => void) | undefined;
   #running: Promise<void> | undefined;
   #starting: Promise<unknown> | undefined;
   #settled: Wakeup | undefined;
@@ -113,9 +115,11 @@ export class TwoLevelCache {
   async ready(opts?: CallOptions): Promise<void> {
     const call = this.#call(opts);
     void this.#start();
+    assertNoFailure(this.#kv);
     while (!this.#isCurrent) {
       this.#assertUsable();
       await call.wait(this.#nextSettled());
+      assertNoFailure(this.#kv);
     }
   }
 
@@ -185,6 +189,7 @@ export class TwoLevelCache {
 
   #release(): void {
     this.#uncount?.();
+    this.#unlisten?.();
     this.#feed.currentAtMs = -Infinity;
     this.#l1.invalidate(allKeys, Infinity);
     this.#wake();
@@ -215,6 +220,7 @@ export class TwoLevelCache {
     this.#running = inRootContext(() => this.#l1.open().then(() => this.#feed.run(signal).then(close)));
     this.#running.catch((error: unknown) => report(logger, `the cache '${this.name}' cannot start`, error));
     this.#starting = new Call({ timeoutMs: firstWaitMs }, clock).wait(this.#nextSettled()).catch(() => undefined);
+    this.#unlisten = onFailure(this.#kv, () => this.#wake());
     return this.#starting;
   }
 

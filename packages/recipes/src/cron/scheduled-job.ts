@@ -48,7 +48,7 @@ export interface CronJob extends Closable {
   next(): Date | undefined;
   /**
    * Yields runs as they end from now on, on any peer. Ends when `signal` aborts, or the job or store closes in this
-   * process.
+   * process. Throws if the peer fails or is removed.
    */
   runs(opts?: EndlessOptions): AsyncIterableIterator<EndedRun>;
   /**
@@ -155,7 +155,8 @@ export class ScheduledJob<T extends AnyKv> implements CronJob {
   }
 
   runs(opts?: EndlessOptions): AsyncIterableIterator<EndedRun> {
-    return endless(opts, (signal) => this.#parts.history.follow({ ...this.#loop, signal }), this.#scope.signal);
+    const ends = { also: this.#scope.signal, failsWith: this.#parts.kv };
+    return endless(opts, (signal) => this.#parts.history.follow({ ...this.#loop, signal }), ends);
   }
 
   async history(opts?: CallOptions): Promise<readonly EndedRun[]> {

@@ -24,7 +24,7 @@ export interface Election<T extends AnyKv, D> {
    * cluster has a Raft leader.
    *
    * A slow consumer gets the latest value, and never an earlier leader after a later one. Ends when `signal` aborts or
-   * the store closes.
+   * the store closes. Throws if the peer fails or is removed.
    */
   observe(opts?: EndlessOptions): AsyncIterableIterator<Leader<D> | null>;
   /**

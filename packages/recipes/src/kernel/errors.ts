@@ -59,6 +59,12 @@ export function afterUserCode(error: unknown, isIdempotent = false): unknown {
   return new CoterieError(code, { ...fields, message, stack, cause, outcome: 'unknown' });
 }
 
+/** A copy of a peer's failure for a call that writes. */
+export function withOutcome(failure: CoterieError, outcome: 'not-applied' | 'unknown'): CoterieError {
+  const { code, message, ...fields } = failure;
+  return new CoterieError(code, { ...fields, message, cause: failure, outcome });
+}
+
 /** Whether a write was refused as a whole, although a part of it might fit. */
 export const batchIsRefused = (error: unknown): boolean =>
   hasCode(error, 'ERR_TOO_LARGE', 'ERR_TOO_MANY_OPS', 'ERR_NO_SPACE');

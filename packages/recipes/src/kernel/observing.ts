@@ -1,7 +1,9 @@
-import { onceAborted, type EndlessOptions, type Kv } from '@coterie/kv';
+import { CoterieError } from '@coterie/errors';
+import { onceAborted, type AnyKv, type EndlessOptions, type Kv } from '@coterie/kv';
 import { endlessOptions } from './arguments.js';
 import { loggerOf } from './background.js';
 import { isLasting } from './errors.js';
+import { isOpenPeer, onFailure } from './peer-failure.js';
 import { statesOf, type State } from './states.js';
 import type { RecipeClock } from './system-clock.js';
 
@@ -12,19 +14,23 @@ export interface Observed<V> {
   readonly clock: RecipeClock;
 }
 
+type Make<T> = (signal: AbortSignal) => AsyncGenerator<T, undefined>;
+
+/** What ends an iterator, besides its options and `return()`. */
+interface Ends {
+  /** Signals that end it quietly. */
+  readonly also?: AbortSignal | undefined;
+  /** It throws if this store is a peer that fails or is removed. Without it, the iterator goes on until closing. */
+  readonly failsWith?: AnyKv | undefined;
+}
+
 /**
  * An iterator that ends when its signal aborts, and at once on `return()`. A plain generator's `return()` would wait
  * for a pending `next()`, possibly forever.
- *
- * @param also other signals that end it
  */
-export function endless<T>(
-  opts: EndlessOptions | undefined,
-  make: (signal: AbortSignal) => AsyncGenerator<T, undefined>,
-  ...also: readonly AbortSignal[]
-): AsyncIterableIterator<T> {
+export function endless<T>(opts: EndlessOptions | undefined, make: Make<T>, ends: Ends): AsyncIterableIterator<T> {
   const over = new AbortController();
-  const items = itemsOf(opts, make, also, over);
+  const items = itemsOf(opts, make, ends, over);
   return {
     next: () => items.next(),
     return() {
@@ -39,16 +45,26 @@ export function endless<T>(
 
 async function* itemsOf<T>(
   opts: EndlessOptions | undefined,
-  make: (signal: AbortSignal) => AsyncGenerator<T, undefined>,
-  also: readonly AbortSignal[],
+  make: Make<T>,
+  { also, failsWith }: Ends,
   over: AbortController,
 ): AsyncGenerator<T, undefined> {
   const { signal } = endlessOptions(opts);
-  const ends = signal === undefined ? also : [signal, ...also];
+  const ends = [signal, also].filter((end) => end !== undefined);
   const unlisten = ends.map((end) => onceAborted(end, () => over.abort()));
   if (ends.some(({ aborted }) => aborted)) over.abort();
+  let failure: CoterieError | undefined;
+  const fail = (error: CoterieError): void => {
+    if (!over.signal.aborted) failure = error;
+    over.abort();
+  };
+  if (failsWith !== undefined) unlisten.push(onFailure(failsWith, fail));
   try {
-    return yield* make(over.signal);
+    yield* make(over.signal);
+    if (failure !== undefined) throw failure;
+    if (failsWith !== undefined && !over.signal.aborted && isOpenPeer(failsWith))
+      throw new CoterieError('ERR_CLOSED', { message: 'the peer has stopped: peer.closed has the cause' });
+    return undefined;
   } finally {
     for (const take of unlisten) take();
   }
@@ -65,12 +81,13 @@ export function observing<V, S>(
   opts: EndlessOptions | undefined,
   look: (entries: State<V>) => S | undefined,
 ): AsyncIterableIterator<S> {
-  return endless(opts, async function* (signal) {
+  const values: Make<S> = async function* (signal) {
     const loop = { clock, signal, logger: loggerOf(kv), what: `observing ${prefix}`, isFatal: isLasting };
     for await (const entries of statesOf(kv, [{ prefix }], { ...loop, since: 'now' })) {
       const value = look(entries);
       if (value !== undefined) yield value;
     }
     return undefined;
-  });
+  };
+  return endless(opts, values, { failsWith: kv });
 }

@@ -3,6 +3,7 @@ import type { Kv } from '@coterie/kv';
 import { loggerOf } from './background.js';
 import type { Call } from './call.js';
 import { isForbidden } from './errors.js';
+import { onFailure } from './peer-failure.js';
 import type { State } from './states.js';
 import { forCalls, type RecipeClock } from './system-clock.js';
 import type { Target } from './wait-group.js';
@@ -24,7 +25,8 @@ export interface UntilOptions {
  * Follows keys or prefixes until `look` returns a result.
  *
  * @param look called with the state of each revision; returns undefined to keep waiting
- * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED, ERR_PERMISSION, and what `look` throws
+ * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED, ERR_PERMISSION, the error of a failed or removed peer, and
+ *   what `look` throws
  */
 export async function until<V, R extends object | boolean>(
   kv: Kv<string, V>,
@@ -42,14 +44,20 @@ export async function until<V, R extends object | boolean>(
     if (state.revision >= minRevision) found = look(state);
     return found !== undefined;
   };
+  let failure: CoterieError | undefined;
+  const unlisten = onFailure(kv, (error) => {
+    failure = error;
+    over.abort();
+  });
   const find = async (): Promise<R> => {
     await waitWatchesOf(kv).follow(kv, { targets: [targets].flat(), isOver }, loop, over.signal);
     if (found !== undefined) return found;
-    throw new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
+    throw failure ?? new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
   };
   try {
     return await call.wait(lost === undefined ? find() : Promise.race([lost, find()]));
   } finally {
+    unlisten();
     over.abort();
   }
 }

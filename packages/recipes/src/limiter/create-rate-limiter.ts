@@ -32,7 +32,8 @@ export interface ExtendedRateLimiter extends RateLimiter {
    * Like `take`, but waits until the permits are granted. A process serves the waits of a key in call order. There is
    * no default timeout.
    *
-   * @throws CoterieError as `take`; ERR_OVERLOADED if 100,000 calls are waiting
+   * @throws CoterieError as `take`; ERR_OVERLOADED if 100,000 calls are waiting; with `onUnavailable: 'deny'`, the
+   *   error of a failed or removed peer
    */
   wait(key: string, cost?: number, opts?: CallOptions): Promise<TakeResult>;
 }

@@ -2,6 +2,7 @@ import type { AnyKv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import type { Call } from '../kernel/call.js';
 import { closedError } from '../kernel/errors.js';
+import { assertNoFailure, onFailure } from '../kernel/peer-failure.js';
 import { forCalls } from '../kernel/system-clock.js';
 import { TaskScope } from '../kernel/task-scope.js';
 import { sleep } from '../kernel/waiting.js';
@@ -19,6 +20,7 @@ interface Waiter {
  * the last take has left. If all of them retried at each refill, their work would grow quadratically.
  */
 export class WaitLine {
+  readonly #kv: AnyKv;
   readonly #settings: LimiterSettings;
   readonly #take: (cost: number) => Promise<TakeResult>;
   readonly #waiters = new Set<Waiter>();
@@ -30,14 +32,21 @@ export class WaitLine {
    * @throws CoterieError ERR_CLOSED
    */
   constructor(kv: AnyKv, settings: LimiterSettings, take: (cost: number) => Promise<TakeResult>, emptied: () => void) {
+    this.#kv = kv;
     this.#settings = settings;
     this.#take = take;
     this.#scope.closeWith(kv, 'resources');
     void inRootContext(() => this.#serve(emptied));
   }
 
+  /** Whether no permit is granted without the cluster. Other limiters keep working on a failed peer. */
+  get #needsCluster(): boolean {
+    return this.#settings.onUnavailable === 'deny';
+  }
+
   async join(cost: number, call: Call): Promise<TakeResult> {
     if (this.#scope.closed) throw closedError('the store');
+    if (this.#needsCluster) assertNoFailure(this.#kv);
     let waiter!: Waiter;
     const granted = new Promise<TakeResult>((resolve, reject) => (waiter = { cost, resolve, reject }));
     this.#waiters.add(waiter);
@@ -54,6 +63,7 @@ export class WaitLine {
 
   async #serve(emptied: () => void): Promise<void> {
     const { clock, burst } = this.#settings;
+    const unlisten = this.#needsCluster ? onFailure(this.#kv, (error) => this.#rejectAll(error)) : undefined;
     // Calls of one synchronous run share the first commit.
     await Promise.resolve();
     for (let permits = burst; this.#waiters.size > 0;) {
@@ -68,6 +78,7 @@ export class WaitLine {
         this.#rejectAll(error);
       }
     }
+    unlisten?.();
     this.#scope.detach();
     emptied();
   }

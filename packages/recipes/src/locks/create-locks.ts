@@ -21,7 +21,8 @@ import { StoredSemaphore, type Semaphore } from './semaphore.js';
 export interface Mutex<T extends AnyKv> extends Acquirer<T> {
   /**
    * Yields the lock's current state, then each change. The first value waits until the cluster has a leader. A slow
-   * consumer gets the latest value. Ends when `signal` aborts or the store closes.
+   * consumer gets the latest value. Ends when `signal` aborts or the store closes. Throws if the peer fails or is
+   * removed.
    */
   observe(opts?: EndlessOptions): AsyncIterableIterator<LockState>;
 }

@@ -102,7 +102,7 @@ export interface ExtendedQueue<T, R = unknown> extends Queue<T> {
    *
    * @throws Error with the job's error as its message and the `code` JOB_FAILED, if the job has failed
    * @throws CoterieError ERR_RESULT_GONE without a job or a record; ERR_TIMEOUT, ERR_ABORTED,
-   *   ERR_CLOSED, ERR_PERMISSION, ERR_INVALID_ARGUMENT
+   *   ERR_CLOSED, ERR_PERMISSION, ERR_INVALID_ARGUMENT; the error of a failed or removed peer
    */
   result(id: string, opts?: CallOptions): Promise<R>;
 }

@@ -4,6 +4,7 @@ import { inRootContext } from '@coterie/system';
 import { isForbidden } from '../kernel/errors.js';
 import { follow } from '../kernel/follow.js';
 import { keyOf } from '../kernel/names.js';
+import { assertNoFailure, onFailure } from '../kernel/peer-failure.js';
 import { again, retry } from '../kernel/retry.js';
 import type { Session, SessionDependent } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
@@ -91,10 +92,11 @@ export class Presence implements SessionDependent {
    * Resolves when a view has reached this process's registration as a reader, or has closed. From then on, drains wait
    * for it. Before that, and again after a lost session, its replica may show instances that are long gone.
    *
-   * @throws CoterieError ERR_PERMISSION if this process may not register as a reader
+   * @throws CoterieError ERR_PERMISSION if this process may not register as a reader; the error of a failed peer
    */
   async caughtUp(follower: Follower): Promise<void> {
     while (!follower.closed) {
+      assertNoFailure(this.#kv);
       const present = this.#present;
       if (present?.session.held === true) {
         await follower.reached(present.seen);
@@ -145,6 +147,7 @@ export class Presence implements SessionDependent {
       if (this.#refusal !== undefined) this.#wake();
     };
     onceAborted(signal, () => clock.clearInterval(timer));
+    const unlisten = onFailure(this.#kv, () => this.#wake());
     await retry({ clock, logger, signal, what: 'registering as a caller of services', onError }, async (progress) => {
       this.#scope.closeWith(this.#kv, 'resources');
       for (;;) {
@@ -156,6 +159,7 @@ export class Presence implements SessionDependent {
         if ((await this.#announce(session, this.#lost.signal, progress)) === 'ended') return again;
       }
     });
+    unlisten();
     this.close();
   }
 

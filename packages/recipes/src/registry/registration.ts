@@ -12,7 +12,8 @@ import {
 import { inRootContext } from '@coterie/system';
 import { callOptions, checkDuration, checkFlag } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
-import { leaseIsGone, storeIsFull } from '../kernel/errors.js';
+import { leaseIsGone, storeIsFull, withOutcome } from '../kernel/errors.js';
+import { failureOf, onFailure } from '../kernel/peer-failure.js';
 import { report } from '../kernel/report.js';
 import { repeat, type Loop } from '../kernel/retry.js';
 import type { Session, SessionDependent } from '../kernel/session.js';
@@ -216,7 +217,9 @@ export class StoredRegistration implements Registration, SessionDependent {
     this.#change();
     return new Promise((resolve, reject) => {
       const settling = { want: this.#want, resolve, reject };
+      const failure = failureOf(this.#kv);
       if (this.#over.signal.aborted) reject(this.#endError());
+      else if (failure !== undefined) reject(withOutcome(failure, 'not-applied'));
       else this.#settling.add(settling);
     });
   }
@@ -228,6 +231,7 @@ export class StoredRegistration implements Registration, SessionDependent {
 
   async #keep(): Promise<void> {
     const call = new Call({ signal: this.#over.signal }, this.#sessions.clock);
+    const unlisten = onFailure(this.#kv, (error) => this.#rejectSettling(withOutcome(error, 'unknown')));
     try {
       await repeat({ ...this.#loop, isFatal: (error) => !this.#mayTryAgain(error) }, async () => {
         const changed = new Promise<void>((resolve) => (this.#wake = resolve));
@@ -242,6 +246,7 @@ export class StoredRegistration implements Registration, SessionDependent {
       if (hasCode(error, 'ERR_CONFLICT')) void this.#closeAsReplaced();
       else this.#end(error);
     }
+    unlisten();
   }
 
   get #loop(): Loop {
@@ -393,7 +398,11 @@ export class StoredRegistration implements Registration, SessionDependent {
     this.#over.abort();
     this.#wake();
     this.#checks.close();
-    for (const settling of this.#settling) settling.reject(this.#endError());
+    this.#rejectSettling(this.#endError());
+  }
+
+  #rejectSettling(error: Error): void {
+    for (const settling of this.#settling) settling.reject(error);
     this.#settling.clear();
   }
 

@@ -1,9 +1,11 @@
+import type { CoterieError } from '@coterie/errors';
 import type { Entry, Kv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import type { Background } from '../kernel/background.js';
 import { isForbidden } from '../kernel/errors.js';
 import { follow, type Change } from '../kernel/follow.js';
 import { escaped } from '../kernel/names.js';
+import { failureOf, onFailure } from '../kernel/peer-failure.js';
 import { retry } from '../kernel/retry.js';
 import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
@@ -72,10 +74,12 @@ export class ServiceView implements Follower {
 
   /**
    * Resolves when the view has reached a revision, or has closed.
-   * @throws CoterieError ERR_PERMISSION if this process may not read the instances
+   * @throws CoterieError ERR_PERMISSION if this process may not read the instances; the error of a failed peer
    */
   reached(revision: number): Promise<void> {
     if (this.#revision >= revision || this.#closed) return Promise.resolve();
+    const failure = failureOf(this.#kv);
+    if (failure !== undefined) return Promise.reject(failure);
     return new Promise((resolve, reject) => this.#awaited.push({ revision, resolve, reject }));
   }
 
@@ -125,9 +129,13 @@ export class ServiceView implements Follower {
 
   async #follow(background: Background): Promise<void> {
     const { signal } = this.#over;
+    const refuse = (error: CoterieError): void => {
+      for (const { reject } of this.#awaited.splice(0)) reject(error);
+    };
+    const unlisten = onFailure(this.#kv, refuse);
     // The known instances stay until the state has been read again.
     const onError = (error: unknown): void => {
-      if (isForbidden(error)) for (const { reject } of this.#awaited.splice(0)) reject(error);
+      if (isForbidden(error)) refuse(error);
     };
     const loop = { ...background, signal, what: `following the service '${this.name}'`, onError };
     // The reader key is watched too, so that the view reaches the revision of its registration.
@@ -136,6 +144,7 @@ export class ServiceView implements Follower {
     await retry(loop, async () => {
       for await (const change of follow(this.#kv, () => ranges, loop)) this.#take(change);
     });
+    unlisten();
     this.#end();
   }
 

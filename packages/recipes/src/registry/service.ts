@@ -9,6 +9,7 @@ import {
 } from '@coterie/kv';
 import { callOptions, checkDuration, checkFlag, checkFunction, optionsOf } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
+import { isForbidden } from '../kernel/errors.js';
 import { endless } from '../kernel/observing.js';
 import { report } from '../kernel/report.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
@@ -36,7 +37,7 @@ export interface Service<M = Readonly<Record<string, unknown>>> extends Closable
    * Resolves when the view includes every change made before tracking began. After a partition that outlasted the
    * session, it waits until the process has reconnected and caught up.
    *
-   * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED, ERR_PERMISSION
+   * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_CLOSED, ERR_PERMISSION; the error of a failed or removed peer
    */
   ready(opts?: CallOptions): Promise<void>;
   /** All registered instances, whatever their status. The order is the same in every process. */
@@ -195,13 +196,19 @@ export class PickedService<M> implements Service<M>, Callable<M> {
   }
 
   watch(opts?: EndlessOptions): AsyncIterableIterator<readonly Instance<M>[]> {
-    return endless(opts, (signal) => this.#states(signal), this.#over.signal);
+    return endless(opts, (signal) => this.#states(signal), { also: this.#over.signal });
   }
 
   async *#states(signal: AbortSignal): AsyncGenerator<readonly Instance<M>[], undefined> {
     const { view } = this.#parts;
-    await beforeAbort(signal, view.usable());
     let changed = true;
+    try {
+      await beforeAbort(signal, view.usable());
+    } catch (error) {
+      if (isForbidden(error)) throw error;
+      // The peer has failed before it had a list. A watch still lasts until it is closed.
+      changed = false;
+    }
     let wake: () => void = () => undefined;
     const notify = () => {
       changed = true;

@@ -39,7 +39,7 @@ export interface Singleton<M extends object> extends Closable {
    * @param args one JSON value of at most 256 KiB. The result has the same limit.
    * @throws what the method threw, with its name, message and code; CoterieError ERR_LEADER_LOST if the leader was lost
    *   during the call; ERR_INVALID_ARGUMENT for an unknown method; ERR_TOO_LARGE, ERR_OVERLOADED, ERR_TIMEOUT,
-   *   ERR_ABORTED, ERR_SESSION_EXPIRED, ERR_CLOSED
+   *   ERR_ABORTED, ERR_SESSION_EXPIRED, ERR_CLOSED; the error of a failed or removed peer
    */
   call<N extends MethodName<M>>(
     method: N,

@@ -39,6 +39,8 @@ export class KvLifecycle {
   readonly #closing = new AbortController();
   /** Aborts before the first handler runs. Optional, so that the type of earlier releases stays assignable. */
   readonly closing?: AbortSignal = this.#closing.signal;
+  /** Set by a peer. Aborts with the error once that has failed or was removed. Its handle stays open until `close`. */
+  failed?: AbortSignal;
   /** The time that `runHandlers` gets, if its caller has set a limit. */
   timeoutMs?: number;
   /** Set while tasks end, and not a handler. They were registered after the position `after`. */
