@@ -7,10 +7,18 @@ import { WriteQueue } from '../src/write-queue.js';
 
 const stepMs = 10;
 const put: WriteRequest = { kind: 'put', key: 'k', value: new Uint8Array(10_000), prev: false };
+/** The write of `expire`. It is small, but apply may have to rewrite a large value. */
+const expire: WriteRequest = {
+  kind: 'txn',
+  compare: [],
+  success: [{ kind: 'put', key: 'k', value: new Uint8Array(0), prev: false, keepValue: true }],
+  failure: [],
+};
 
 /** A session with 800 writers, whose leader applies `perStep` commands every `stepMs`. */
 class BusySession {
   perStep = Infinity;
+  request: WriteRequest;
   #writing = false;
   readonly #time = new VirtualTime();
   readonly #proposer: Proposer;
@@ -18,7 +26,8 @@ class BusySession {
   #submitted = 0;
   #applied = 0;
 
-  constructor(options: { sentBytesMax?: number } = {}) {
+  constructor(options: { sentBytesMax?: number } = {}, request = put) {
+    this.request = request;
     const { clock, turns } = this.#time.process(() => false);
     const replica = { listen: () => undefined, sessions: { lastSequence: () => 0 } } as unknown as SessionReplica;
     const proposer: Proposer = new Proposer({
@@ -41,7 +50,7 @@ class BusySession {
   start(): void {
     this.#writing = true;
     const write = (): void => {
-      if (this.#writing) void this.#queue.write(put).then(write);
+      if (this.#writing) void this.#queue.write(this.request).then(write);
     };
     for (let writer = 0; writer < 800; writer++) write();
   }
@@ -96,6 +105,29 @@ it.each(sessions)('does not queue the renewals of %s behind its first burst', as
   session.perStep = 1;
   for (let round = 0; round < 10; round++) expect(await session.renew()).toBeLessThan(800);
 });
+
+it.each(sessions)('does not queue the renewals of %s behind slow writes that keep a value', async (_, options) => {
+  const session = new BusySession(options, expire);
+  session.perStep = 1;
+  for (let round = 0; round < 10; round++) expect(await session.renew()).toBeLessThan(800);
+  session.perStep = Infinity;
+  await session.run(300);
+  session.perStep = 0;
+  await session.run(20);
+  expect(session.inFlight).toBe(800);
+});
+
+it.each(sessions)(
+  'does not let the fast puts of %s widen the window of writes that keep a value',
+  async (_, options) => {
+    const session = new BusySession(options);
+    await session.run(300);
+    session.request = expire;
+    await session.run(10);
+    session.perStep = 1;
+    for (let round = 0; round < 10; round++) expect(await session.renew()).toBeLessThan(800);
+  },
+);
 
 it.each(sessions)('grows the window of %s quickly, and keeps 1 MiB of it while idle', async (_, options) => {
   const session = new BusySession(options);
