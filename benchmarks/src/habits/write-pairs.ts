@@ -46,6 +46,7 @@ const items: readonly ((scene: Scene) => Item)[] = [
         'queue.add': (n) => queue.add(n, { id: 'job' }),
         'queue.addBulk': (n) => queue.addBulk([{ data: n, id: 'job' }]),
         'queue.cancel': () => queue.cancel('job'),
+        'queue.drain': () => queue.drain(),
         'queue.pause': () => queue.pause(),
         'queue.resume': () => queue.resume(),
       },
