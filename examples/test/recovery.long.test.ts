@@ -7,27 +7,27 @@ import { freePorts } from '../src/demo/free-ports.js';
 import { readGuides, type Step } from './getting-started/page.js';
 import { ReaderFolder } from './getting-started/reader.js';
 
-const { sections } = await readGuides('operations/recovery');
+const { sections, files: pageFiles } = await readGuides('operations/recovery');
 const { steps } = sections.find(({ title }) => title === 'The application cannot start')!;
 const secret = '0123456789abcdef'.repeat(4);
 
 /** An application whose schema takes only numbers. */
-const applicationWith = (options: object): string => `
+const applicationWith = (options: object, kv: string): string => `
   import { closeOnSignals, createConfig, openPeer } from 'coterie';
   const peer = await openPeer({ ...${JSON.stringify(options)}, dataDir: './data' });
   closeOnSignals([peer]);
   await peer.ready();
   const validate = (value) => (typeof value.fee === 'string' ? { issues: [{ message: 'no number' }] } : { value });
   const schema = { '~standard': { version: 1, vendor: 'own', validate } };
-  const config = await createConfig(peer).namespace('pay/prod', { schema }).client();
+  const config = await createConfig(${kv}).namespace('pay/prod', { schema }).client();
   console.log('fee is', config.get('fee'));`;
 
 /** Publishes the good release 1 and the bad release 2. */
-const publisherWith = (options: object): string => `
+const publisherWith = (options: object, kv: string): string => `
   import { createConfig, openPeer } from 'coterie';
   const peer = await openPeer({ ...${JSON.stringify(options)}, dataDir: './data' });
   await peer.ready();
-  const payments = createConfig(peer).namespace('pay/prod');
+  const payments = createConfig(${kv}).namespace('pay/prod');
   for (const fee of process.argv[2] ? [3, '12'] : [])
     await (await payments.draft()).set('fee', fee).publish({ author: 'bob' });
   console.log('up');`;
@@ -49,10 +49,12 @@ function foreground(cwd: string, commands: string) {
 }
 
 /** Each member has a folder of its own, as on its machine. */
-async function follow(members: readonly object[], [serve, rollBack]: readonly Step[]): Promise<void> {
+async function follow(members: readonly object[], steps: readonly Step[], kv = 'peer'): Promise<void> {
   const folders = members.map((options) => {
-    const files = { 'app.mjs': applicationWith(options), 'publish.mjs': publisherWith(options) };
-    const folder = new ReaderFolder(new Map(Object.entries({ ...files, 'cluster.secret': `${secret}\n` })));
+    const files = { 'app.mjs': applicationWith(options, kv), 'publish.mjs': publisherWith(options, kv) };
+    const folder = new ReaderFolder(
+      new Map([...pageFiles, ...Object.entries(files), ['cluster.secret', `${secret}\n`]]),
+    );
     onTestFinished(() => folder[Symbol.dispose]());
     return folder.path;
   });
@@ -68,10 +70,11 @@ async function follow(members: readonly object[], [serve, rollBack]: readonly St
   await Promise.any(failing.map(({ shows }) => shows('no number')));
   for (const each of failing) await each.pressCtrlC();
 
-  const served = await runUntil(() => serve!.commands, serve!.shows[0]!.replace('…', '.*'));
-  await promisify(execFile)('bash', ['-ec', rollBack!.commands], { cwd: folders[0] });
+  const serve = steps.at(-2);
+  const served = serve === undefined ? [] : await runUntil(() => serve.commands, serve.shows[0]!.replace('…', '.*'));
+  await promisify(execFile)('bash', ['-ec', steps.at(-1)!.commands], { cwd: folders[0] });
   for (const [index, folder] of folders.entries()) {
-    await served[index]!.pressCtrlC();
+    await served[index]?.pressCtrlC();
     await foreground(folder, 'node app.mjs').shows('fee is .*3');
   }
 }
@@ -86,6 +89,10 @@ describe.skipIf(lacks('bash', 'symlinks', 'signals'))('the runbook recovers from
     const peers = Object.fromEntries(ports.map((port, index) => ['abc'[index]!, `wss://127.0.0.1:${port}`]));
     const cluster = { id: 'shop', peers, secret };
     const members = ports.map((port, index) => ({ name: 'abc'[index], listen: { port, tls: 'secret' }, cluster }));
-    await follow(members, steps.slice(2));
+    await follow(members, steps.slice(2, 4));
+  });
+
+  test('a configuration under a key prefix', { timeout: 200_000 }, async () => {
+    await follow([{ name: 'a', cluster: { id: 'shop', solo: true } }], steps.slice(4), "peer.namespace('shop/')");
   });
 });

@@ -19,11 +19,11 @@ const runbook = 'docs/operations/recovery.md#the-application-cannot-start';
 const wordOr = (name: string, placeholder: string): string => (/^\w[\w./:-]*$/.test(name) ? name : placeholder);
 
 function howToUndo({ kv, name }: Context, gray: string | undefined, to: number | undefined): string {
-  // The command line cannot reach a namespace under a key prefix.
   if (placeIn(kv).namespace !== '') {
-    if (gray !== undefined) return 'Abandon its gray release in the console, or with abandon()';
-    if (to === undefined) return 'Publish a valid release in the console, or from a draft';
-    return `Roll back in the console, or with rollback({ to: ${to}, author })`;
+    const why = 'The command line cannot reach a configuration under a key prefix';
+    if (gray !== undefined) return `${why}: abandon its gray release in the console, or with abandon()`;
+    if (to === undefined) return `${why}: publish a valid release in the console, or from a draft`;
+    return `${why}: roll back in the console, or with the namespace's rollback({ to: ${to}, author })`;
   }
   const namespace = wordOr(name, 'NAMESPACE');
   if (gray !== undefined)
@@ -45,8 +45,8 @@ export function noteRefusal(context: Context, error: Error, release: ReleaseInfo
   // After a restore, the last good version may name no release, or another one.
   const to = lastGood !== undefined && lastGood < release.version ? lastGood : release.baseVersion;
   const wayOut =
-    `${howToUndo(context, release.gray, to)}. If the application cannot start, ` +
-    `first run its members with \`coterie serve --data-dir DIR\`: see ${runbook}`;
+    `${howToUndo(context, release.gray, to)}. That needs a quorum. If the application cannot start, first run its ` +
+    `members with \`coterie serve --data-dir DIR\` and their secret and TLS options: see ${runbook}`;
   refusals.set(error, { version: release.version, wayOut });
 }
 
@@ -78,7 +78,9 @@ export function unansweredStart({ name }: Context, error: unknown): unknown {
   if (!hasCode(error, 'ERR_NO_LEADER', 'ERR_TIMEOUT')) return error;
   // The application made no such call.
   const why = error.message.replace(/^a (range|get) did not finish/, 'the store did not answer').replace(/[.\s]+$/, '');
-  const advice = 'With fallbackFile, a client that has run before can start without a quorum';
+  const advice =
+    'If other members exit at their start, read their logs: they may have refused a release. ' +
+    'With fallbackFile, a client that has run before can start without a quorum';
   return reworded(error, `the configuration '${name}' cannot be loaded: ${why}. ${advice}`);
 }
 
