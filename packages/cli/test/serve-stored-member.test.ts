@@ -51,8 +51,16 @@ describe('serve takes the member from its directory', () => {
     const dataDir = await directoryOf({ ...solo, featureLevelMax: 6 });
     expect((await plan(dataDir)).peer).toMatchObject({ ...solo, featureLevelMax: 6, autoCompact: false });
     const config = `${fresh()}.json`;
-    fs.writeFileSync(config, JSON.stringify({ limits: { historyRevisions: 5 } }));
-    expect((await plan(dataDir, `--config ${config}`)).peer.autoCompact).toBeUndefined();
+    const autoCompactBy = {
+      historyRevisions: undefined,
+      historyMs: undefined,
+      historyBytes: undefined,
+      joinTimeoutMs: false,
+    };
+    for (const [limit, autoCompact] of Object.entries(autoCompactBy)) {
+      fs.writeFileSync(config, JSON.stringify({ limits: { [limit]: 60_000 } }));
+      expect((await plan(dataDir, `--config ${config}`)).peer.autoCompact, limit).toBe(autoCompact);
+    }
     fs.rmSync(config);
   });
 
