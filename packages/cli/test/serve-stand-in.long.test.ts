@@ -210,6 +210,22 @@ describe.skipIf(lacks('signals'))('serve --data-dir', () => {
     expect(await statusWith('--zone east')).toMatchObject({ members: [{ url, zone: 'east' }] });
   });
 
+  test.each([
+    ['--autopilot', 3],
+    ['--voters 2', 2],
+  ])('%s lets it change the voters', async (flags, voters) => {
+    const { members } = await deploy({
+      size: 3,
+      voters: 1,
+      options: (at) => ({ ...joined(at), autopilot: { voters: 1 } }),
+    });
+    await Promise.all(members.map(({ dataDir }) => ready(serve(`--data-dir ${dataDir} ${flags}`))));
+    await vi.waitFor(async () => {
+      const status = JSON.parse(await command(members[0]!.dataDir, 'status', '--json')) as ApplicationState;
+      expect(status.members.filter(({ voter }) => voter)).toHaveLength(voters);
+    }, patient);
+  });
+
   test('a worker that starts meanwhile attaches, and takes over at the end', async () => {
     const { members, start } = await deploy(kinds['solo and shared']!);
     const { dataDir } = members[0]!;
