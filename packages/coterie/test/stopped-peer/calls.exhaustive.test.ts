@@ -24,6 +24,7 @@ interface Cell {
   readonly rule: Rule;
   readonly when: When;
   end: string;
+  outcome?: string | undefined;
 }
 
 const views: Record<string, (kv: Peer) => Promise<CoterieKv>> = {
@@ -57,7 +58,11 @@ function begin({ name, rule, start }: Call, when: When): Cell {
   const cell: Cell = { name: `${name}, ${when}`, rule, when, end: 'pending' };
   void new Promise((resolve) => resolve(start())).then(
     () => (cell.end = 'resolved'),
-    (error: unknown) => (cell.end = (error as Partial<CoterieError>).code ?? String(error)),
+    (error: unknown) => {
+      const { code, outcome } = error as Partial<CoterieError>;
+      cell.end = code ?? String(error);
+      cell.outcome = outcome;
+    },
   );
   return cell;
 }
@@ -77,6 +82,13 @@ async function expectEnds(scene: Scene, cells: readonly Cell[], ends: (cell: Cel
   do await scene.pass(200);
   while (wrong().some(({ end }) => end === 'pending') && Date.now() < untilMs);
   expect(wrong().map((cell) => `${cell.name}: ${cell.end}, not ${ends(cell).join(' or ')}`)).toEqual([]);
+}
+
+/** A write that was pending may still apply, so its caller must not be told to repeat it. */
+function expectOutcomes(cells: readonly Cell[]): void {
+  const writes = cells.filter(({ rule }) => rule === rules.write);
+  const wrong = writes.filter(({ when, outcome }) => outcome !== (when === 'after' ? 'not-applied' : 'unknown'));
+  expect(wrong.map(({ name, outcome }) => `${name}: ${outcome}`)).toEqual([]);
 }
 
 async function check(kind: HandleKind, { effect, prepare, run, alsoRejects }: Stop): Promise<void> {
@@ -110,6 +122,7 @@ async function check(kind: HandleKind, { effect, prepare, run, alsoRejects }: St
     const codesOf = (end: End): string[] =>
       end === 'cause' ? [error!.code] : end === 'ERR_CLOSED' && alsoRejects ? [end, alsoRejects] : [end];
     await expectEnds(scene, cells, (cell) => allowed(cell, effect).flatMap(codesOf));
+    if (effect === 'failed') expectOutcomes(cells);
   }
 
   // The session of a wait for a lock may expire during an outage.

@@ -1,10 +1,11 @@
 import type { Worker } from 'node:worker_threads';
 import { CoterieError } from '@coterie/errors';
 import { PeerEngine } from '@coterie/peer/parts';
+import { MemoryNetwork } from '@coterie/raft';
 import { vi } from 'vitest';
 import type { Peer } from '../../src/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
-import { Site, type Kind } from '../handles/handles.js';
+import { Site, type Handle, type Kind } from '../handles/handles.js';
 
 /** A handle, and the means to stop its member. */
 export interface Scene extends AsyncDisposable {
@@ -16,11 +17,13 @@ export interface Scene extends AsyncDisposable {
   readonly dir: string;
   readonly engine: PeerEngine | undefined;
   readonly worker: Worker | undefined;
+  /** Only under autopilot. */
+  readonly network?: MemoryNetwork;
   /** Lets time pass. */
   readonly pass: (ms: number) => Promise<void>;
 }
 
-export type HandleKind = Exclude<Kind, 'store'> | 'test cluster';
+export type HandleKind = Exclude<Kind, 'store'> | 'test cluster' | 'peer under autopilot';
 
 /** One scene opens at a time, so that the engines and workers that start meanwhile are its own. */
 let opening: Promise<unknown> = Promise.resolve();
@@ -32,7 +35,7 @@ export function openScene(kind: HandleKind): Promise<Scene> {
     const onWorker = (worker: Worker): number => workers.push(worker);
     process.on('worker', onWorker);
     try {
-      const scene = await (kind === 'test cluster' ? virtualScene() : realScene(kind));
+      const scene = await sceneOf(kind);
       const engine = (start.mock.contexts as PeerEngine[]).find(({ status }) => status.name === scene.name);
       return { ...scene, engine, worker: workers[0] };
     } finally {
@@ -44,11 +47,39 @@ export function openScene(kind: HandleKind): Promise<Scene> {
   return opened;
 }
 
+function sceneOf(kind: HandleKind): Promise<Omit<Scene, 'engine' | 'worker'>> {
+  if (kind === 'test cluster') return virtualScene();
+  return kind === 'peer under autopilot' ? autopilotScene() : realScene(kind);
+}
+
+/** The clients of a slow machine must not time out, and a closing store must not skip a step. */
+const patient = { logger: false, requestTimeoutMs: 60_000, closeTimeoutMs: 4_000 };
+
 async function realScene(kind: Exclude<Kind, 'store'>) {
   const site = await Site.of(2);
-  // The clients of a slow machine must not time out, and a closing store must not skip a step.
-  const patient = { logger: false, requestTimeoutMs: 60_000, closeTimeoutMs: 4_000 };
   const [kv, other] = await Promise.all([site.open(kind, patient), site.other(1, { dataDir: undefined })]);
+  return sceneAt(site, kv, other);
+}
+
+/** The first member joins the second, because autopilot never drops a member of a static list. */
+async function autopilotScene() {
+  const site = await Site.of(2);
+  const network = new MemoryNetwork();
+  const optionsWith = (cluster: object) => ({
+    listen: undefined,
+    transport: network.transport(),
+    cluster: { secret: undefined, ...cluster },
+    autopilot: { voters: 1, deadAfterMs: 5_000 },
+  });
+  const founder = optionsWith({ peers: { [site.names[1]!]: 'memory://founder' } });
+  const joiner = { ...optionsWith({ peers: undefined, join: ['memory://founder'] }), advertise: 'memory://joiner' };
+  const other = await site.other(1, { ...founder, dataDir: undefined });
+  const kv = await site.open('peer', { ...patient, ...joiner });
+  await kv.ready();
+  return { ...sceneAt(site, kv, other), network };
+}
+
+function sceneAt(site: Site, kv: Handle, other: Peer) {
   return {
     kv: kv as unknown as Peer,
     name: site.names[0]!,
@@ -106,6 +137,15 @@ async function rebuild(scene: Scene): Promise<void> {
   while (engine!.replica === damaged || engine!.status.state !== 'ready') await pass(50);
 }
 
+/** Cuts the member off until autopilot has dropped it. It then discards its data, and joins under a new id. */
+async function rejoin({ engine, network, other, name, pass }: Scene): Promise<void> {
+  const dropped = engine!.replica!;
+  network!.setFaults({ loss: 1 });
+  while (other.status().members.some((member) => member.name === name)) await pass(50);
+  network!.setFaults({ loss: 0 });
+  while (engine!.replica === dropped || engine!.status.state !== 'ready') await pass(50);
+}
+
 async function remove({ other, name }: Scene, lastly: () => void): Promise<void> {
   lastly();
   await other.members.remove(name);
@@ -133,6 +173,7 @@ export const stops: Readonly<Record<string, Stop>> = {
   leaves: { effect: 'closed', handles: ['peer'], alsoRejects: 'ERR_REMOVED', run: ({ kv }) => kv.leave() },
   'loses its quorum': { effect: 'survives', handles: ['peer'], run: ({ other }) => other.close() },
   rebuilds: { effect: 'survives', handles: ['peer'], run: rebuild },
+  rejoins: { effect: 'survives', handles: ['peer under autopilot'], run: rejoin },
   'has a member that is removed': { effect: 'survives', handles: outliving, run: remove },
   'has a member with a disk error': { effect: 'survives', handles: outliving, run: failLog },
 };
