@@ -108,6 +108,10 @@ const kinds: Record<string, Kind> = {
   },
 };
 
+/** A member with others does not start until the operator has said how it is secured. */
+const credentialsOf = ({ credentials, size }: Kind, name: string) =>
+  credentials?.(name) ?? (size > 1 ? { COTERIE_INSECURE: 'true' } : undefined);
+
 /** The flags that must change nothing that is stored. */
 const flagSets: Record<string, (port: number) => string> = {
   'no flags': () => '',
@@ -183,7 +187,7 @@ describe.skipIf(lacks('signals'))('serve --data-dir', () => {
     for (const [value, flags] of Object.entries(flagSets)) {
       const served = members
         .slice(0, kind.served)
-        .map(({ name, dataDir, port }) => serve(`--data-dir ${dataDir} ${flags(port)}`, kind.credentials?.(name)));
+        .map(({ name, dataDir, port }) => serve(`--data-dir ${dataDir} ${flags(port)}`, credentialsOf(kind, name)));
       expect(await useAndStop(members[0]!.dataDir, served, `with ${value}`), value).toBe(state.featureLevel);
       expect({ stored: await stored(), hasSocket: hasSocket() }, value).toEqual(before);
     }
@@ -207,7 +211,10 @@ describe.skipIf(lacks('signals'))('serve --data-dir', () => {
     expect(await statusWith(`--listen ${port}`)).toMatchObject(state);
     const moved = { featureLevel: 9, members: [{ url, zone: 'zone-n1' }] };
     expect(await statusWith(`--advertise ${url} --feature-level-max 9`)).toMatchObject(moved);
-    expect(await statusWith('--zone east')).toMatchObject({ members: [{ url, zone: 'east' }] });
+    expect(await statusWith('--zone west --insecure')).toMatchObject({ members: [{ url, zone: 'west' }] });
+    // Without credentials it opens no port, but keeps its address.
+    await useAndStop(dataDir, [serve(`--data-dir ${dataDir} --zone east`)], 'v');
+    expect((await storedIn(dataDir)).members).toMatchObject([{ url }]);
   });
 
   test.each([
@@ -219,7 +226,7 @@ describe.skipIf(lacks('signals'))('serve --data-dir', () => {
       voters: 1,
       options: (at) => ({ ...joined(at), autopilot: { voters: 1 } }),
     });
-    await Promise.all(members.map(({ dataDir }) => ready(serve(`--data-dir ${dataDir} ${flags}`))));
+    await Promise.all(members.map(({ dataDir }) => ready(serve(`--data-dir ${dataDir} --insecure ${flags}`))));
     await vi.waitFor(async () => {
       const status = JSON.parse(await command(members[0]!.dataDir, 'status', '--json')) as ApplicationState;
       expect(status.members.filter(({ voter }) => voter)).toHaveLength(voters);

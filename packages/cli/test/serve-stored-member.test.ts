@@ -12,6 +12,7 @@ import { planOf } from '../src/serve/plan.js';
 import { readSettings } from '../src/serve/sources.js';
 
 const fresh = temporaryPaths();
+const secret = 'the secret of this test, which is long enough';
 const solo = { name: 'a', cluster: { id: 'shop', solo: true } } as const;
 
 /** A plan is only data: no address in these tests is dialed. */
@@ -38,6 +39,21 @@ async function overOwnTransport(scheme: string): Promise<string> {
   await using b = await openPeer({ name: 'b', cluster, transport: network.transport() });
   await Promise.all([a.ready(), b.ready()]);
   return dataDir;
+}
+
+/** The first of members on loopback. */
+async function listening(size: number): Promise<string> {
+  const ports = await freePorts(size);
+  const dataDirs = ports.map(() => fresh());
+  const open = (port: number, at: number) => {
+    const urls = ports.map((each, index) => [`n${index}`, `ws://127.0.0.1:${each}`]);
+    const cluster = { id: 'shop', secret, peers: Object.fromEntries(urls) };
+    return openPeer({ name: `n${at}`, dataDir: dataDirs[at], listen: { host: '127.0.0.1', port }, cluster });
+  };
+  const peers = await Promise.all(ports.map(open));
+  await Promise.all(peers.map((peer) => peer.ready()));
+  await Promise.all(peers.map((peer) => peer.close()));
+  return dataDirs[0]!;
 }
 
 function releasedData(): string {
@@ -68,10 +84,20 @@ describe('serve takes the member from its directory', () => {
     expect((await plan(await directoryOf(solo))).peer.listen).toBeUndefined();
   });
 
+  test('without opening a port to callers that its application may have refused', async () => {
+    const [sole, oneOfTwo] = [await listening(1), await listening(2)];
+    expect((await plan(sole)).peer.listen).toBeUndefined();
+    await expect(plan(oneOfTwo)).rejects.toThrow(/--secret-file.*--insecure/);
+    for (const dataDir of [sole, oneOfTwo]) {
+      expect((await plan(dataDir, '', { COTERIE_SECRET: secret })).peer.listen).toBeDefined();
+      expect((await plan(dataDir, '--insecure')).peer.listen).toBeDefined();
+    }
+  });
+
   test('also if its store is damaged, so that it can rebuild it', async () => {
     const dataDir = path.join(releasedData(), 'grown', 'b');
     fs.writeFileSync(path.join(dataDir, 'REBUILD'), '');
-    const { peer } = await plan(dataDir);
+    const { peer } = await plan(dataDir, '--insecure');
     expect([peer.name, peer.cluster.join?.length]).toEqual(['b', 4]);
   });
 
@@ -87,7 +113,7 @@ describe('serve takes the member from its directory', () => {
 
   test('and explains that it cannot use the transport of the application', async () => {
     await expect(plan(await overOwnTransport('memory'))).rejects.toThrow(/memory:\/\/a.*custom transport/);
-    expect((await plan(await overOwnTransport('ws'))).logged.join()).toContain('listen.streams');
+    expect((await plan(await overOwnTransport('ws'), '--insecure')).logged.join()).toContain('listen.streams');
   });
 });
 

@@ -57,9 +57,35 @@ function needsStandIn(dataDir: string): boolean {
 
 const isWebSocketUrl = (url: string): boolean => /^wss?:/i.test(url);
 
-/** A sole member without an address opens no port unless it is asked to, because it may have no secret. */
+/** A directory does not record whether its application has credentials, so the operator must say it. */
+function statesCredentials(settings: Settings): boolean {
+  return (
+    settings.has('secret', 'secret-file', 'ca-file', 'peer-trusted-ca-file') || settings.boolean('insecure') === true
+  );
+}
+
+/** A sole member needs no port. It opens one if it is asked to, or if it had one and the credentials are known. */
 function isOffline({ url, urls }: StoredMember, settings: Settings): boolean {
-  return urls.length === 1 && !isWebSocketUrl(url) && !settings.has('listen', 'advertise');
+  if (urls.length > 1 || settings.has('listen', 'advertise')) return false;
+  return !isWebSocketUrl(url) || !statesCredentials(settings);
+}
+
+/** @throws CoterieError ERR_INVALID_ARGUMENT if the member cannot reach the others, or not safely */
+function checkOthers({ urls }: StoredMember, settings: Settings): void {
+  const remedy = 'run a script that only calls openPeer with the options of the application';
+  const origin = settings.origin('data-dir');
+  const foreign = urls.find((url) => !isWebSocketUrl(url));
+  if (foreign !== undefined)
+    throw invalid(
+      origin,
+      `has the address '${foreign}' of a custom transport, and serve has only WebSockets: ${remedy}`,
+    );
+  // Each member has recorded its own address, which may be one that only its machine can use.
+  const repeated = urls.find((url, at) => urls.indexOf(url) < at);
+  if (repeated !== undefined) throw invalid(origin, `has the address '${repeated}' for several members: ${remedy}`);
+  if (statesCredentials(settings)) return;
+  const secured = "pass the application's secret with --secret-file or COTERIE_SECRET, and its TLS options";
+  throw invalid(origin, `stores no credentials: ${secured}. If it has neither a secret nor a CA, pass --insecure`);
 }
 
 async function soloOptions(member: StoredMember, settings: Settings, dataDir: string): Promise<PeerOptions> {
@@ -71,12 +97,7 @@ async function soloOptions(member: StoredMember, settings: Settings, dataDir: st
 
 async function listeningOptions(member: StoredMember, settings: Settings, dataDir: string): Promise<PeerOptions> {
   const { name, clusterId, urls } = member;
-  const foreign = urls.length === 1 ? undefined : urls.find((url) => !isWebSocketUrl(url));
-  if (foreign !== undefined) {
-    const remedy = 'run a script that only calls openPeer with the options of the application';
-    const problem = `has the address '${foreign}' of a custom transport, and serve has only WebSockets`;
-    throw invalid(settings.origin('data-dir'), `${problem}: ${remedy}`);
-  }
+  if (urls.length > 1) checkOthers(member, settings);
   const given = settings.text('advertise');
   const stored = isWebSocketUrl(member.url) ? member.url : undefined;
   const known = given === undefined ? stored : memberUrl(settings.origin('advertise'), given);

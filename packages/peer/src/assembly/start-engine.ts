@@ -87,7 +87,7 @@ export async function startEngine(prepared: PreparedPeer, storage: PeerStorage):
     zone: options.zone,
     autopilot,
     standIn,
-    policy: standIn !== undefined && options.autopilot === undefined ? keepRoles : undefined,
+    policy: standIn !== undefined && (options.autopilot ?? false) === false ? keepRoles : undefined,
     joinTimeoutMs: options.limits?.joinTimeoutMs as number | undefined,
     clientNames: Object.keys(options.clients ?? {}),
     ports: { clock, turns: systemTurns, wall: systemWall, random: systemRandom },
