@@ -2,8 +2,13 @@ import { featureLevels, levelOf, type WriteRequest } from '@coterie/kv/commands'
 import type { Flight } from '@coterie/system';
 import { WindowPacer } from './window-pacer.js';
 
-/** What one write counts for. The pacer's window then holds between 16 and 1,024 of them. */
-const writeBytes = 8 * 1024;
+/** What one write counts for. The pacer's window then holds between 32 and 2,048 of them. */
+const writeBytes = 4 * 1024;
+/**
+ * Fast writes do not show that the next ones are fast too. So however fast they are, only this many may be in flight
+ * for each `ms` of the round trip. A nearby leader needs no more, and a distant one still gets 2,560 per second.
+ */
+const perRoundTrip = { writes: 64, ms: 25 } as const;
 
 /** Whether apply rewrites a stored value that the request does not carry, as it does for `expire`. */
 export function keepsValue(request: WriteRequest): boolean {
@@ -19,7 +24,11 @@ export class KeptValueWindow {
   #bytes = 0;
 
   get isFull(): boolean {
-    return !this.#pacer.admits(this.#bytes, writeBytes);
+    const { roundTripMs, limitBytes } = this.#pacer;
+    // A closing process has no time for more round trips.
+    if (limitBytes === Infinity) return false;
+    const shares = roundTripMs === Infinity ? 1 : Math.max(1, roundTripMs / perRoundTrip.ms);
+    return this.#bytes >= Math.min(limitBytes, shares * perRoundTrip.writes * writeBytes);
   }
 
   tick(nowMs: number): void {

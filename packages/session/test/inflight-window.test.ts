@@ -28,7 +28,7 @@ describe('the window of in-flight commands', () => {
     const put = { kind: 'put', key: 'k', value: new Uint8Array(0), prev: false, keepValue: true } as const;
     const expire = { kind: 'txn', compare: [], success: [put], failure: [] } as const;
     const window = new InflightWindow();
-    for (let at = 0; at < 16; at++) window.push(command(1, end === 'abandoned'), expire);
+    for (let at = 0; at < 32; at++) window.push(command(1, end === 'abandoned'), expire);
     if (end === 'moved') for (const each of window.restart()) window.push(each);
     expect([window.holdsBack(expire), window.holdsBack({ ...expire, success: [] })]).toEqual([true, false]);
     if (end === 'abandoned') window.dropSkippedTail();

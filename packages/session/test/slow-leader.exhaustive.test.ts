@@ -110,24 +110,32 @@ it.each(sessions)('does not queue the renewals of %s behind slow writes that kee
   const session = new BusySession(options, expire);
   session.perStep = 1;
   for (let round = 0; round < 10; round++) expect(await session.renew()).toBeLessThan(800);
-  session.perStep = Infinity;
-  await session.run(300);
-  session.perStep = 0;
-  await session.run(20);
-  expect(session.inFlight).toBe(800);
 });
 
-it.each(sessions)(
-  'does not let the fast puts of %s widen the window of writes that keep a value',
-  async (_, options) => {
-    const session = new BusySession(options);
-    await session.run(300);
-    session.request = expire;
+it.each(sessions)('fills a long round trip of %s with writes that keep a value', async (_, options) => {
+  const session = new BusySession(options, expire);
+  for (let round = 0; round < 8; round++) {
+    session.perStep = 0;
+    await session.run(190);
+    session.perStep = Infinity;
     await session.run(10);
-    session.perStep = 1;
-    for (let round = 0; round < 10; round++) expect(await session.renew()).toBeLessThan(800);
-  },
-);
+  }
+  session.perStep = 0;
+  await session.run(20);
+  expect(session.inFlight).toBeGreaterThan(400);
+});
+
+it.each([
+  ['puts', put],
+  ['writes of their kind', expire],
+])('does not let fast %s widen the window of slow writes that keep a value', async (_, fast) => {
+  const session = new BusySession({}, fast);
+  await session.run(300);
+  session.request = expire;
+  await session.run(10);
+  session.perStep = 1;
+  for (let round = 0; round < 10; round++) expect(await session.renew()).toBeLessThan(800);
+});
 
 it.each(sessions)('grows the window of %s quickly, and keeps 1 MiB of it while idle', async (_, options) => {
   const session = new BusySession(options);
