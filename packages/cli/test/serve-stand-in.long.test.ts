@@ -108,9 +108,9 @@ const kinds: Record<string, Kind> = {
   },
 };
 
-/** A member with others does not start until the operator has said how it is secured. */
-const credentialsOf = ({ credentials, size }: Kind, name: string) =>
-  credentials?.(name) ?? (size > 1 ? { COTERIE_INSECURE: 'true' } : undefined);
+/** A member opens its port only once the operator has said how it is secured. */
+const credentialsOf = ({ credentials, size }: Kind, name: string, flags: string) =>
+  credentials?.(name) ?? (size > 1 || flags.includes('--listen') ? { COTERIE_INSECURE: 'true' } : undefined);
 
 /** The flags that must change nothing that is stored. */
 const flagSets: Record<string, (port: number) => string> = {
@@ -187,7 +187,9 @@ describe.skipIf(lacks('signals'))('serve --data-dir', () => {
     for (const [value, flags] of Object.entries(flagSets)) {
       const served = members
         .slice(0, kind.served)
-        .map(({ name, dataDir, port }) => serve(`--data-dir ${dataDir} ${flags(port)}`, credentialsOf(kind, name)));
+        .map(({ name, dataDir, port }) =>
+          serve(`--data-dir ${dataDir} ${flags(port)}`, credentialsOf(kind, name, flags(port))),
+        );
       expect(await useAndStop(members[0]!.dataDir, served, `with ${value}`), value).toBe(state.featureLevel);
       expect({ stored: await stored(), hasSocket: hasSocket() }, value).toEqual(before);
     }
@@ -201,7 +203,7 @@ describe.skipIf(lacks('signals'))('serve --data-dir', () => {
     const [port] = await freePorts(1);
     const url = `ws://127.0.0.1:${port}`;
     const statusWith = async (flags: string): Promise<unknown> => {
-      const served = serve(`--data-dir ${dataDir} ${flags}`);
+      const served = serve(`--data-dir ${dataDir} --insecure ${flags}`);
       await ready(served);
       await new Promise((resolve) => setTimeout(resolve, 1_500));
       const { out } = await run({ COTERIE_URLS: url, COTERIE_CLUSTER: 'shop' }, ['status', '--json']);
@@ -211,7 +213,7 @@ describe.skipIf(lacks('signals'))('serve --data-dir', () => {
     expect(await statusWith(`--listen ${port}`)).toMatchObject(state);
     const moved = { featureLevel: 9, members: [{ url, zone: 'zone-n1' }] };
     expect(await statusWith(`--advertise ${url} --feature-level-max 9`)).toMatchObject(moved);
-    expect(await statusWith('--zone west --insecure')).toMatchObject({ members: [{ url, zone: 'west' }] });
+    expect(await statusWith('--zone west')).toMatchObject({ members: [{ url, zone: 'west' }] });
     // Without credentials it opens no port, but keeps its address.
     await useAndStop(dataDir, [serve(`--data-dir ${dataDir} --zone east`)], 'v');
     expect((await storedIn(dataDir)).members).toMatchObject([{ url }]);

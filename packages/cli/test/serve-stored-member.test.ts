@@ -88,6 +88,9 @@ describe('serve takes the member from its directory', () => {
     const [sole, oneOfTwo] = [await listening(1), await listening(2)];
     expect((await plan(sole)).peer.listen).toBeUndefined();
     await expect(plan(oneOfTwo)).rejects.toThrow(/--secret-file.*--insecure/);
+    for (const flags of ['--listen 7001', '--advertise ws://127.0.0.1:7001', '--http 127.0.0.1:9001 --console'])
+      await expect(plan(sole, flags), flags).rejects.toThrow(/--secret-file.*--insecure/);
+    await expect(plan(await directoryOf(solo), '--http 127.0.0.1:9001 --console')).rejects.toThrow('--insecure');
     for (const dataDir of [sole, oneOfTwo]) {
       expect((await plan(dataDir, '', { COTERIE_SECRET: secret })).peer.listen).toBeDefined();
       expect((await plan(dataDir, '--insecure')).peer.listen).toBeDefined();
@@ -132,6 +135,12 @@ describe('serve uses only its settings', () => {
   ])("with '%s' and %j", async (flags, variables) => {
     const { standIn, peer } = await plan(await directoryOf(solo), flags, variables);
     expect([standIn, peer.featureLevelMax]).toEqual([undefined, undefined]);
+  });
+
+  test('if only a variable names the directory', async () => {
+    const settings = await readSettings([], { COTERIE_DATA_DIR: await directoryOf(solo) }, String);
+    const log = (): void => undefined;
+    expect((await planOf(settings, { debug: log, info: log, warn: log, error: log })).standIn).toBeUndefined();
   });
 
   const directories: Record<string, () => Promise<string> | string> = {

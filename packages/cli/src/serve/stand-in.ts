@@ -27,7 +27,10 @@ const hostFiles = ['SOCKET', 'ANCHOR'];
 export async function standInPlanOf(settings: Settings, logger: Logger): Promise<StandInPlan | undefined> {
   const dataDir = settings.path('data-dir');
   if (dataDir === undefined || settings.has('name', 'cluster', 'peers', 'join', 'dns')) return undefined;
+  // A deployment that sets the directory by a variable or a file, and has lost its other settings, must not run on.
+  if (settings.origin('data-dir') !== '--data-dir') return undefined;
   if (hasEtcdSettings(settings) || !needsStandIn(dataDir)) return undefined;
+  if (settings.boolean('console') === true && !settings.has('clients')) requireCredentials(settings);
   const member = await readStoredMember(dataDir);
   const given = await (isOffline(member, settings)
     ? soloOptions(member, settings, dataDir)
@@ -70,7 +73,7 @@ function isOffline({ url, urls }: StoredMember, settings: Settings): boolean {
   return !isWebSocketUrl(url) || !statesCredentials(settings);
 }
 
-/** @throws CoterieError ERR_INVALID_ARGUMENT if the member cannot reach the others, or not safely */
+/** @throws CoterieError ERR_INVALID_ARGUMENT if the member cannot reach the others */
 function checkOthers({ urls }: StoredMember, settings: Settings): void {
   const remedy = 'run a script that only calls openPeer with the options of the application';
   const origin = settings.origin('data-dir');
@@ -83,9 +86,14 @@ function checkOthers({ urls }: StoredMember, settings: Settings): void {
   // Each member has recorded its own address, which may be one that only its machine can use.
   const repeated = urls.find((url, at) => urls.indexOf(url) < at);
   if (repeated !== undefined) throw invalid(origin, `has the address '${repeated}' for several members: ${remedy}`);
+}
+
+/** @throws CoterieError ERR_INVALID_ARGUMENT, because a port or a console would otherwise be open to every local user */
+function requireCredentials(settings: Settings): void {
   if (statesCredentials(settings)) return;
   const secured = "pass the application's secret with --secret-file or COTERIE_SECRET, and its TLS options";
-  throw invalid(origin, `stores no credentials: ${secured}. If it has neither a secret nor a CA, pass --insecure`);
+  const problem = `stores no credentials: ${secured}. If it has neither a secret nor a CA, pass --insecure`;
+  throw invalid(settings.origin('data-dir'), problem);
 }
 
 async function soloOptions(member: StoredMember, settings: Settings, dataDir: string): Promise<PeerOptions> {
@@ -98,6 +106,8 @@ async function soloOptions(member: StoredMember, settings: Settings, dataDir: st
 async function listeningOptions(member: StoredMember, settings: Settings, dataDir: string): Promise<PeerOptions> {
   const { name, clusterId, urls } = member;
   if (urls.length > 1) checkOthers(member, settings);
+  // A solo member never had a port, so it has none that could lose its protection.
+  if (urls.length > 1 || member.url !== '') requireCredentials(settings);
   const given = settings.text('advertise');
   const stored = isWebSocketUrl(member.url) ? member.url : undefined;
   const known = given === undefined ? stored : memberUrl(settings.origin('advertise'), given);
