@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import * as recipes from '@coterie/recipes';
 import { afterAll, describe, expect, test } from 'vitest';
 import { createLocks, type CoterieError, type CoterieKv, type Peer, type PeerClosed } from '../../src/index.js';
-import { calls, peerCalls, rules, type End, type Row, type Rule } from './calls.js';
+import { calls, mustYield, peerCalls, pendingOutcomes, rules, type End, type Row, type Rule } from './calls.js';
 import { openScene, stops, type HandleKind, type Scene, type Stop } from './stops.js';
 import { lasting, subjectsOn } from './subjects.js';
 
@@ -14,12 +14,15 @@ type When = 'before' | 'during' | 'after';
 
 /** One call of the table, on one view. */
 interface Call {
+  /** Its row in the table. */
+  readonly method: string;
   readonly name: string;
   readonly rule: Rule;
   readonly start: () => unknown;
 }
 
 interface Cell {
+  readonly method: string;
   readonly name: string;
   readonly rule: Rule;
   readonly when: When;
@@ -35,6 +38,7 @@ const views: Record<string, (kv: Peer) => Promise<CoterieKv>> = {
 
 function callsOn<S>(subjects: S, table: Record<string, Row<S>>, view: string): Call[] {
   return Object.entries(table).map(([name, [rule, start]]) => ({
+    method: name,
     name: `${name} (${view})`,
     rule: rules[rule],
     start: () => start(subjects),
@@ -54,8 +58,8 @@ async function callsOf({ kv, dir }: Scene, isPeer: boolean, effect: Stop['effect
   return [...(await Promise.all(ofViews)).flat(), ...(isPeer ? callsOn(kv, peerCalls, 'peer') : [])];
 }
 
-function begin({ name, rule, start }: Call, when: When): Cell {
-  const cell: Cell = { name: `${name}, ${when}`, rule, when, end: 'pending' };
+function begin({ method, name, rule, start }: Call, when: When): Cell {
+  const cell: Cell = { method, name: `${name}, ${when}`, rule, when, end: 'pending' };
   void new Promise((resolve) => resolve(start())).then(
     () => (cell.end = 'resolved'),
     (error: unknown) => {
@@ -91,6 +95,39 @@ function expectOutcomes(cells: readonly Cell[]): void {
   expect(wrong.map(({ name, outcome }) => `${name}: ${outcome}`)).toEqual([]);
 }
 
+/** The outcomes that a wait may report. One that races with the stop may be at any of its steps. */
+function outcomesOf({ method, when }: Cell): (string | undefined)[] {
+  const pending = pendingOutcomes[method];
+  if (when === 'before') return [pending];
+  if (pending === undefined) return [undefined, 'not-applied', 'unknown'];
+  return when === 'after' ? ['not-applied'] : ['not-applied', 'unknown'];
+}
+
+function expectWaitOutcomes(cells: readonly Cell[]): void {
+  const waits = cells.filter(({ method, rule }) => rule === rules.wait || method in pendingOutcomes);
+  const wrong = waits.filter((cell) => !outcomesOf(cell).includes(cell.outcome));
+  expect(wrong.map(({ name, outcome }) => `${name}: ${outcome}`)).toEqual([]);
+}
+
+/** Repeats a call that rejects. It takes several rounds, because a single one may be ahead of the callback. */
+async function starvesEventLoop({ start }: Call): Promise<boolean> {
+  const round = (): Promise<unknown> => new Promise((resolve) => resolve(start())).catch(() => undefined);
+  // The first round may wait for something that later ones find ready.
+  await round();
+  let starves = true;
+  setImmediate(() => (starves = false));
+  for (let rounds = 0; rounds < 5; rounds++) await round();
+  return starves;
+}
+
+/** An application that logs an error and waits again must still serve its requests and signals. */
+async function expectYields(all: readonly Call[]): Promise<void> {
+  const starving: string[] = [];
+  for (const call of all)
+    if (mustYield(call.method, call.rule) && (await starvesEventLoop(call))) starving.push(call.name);
+  expect(starving).toEqual([]);
+}
+
 async function check(kind: HandleKind, { effect, prepare, run, alsoRejects }: Stop): Promise<void> {
   await using scene = await openScene(kind);
   const all = await callsOf(scene, kind !== 'client' && kind !== 'shared host', effect);
@@ -122,7 +159,11 @@ async function check(kind: HandleKind, { effect, prepare, run, alsoRejects }: St
     const codesOf = (end: End): string[] =>
       end === 'cause' ? [error!.code] : end === 'ERR_CLOSED' && alsoRejects ? [end, alsoRejects] : [end];
     await expectEnds(scene, cells, (cell) => allowed(cell, effect).flatMap(codesOf));
-    if (effect === 'failed') expectOutcomes(cells);
+    expectWaitOutcomes(effect === 'failed' ? cells : cells.filter(({ when }) => when === 'before'));
+    if (effect === 'failed') {
+      expectOutcomes(cells);
+      await expectYields(all);
+    }
   }
 
   // The session of a wait for a lock may expire during an outage.

@@ -4,6 +4,7 @@ import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { finalConflict } from '../kernel/errors.js';
 import type { Entries as Acquired, Holding } from '../kernel/holding.js';
+import { failureOf, rejectLater } from '../kernel/peer-failure.js';
 import type { Ticket } from '../kernel/queue.js';
 import { alone } from '../kernel/rules.js';
 import type { Sessions } from '../kernel/sessions.js';
@@ -66,6 +67,8 @@ export class StoredDoubleBarrier implements DoubleBarrier {
   async enter(opts?: CallOptions): Promise<Round> {
     const { kv, sessions, name, prefix, count } = this.#parts;
     const call = new Call(callOptions(opts), sessions.clock);
+    const failure = failureOf(kv);
+    if (failure !== undefined) return rejectLater(kv, failure, 'not-applied');
     const wanted = { kv, sessions, name, queues: [{ name, prefix, rule: alone }], ticket: { limit: count } };
     let round = 0;
     const holding = await enterUntil(wanted, call, async (entries, lost) => {
@@ -107,7 +110,7 @@ export class StoredDoubleBarrier implements DoubleBarrier {
       return found;
     };
     for (;;) {
-      const seen = await until(kv, { prefix }, look, call, sessions.clock, { lost });
+      const seen = await until(kv, { prefix }, look, call, sessions.clock, { lost, outcome: 'not-applied' });
       if ('round' in seen) return seen.round;
       const data = seen[0]!.createRevision;
       // Only the first writer succeeds. The others find the round in the next state.

@@ -5,7 +5,7 @@ import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { afterUserCode, closedError } from '../kernel/errors.js';
 import { countHandle, unclosedHandles } from '../kernel/handle-count.js';
-import { assertNoFailure, onFailure } from '../kernel/peer-failure.js';
+import { assertNoFailure, failureOf, onFailure, rejectLater } from '../kernel/peer-failure.js';
 import { report } from '../kernel/report.js';
 import { systemRandom } from '../kernel/system-random.js';
 import { TaskScope } from '../kernel/task-scope.js';
@@ -115,7 +115,8 @@ export class TwoLevelCache {
   async ready(opts?: CallOptions): Promise<void> {
     const call = this.#call(opts);
     void this.#start();
-    assertNoFailure(this.#kv);
+    const failure = failureOf(this.#kv);
+    if (failure !== undefined) return rejectLater(this.#kv, failure);
     while (!this.#isCurrent) {
       this.#assertUsable();
       await call.wait(this.#nextSettled());

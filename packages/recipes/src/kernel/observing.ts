@@ -3,7 +3,7 @@ import { onceAborted, type AnyKv, type EndlessOptions, type Kv } from '@coterie/
 import { endlessOptions } from './arguments.js';
 import { loggerOf } from './background.js';
 import { isLasting } from './errors.js';
-import { isOpenPeer, onFailure } from './peer-failure.js';
+import { isOpenPeer, onFailure, rejectLater } from './peer-failure.js';
 import { statesOf, type State } from './states.js';
 import type { RecipeClock } from './system-clock.js';
 
@@ -61,10 +61,10 @@ async function* itemsOf<T>(
   if (failsWith !== undefined) unlisten.push(onFailure(failsWith, fail));
   try {
     yield* make(over.signal);
-    if (failure !== undefined) throw failure;
-    if (failsWith !== undefined && !over.signal.aborted && isOpenPeer(failsWith))
-      throw new CoterieError('ERR_CLOSED', { message: 'the peer has stopped: peer.closed has the cause' });
-    return undefined;
+    if (failsWith === undefined) return undefined;
+    if (!over.signal.aborted && isOpenPeer(failsWith))
+      failure = new CoterieError('ERR_CLOSED', { message: 'the peer has stopped: peer.closed has the cause' });
+    return failure === undefined ? undefined : await rejectLater(failsWith, failure);
   } finally {
     for (const take of unlisten) take();
   }

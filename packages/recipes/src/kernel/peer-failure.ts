@@ -1,5 +1,7 @@
 import type { CoterieError } from '@coterie/errors';
 import { onceAborted, type AnyKv } from '@coterie/kv';
+import { withOutcome } from './errors.js';
+import { nextTurn } from './pacing.js';
 import { placeIn } from './unfenced.js';
 
 // Loops retry every error until their store closes, also on a peer that can never answer again. They must, because a
@@ -11,7 +13,22 @@ export function failureOf(kv: AnyKv): CoterieError | undefined {
   return lifecycle?.closed === true ? undefined : (lifecycle?.failed?.reason as CoterieError | undefined);
 }
 
-/** @throws CoterieError the error of a peer that has failed or was removed */
+/**
+ * Rejects in a later event-loop iteration. A call that starts on a failed peer must end this way. Otherwise a loop that
+ * logs the error and waits again would keep timers, I/O and signal handlers from ever running.
+ *
+ * @param outcome for a call that has an effect
+ */
+export async function rejectLater(kv: AnyKv, error: CoterieError, outcome?: 'not-applied' | 'unknown'): Promise<never> {
+  await nextTurn(kv);
+  throw outcome === undefined ? error : withOutcome(error, outcome);
+}
+
+/**
+ * For a wait that the failure has woken. One that starts afterwards needs {@link rejectLater}.
+ *
+ * @throws CoterieError the error of a peer that has failed or was removed
+ */
 export function assertNoFailure(kv: AnyKv): void {
   const failure = failureOf(kv);
   if (failure !== undefined) throw failure;

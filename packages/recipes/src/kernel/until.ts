@@ -3,7 +3,7 @@ import type { Kv } from '@coterie/kv';
 import { loggerOf } from './background.js';
 import type { Call } from './call.js';
 import { isForbidden } from './errors.js';
-import { onFailure } from './peer-failure.js';
+import { onFailure, rejectLater } from './peer-failure.js';
 import type { State } from './states.js';
 import { forCalls, type RecipeClock } from './system-clock.js';
 import type { Target } from './wait-group.js';
@@ -19,6 +19,8 @@ export interface UntilOptions {
   readonly since?: 'now' | 'replica';
   /** Older states are skipped, so that a key which this revision wrote is missing only if it was deleted. */
   readonly minRevision?: number;
+  /** For a call that has an effect: its outcome if the store fails or closes during the wait. */
+  readonly outcome?: 'not-applied' | 'unknown';
 }
 
 /**
@@ -34,7 +36,7 @@ export async function until<V, R extends object | boolean>(
   look: (entries: State<V>) => R | undefined,
   call: Call,
   clock: RecipeClock,
-  { lost, since, minRevision = 0 }: UntilOptions = {},
+  { lost, since, minRevision = 0, outcome }: UntilOptions = {},
 ): Promise<R> {
   const over = new AbortController();
   const what = 'a wait for other processes';
@@ -52,10 +54,15 @@ export async function until<V, R extends object | boolean>(
   const find = async (): Promise<R> => {
     await waitWatchesOf(kv).follow(kv, { targets: [targets].flat(), isOver }, loop, over.signal);
     if (found !== undefined) return found;
-    throw failure ?? new CoterieError('ERR_CLOSED', { message: 'the store is closed' });
+    const message = 'the store is closed';
+    throw failure ?? new CoterieError('ERR_CLOSED', outcome === undefined ? { message } : { message, outcome });
   };
   try {
     return await call.wait(lost === undefined ? find() : Promise.race([lost, find()]));
+  } catch (error) {
+    // Outside the race, so that closing the peer in the meantime cannot hide the cause.
+    if (failure !== undefined && error === failure) return await rejectLater(kv, failure, outcome);
+    throw error;
   } finally {
     unlisten();
     over.abort();

@@ -1,8 +1,9 @@
+import type { CoterieError } from '@coterie/errors';
 import type { AnyKv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import type { Call } from '../kernel/call.js';
-import { closedError } from '../kernel/errors.js';
-import { assertNoFailure, onFailure } from '../kernel/peer-failure.js';
+import { closedError, withOutcome } from '../kernel/errors.js';
+import { failureOf, onFailure, rejectLater } from '../kernel/peer-failure.js';
 import { forCalls } from '../kernel/system-clock.js';
 import { TaskScope } from '../kernel/task-scope.js';
 import { sleep } from '../kernel/waiting.js';
@@ -46,7 +47,8 @@ export class WaitLine {
 
   async join(cost: number, call: Call): Promise<TakeResult> {
     if (this.#scope.closed) throw closedError('the store');
-    if (this.#needsCluster) assertNoFailure(this.#kv);
+    const failure = this.#needsCluster ? failureOf(this.#kv) : undefined;
+    if (failure !== undefined) return rejectLater(this.#kv, failure, 'not-applied');
     let waiter!: Waiter;
     const granted = new Promise<TakeResult>((resolve, reject) => (waiter = { cost, resolve, reject }));
     this.#waiters.add(waiter);
@@ -63,7 +65,8 @@ export class WaitLine {
 
   async #serve(emptied: () => void): Promise<void> {
     const { clock, burst } = this.#settings;
-    const unlisten = this.#needsCluster ? onFailure(this.#kv, (error) => this.#rejectAll(error)) : undefined;
+    const fail = (failure: CoterieError): void => this.#rejectAll(withOutcome(failure, 'not-applied'));
+    const unlisten = this.#needsCluster ? onFailure(this.#kv, fail) : undefined;
     // Calls of one synchronous run share the first commit.
     await Promise.resolve();
     for (let permits = burst; this.#waiters.size > 0;) {

@@ -4,7 +4,7 @@ import { inRootContext } from '@coterie/system';
 import { isForbidden } from '../kernel/errors.js';
 import { follow } from '../kernel/follow.js';
 import { keyOf } from '../kernel/names.js';
-import { assertNoFailure, onFailure } from '../kernel/peer-failure.js';
+import { assertNoFailure, failureOf, onFailure, rejectLater } from '../kernel/peer-failure.js';
 import { again, retry } from '../kernel/retry.js';
 import type { Session, SessionDependent } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
@@ -95,6 +95,8 @@ export class Presence implements SessionDependent {
    * @throws CoterieError ERR_PERMISSION if this process may not register as a reader; the error of a failed peer
    */
   async caughtUp(follower: Follower): Promise<void> {
+    const failure = failureOf(this.#kv);
+    if (failure !== undefined && !follower.closed) return rejectLater(this.#kv, failure);
     while (!follower.closed) {
       assertNoFailure(this.#kv);
       const present = this.#present;

@@ -13,7 +13,7 @@ import { inRootContext } from '@coterie/system';
 import { callOptions, checkDuration, checkFlag } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { leaseIsGone, storeIsFull, withOutcome } from '../kernel/errors.js';
-import { failureOf, onFailure } from '../kernel/peer-failure.js';
+import { failureOf, onFailure, rejectLater } from '../kernel/peer-failure.js';
 import { report } from '../kernel/report.js';
 import { repeat, type Loop } from '../kernel/retry.js';
 import type { Session, SessionDependent } from '../kernel/session.js';
@@ -219,7 +219,7 @@ export class StoredRegistration implements Registration, SessionDependent {
       const settling = { want: this.#want, resolve, reject };
       const failure = failureOf(this.#kv);
       if (this.#over.signal.aborted) reject(this.#endError());
-      else if (failure !== undefined) reject(withOutcome(failure, 'not-applied'));
+      else if (failure !== undefined) resolve(rejectLater(this.#kv, failure, 'not-applied'));
       else this.#settling.add(settling);
     });
   }

@@ -2,10 +2,10 @@ import type { CoterieError } from '@coterie/errors';
 import type { Entry, Kv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import type { Background } from '../kernel/background.js';
-import { isForbidden } from '../kernel/errors.js';
+import { isForbidden, withOutcome } from '../kernel/errors.js';
 import { follow, type Change } from '../kernel/follow.js';
 import { escaped } from '../kernel/names.js';
-import { failureOf, onFailure } from '../kernel/peer-failure.js';
+import { failureOf, onFailure, rejectLater } from '../kernel/peer-failure.js';
 import { retry } from '../kernel/retry.js';
 import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
 import { sleep } from '../kernel/waiting.js';
@@ -79,7 +79,7 @@ export class ServiceView implements Follower {
   reached(revision: number): Promise<void> {
     if (this.#revision >= revision || this.#closed) return Promise.resolve();
     const failure = failureOf(this.#kv);
-    if (failure !== undefined) return Promise.reject(failure);
+    if (failure !== undefined) return rejectLater(this.#kv, failure);
     return new Promise((resolve, reject) => this.#awaited.push({ revision, resolve, reject }));
   }
 
@@ -92,7 +92,8 @@ export class ServiceView implements Follower {
   usable(): Promise<void> {
     return (this.#usable ??= this.#use().catch((error: unknown) => {
       this.#usable = undefined;
-      throw error;
+      // Any other error is the peer's failure. The call that waits here has not tried an instance.
+      throw isForbidden(error) ? error : withOutcome(error as CoterieError, 'not-applied');
     }));
   }
 

@@ -4,6 +4,7 @@ import { startIdleTimer } from '../kernel/background.js';
 import type { Call } from '../kernel/call.js';
 import { leaseIsGone, mayBeApplied } from '../kernel/errors.js';
 import { pauseOf } from '../kernel/pacing.js';
+import { failureOf, rejectLater } from '../kernel/peer-failure.js';
 import { SessionWait, type Session } from '../kernel/session.js';
 import { sessionsMax } from '../kernel/sessions.js';
 import { isClosing, leaderWaitMsOf } from '../kernel/task-scope.js';
@@ -26,6 +27,8 @@ export async function callLeader(
   trace?: TraceContext,
 ): Promise<Answer> {
   const [{ kv, sessions, name }, { clock }] = [service, service.sessions];
+  const failure = failureOf(kv);
+  if (failure !== undefined) return rejectLater(kv, failure, 'not-applied');
   for (let attempt = 1; ; attempt++) {
     const session = await call.wait(sessions.open());
     await pauseOf(kv);
@@ -55,7 +58,8 @@ export async function callLeader(
       );
       const { revision: minRevision } = await (timer === undefined ? put : Promise.race([put, waiting.end]));
       sent = true;
-      return await answered(service, id, request.method, { lost: waiting.end, minRevision }, call, progress);
+      const following: UntilOptions = { lost: waiting.end, minRevision, outcome: 'unknown' };
+      return await answered(service, id, request.method, following, call, progress);
     } catch (error) {
       sent ||= mayBeApplied(error);
       if (leaseIsGone(error) && attempt < sessionsMax) {
