@@ -1,5 +1,5 @@
 import { CoterieError, invalid } from '@coterie/errors';
-import type { Operation, WriteRequest } from './command/operation.js';
+import type { Comparison, Operation, WriteRequest } from './command/operation.js';
 
 /**
  * Feature levels version the behavior of apply. A level never changes: a log written at it has the same meaning on
@@ -55,12 +55,14 @@ export function levelOf(request: WriteRequest | Operation): number {
     case 'add':
       return request.ttlMs === undefined ? featureLevels.base : featureLevels.counters;
     case 'txn':
+      if (request.compare.some(limitsSize)) return featureLevels.keptValues;
       return request.failure.reduce(higherLevel, request.success.reduce(higherLevel, featureLevels.base));
     default:
       return featureLevels.base;
   }
 }
 
+const limitsSize = (comparison: Comparison): boolean => 'valueBytesMax' in comparison;
 const higherLevel = (level: number, operation: Operation): number => Math.max(level, levelOf(operation));
 
 /**

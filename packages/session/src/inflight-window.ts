@@ -12,7 +12,6 @@ import {
 import type { Flight } from '@coterie/system';
 import type { Call } from './call.js';
 import { CommandWindow } from './command-window.js';
-import { keepsValue, KeptValueWindow } from './kept-value-window.js';
 import { WindowPacer } from './window-pacer.js';
 import { requestBytes } from './write-queue.js';
 
@@ -36,8 +35,6 @@ export interface InflightCommand {
   readonly trace?: WriteTrace | undefined;
   /** Set by `push`. */
   flight?: Flight | undefined;
-  /** Set by `push`, if the command keeps a value. */
-  keptFlight?: Flight;
 }
 
 /**
@@ -58,7 +55,6 @@ export class InflightWindow {
   #sentBytes = 0;
   readonly #sentBytesMax: number;
   readonly #pacer: WindowPacer;
-  #keptValues = new KeptValueWindow();
   #commands = new CommandWindow();
 
   /** @param sentBytesMax new commands wait while this many bytes are submitted and unsettled */
@@ -90,7 +86,6 @@ export class InflightWindow {
   /** Adapts the window to the cluster's speed. Call it once per sweep. */
   pace(nowMs: number): void {
     this.#pacer.tick(nowMs, this.#bytes);
-    this.#keptValues.tick(nowMs);
     if (this.#pacer.isIdle) this.#commands = new CommandWindow();
   }
 
@@ -102,7 +97,6 @@ export class InflightWindow {
   endSlowStart(): void {
     this.#commands.endSlowStart();
     this.#pacer.endSlowStart();
-    this.#keptValues.endSlowStart();
   }
 
   lost(): void {
@@ -118,7 +112,6 @@ export class InflightWindow {
   holdsBack(request: WriteRequest | undefined): boolean {
     if (request === undefined || isUrgent(request)) return false;
     if (!this.#pacer.admits(this.#bytes, requestBytes(request))) return true;
-    if (this.#keptValues.isFull && keepsValue(request)) return true;
     // An unconditional write removes what it reads, so a burst of them is rarely slow, and only its bytes count.
     const mayBeSlow = request.kind === 'txn' || 'ifRevision' in request || this.roundEnd < Infinity;
     return mayBeSlow && this.count >= this.#commands.size;
@@ -132,8 +125,7 @@ export class InflightWindow {
     return command;
   }
 
-  /** @param request omitted for a command without one, and for one that comes from an earlier session */
-  push(command: InflightCommand, request?: WriteRequest): void {
+  push(command: InflightCommand): void {
     invariant(this.count < this.#ring.length, 'the window has room');
     this.#ring[this.#next % this.#ring.length] = command;
     this.#next++;
@@ -142,8 +134,6 @@ export class InflightWindow {
     this.#bytes += command.bytes.length;
     const oldest = this.count > 1 ? this.#ring[this.#lowest % this.#ring.length] : undefined;
     command.flight = this.#pacer.issued(this.#bytes, oldest?.flight);
-    const isKept = request === undefined ? command.keptFlight !== undefined : keepsValue(request);
-    if (isKept) command.keptFlight = this.#keptValues.issued(oldest?.flight);
   }
 
   /**
@@ -200,7 +190,6 @@ export class InflightWindow {
   shift(): InflightCommand {
     const command = this.#removeLowest();
     this.#pacer.settled(command.flight!, command.bytes.length, this.#bytes);
-    if (command.keptFlight !== undefined) this.#keptValues.removed(command.keptFlight, true);
     return command;
   }
 
@@ -234,9 +223,7 @@ export class InflightWindow {
     while (this.#next > this.#unsent && this.at(this.#next - 1).skipped) {
       this.#next--;
       const slot = this.#next % this.#ring.length;
-      const { bytes, keptFlight } = this.#ring[slot]!;
-      this.#bytes -= bytes.length;
-      if (keptFlight !== undefined) this.#keptValues.removed(keptFlight, false);
+      this.#bytes -= this.#ring[slot]!.bytes.length;
       this.#ring[slot] = undefined;
     }
   }
@@ -249,7 +236,6 @@ export class InflightWindow {
   restart(): InflightCommand[] {
     const commands: InflightCommand[] = [];
     while (this.count > 0) commands.push(this.#removeLowest());
-    this.#keptValues = new KeptValueWindow();
     this.#lowest = 1;
     this.#unsent = 1;
     this.#next = 1;

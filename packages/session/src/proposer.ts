@@ -124,7 +124,7 @@ export class Proposer implements SessionListener {
       const call = new Call(resolve, reject, this.#deadline(control.timeoutMs), signal, abandon);
       if (control.timeoutMs === undefined && this.#options.patient === true)
         call.stallTimeoutMs = this.#options.requestTimeoutMs;
-      window.push({ bytes, call, skipped: false, trace: request.trace, flight: undefined }, request);
+      window.push({ bytes, call, skipped: false, trace: request.trace, flight: undefined });
       this.#awake();
       if (this.#session === 0) this.#openSession();
       else if (window.unsent === sequence) (this.#options.later ?? ((submit) => submit()))(this.#submitUnsent);

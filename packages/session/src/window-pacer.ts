@@ -40,11 +40,6 @@ export class WindowPacer {
     return Math.min(this.#flushBytes, Math.max(bytesMin, this.#windowBytes));
   }
 
-  /** Infinity until a write has settled. */
-  get roundTripMs(): number {
-    return this.#roundTripMs;
-  }
-
   get isIdle(): boolean {
     return this.#tickedMs - this.#busyMs >= idleMs;
   }

@@ -24,18 +24,6 @@ describe('the window of in-flight commands', () => {
     expect(() => window.at(1)).toThrow(/open/);
   });
 
-  test.each(['settled', 'abandoned', 'moved'])('releases the slots of %s writes that keep a value', (end) => {
-    const put = { kind: 'put', key: 'k', value: new Uint8Array(0), prev: false, keepValue: true } as const;
-    const expire = { kind: 'txn', compare: [], success: [put], failure: [] } as const;
-    const window = new InflightWindow();
-    for (let at = 0; at < 32; at++) window.push(command(1, end === 'abandoned'), expire);
-    if (end === 'moved') for (const each of window.restart()) window.push(each);
-    expect([window.holdsBack(expire), window.holdsBack({ ...expire, success: [] })]).toEqual([true, false]);
-    if (end === 'abandoned') window.dropSkippedTail();
-    while (window.count > 0) window.shift();
-    expect(window.holdsBack(expire)).toBe(false);
-  });
-
   test('counts settled commands as sent, even if they were never marked as sent', () => {
     const window = new InflightWindow();
     for (let at = 0; at < 3; at++) window.push(command(1));

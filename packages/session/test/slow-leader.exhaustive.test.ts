@@ -7,18 +7,10 @@ import { WriteQueue } from '../src/write-queue.js';
 
 const stepMs = 10;
 const put: WriteRequest = { kind: 'put', key: 'k', value: new Uint8Array(10_000), prev: false };
-/** The write of `expire`. It is small, but apply may have to rewrite a large value. */
-const expire: WriteRequest = {
-  kind: 'txn',
-  compare: [],
-  success: [{ kind: 'put', key: 'k', value: new Uint8Array(0), prev: false, keepValue: true }],
-  failure: [],
-};
 
 /** A session with 800 writers, whose leader applies `perStep` commands every `stepMs`. */
 class BusySession {
   perStep = Infinity;
-  request: WriteRequest;
   #writing = false;
   readonly #time = new VirtualTime();
   readonly #proposer: Proposer;
@@ -26,8 +18,7 @@ class BusySession {
   #submitted = 0;
   #applied = 0;
 
-  constructor(options: { sentBytesMax?: number } = {}, request = put) {
-    this.request = request;
+  constructor(options: { sentBytesMax?: number } = {}) {
     const { clock, turns } = this.#time.process(() => false);
     const replica = { listen: () => undefined, sessions: { lastSequence: () => 0 } } as unknown as SessionReplica;
     const proposer: Proposer = new Proposer({
@@ -50,7 +41,7 @@ class BusySession {
   start(): void {
     this.#writing = true;
     const write = (): void => {
-      if (this.#writing) void this.#queue.write(this.request).then(write);
+      if (this.#writing) void this.#queue.write(put).then(write);
     };
     for (let writer = 0; writer < 800; writer++) write();
   }
@@ -102,37 +93,6 @@ const sessions = [
 
 it.each(sessions)('does not queue the renewals of %s behind its first burst', async (_, options) => {
   const session = new BusySession(options);
-  session.perStep = 1;
-  for (let round = 0; round < 10; round++) expect(await session.renew()).toBeLessThan(800);
-});
-
-it.each(sessions)('does not queue the renewals of %s behind slow writes that keep a value', async (_, options) => {
-  const session = new BusySession(options, expire);
-  session.perStep = 1;
-  for (let round = 0; round < 10; round++) expect(await session.renew()).toBeLessThan(800);
-});
-
-it.each(sessions)('fills a long round trip of %s with writes that keep a value', async (_, options) => {
-  const session = new BusySession(options, expire);
-  for (let round = 0; round < 8; round++) {
-    session.perStep = 0;
-    await session.run(190);
-    session.perStep = Infinity;
-    await session.run(10);
-  }
-  session.perStep = 0;
-  await session.run(20);
-  expect(session.inFlight).toBeGreaterThan(400);
-});
-
-it.each([
-  ['puts', put],
-  ['writes of their kind', expire],
-])('does not let fast %s widen the window of slow writes that keep a value', async (_, fast) => {
-  const session = new BusySession({}, fast);
-  await session.run(300);
-  session.request = expire;
-  await session.run(10);
   session.perStep = 1;
   for (let round = 0; round < 10; round++) expect(await session.renew()).toBeLessThan(800);
 });

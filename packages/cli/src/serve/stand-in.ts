@@ -88,7 +88,7 @@ function checkOthers({ urls }: StoredMember, settings: Settings): void {
   if (repeated !== undefined) throw invalid(origin, `has the address '${repeated}' for several members: ${remedy}`);
 }
 
-/** @throws CoterieError ERR_INVALID_ARGUMENT, because a port or a console would otherwise be open to every local user */
+/** @throws CoterieError ERR_INVALID_ARGUMENT, because every local user could otherwise use a port or console */
 function requireCredentials(settings: Settings): void {
   if (statesCredentials(settings)) return;
   const secured = "pass the application's secret with --secret-file or COTERIE_SECRET, and its TLS options";

@@ -75,6 +75,21 @@ describe.each(kinds)('expire of a %s', (kind) => {
     expect(await kv.ttl('k')).toBe(Infinity);
   });
 
+  test('rewrites only a small value in one write, because a burst of large ones would hold up renewals', async () => {
+    await using site = await Site.of(1);
+    const kv = await site.open(kind);
+    await using lock = await createLocks(kv).mutex('m').acquire();
+    for (const bytes of [16_384, 16_385]) {
+      const value = 'x'.repeat(bytes);
+      await Promise.all([kv.put('k', value), lock.kv.put('fenced', value), kv.expire('missing', { ttlMs })]);
+      const reads = bytes > 16_384 ? ['get', 'txn'] : [];
+      expect(await traceOf(() => kv.expire('k', { ttlMs }))).toEqual(['expire', 'txn', ...reads]);
+      expect(await (lock.kv as View).expire('fenced', { ttlMs })).toBe(true);
+      for (const key of ['k', 'fenced'])
+        expect([(await kv.get(key))?.value, Number.isFinite(await kv.ttl(key))]).toEqual([value, true]);
+    }
+  });
+
   test.each([1, 9])('reads and then writes at level %i, and no call fails', async (featureLevelMax) => {
     await using site = await Site.of(1);
     const kv = await site.open(kind, { featureLevelMax });

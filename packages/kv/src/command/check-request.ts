@@ -181,6 +181,7 @@ class RequestCheck {
     this.#range(comparison.range);
     if (comparison.target === 'value') this.#value(comparison.operand);
     else checkInteger(comparison.operand, comparison.target);
+    if ('valueBytesMax' in comparison) checkInteger(comparison.valueBytesMax, 'valueBytesMax');
   }
 
   #key(key: BinaryKey): void {

@@ -14,6 +14,8 @@ export type Comparison =
       readonly range: KeyRange;
       readonly sign: CompareSign;
       readonly operand: number;
+      /** The compare also fails for a key with a larger value. */
+      readonly valueBytesMax?: number;
     };
 
 export interface PutOperation {

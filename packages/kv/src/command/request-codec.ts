@@ -30,6 +30,9 @@ const jobTag = { enqueue: 17, claim: 18 } as const;
 /** Followed by the put that it changes. */
 const keepValueTag = 19;
 
+/** In place of a compare's target. Followed by the size, and by the compare that it changes. */
+const valueBytesMaxTag = 5;
+
 /** Tags of settings. The rules for the tags of operations apply. */
 const settingTag = { setQuota: 12, removeQuota: 13, countQuota: 14, raiseLevel: 15 } as const;
 
@@ -175,6 +178,10 @@ function writeTxn(out: ByteWriter, txn: TxnOperation): void {
 }
 
 function writeComparison(out: ByteWriter, comparison: Comparison): void {
+  if (comparison.target !== 'value' && comparison.valueBytesMax !== undefined) {
+    out.u8(valueBytesMaxTag);
+    out.uint(comparison.valueBytesMax);
+  }
   out.u8(targets.indexOf(comparison.target));
   out.u8(signs.indexOf(comparison.sign));
   writeRange(out, comparison.range);
@@ -321,7 +328,16 @@ function readCount(from: ByteReader): number {
 }
 
 function readComparison(from: ByteReader): Comparison {
-  const target = targets[from.u8()];
+  const tag = from.u8();
+  if (tag !== valueBytesMaxTag) return readPlainComparison(from, tag);
+  const valueBytesMax = from.uint();
+  const comparison = readPlainComparison(from, from.u8());
+  if (comparison.target === 'value') throw corrupt('only a compare of a number can limit the size');
+  return { ...comparison, valueBytesMax };
+}
+
+function readPlainComparison(from: ByteReader, tag: number): Comparison {
+  const target = targets[tag];
   const sign = signs[from.u8()];
   if (target === undefined || sign === undefined) throw corrupt('unknown compare');
   const range = readRange(from);

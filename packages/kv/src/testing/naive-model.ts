@@ -327,11 +327,13 @@ class Work {
   }
 
   /** Every key of the range must pass. An empty range is compared as a missing key, which has no value. */
-  #holds({ target, sign, operand, range }: Comparison): boolean {
+  #holds(comparison: Comparison): boolean {
+    const { target, sign, operand, range } = comparison;
     const found: (RawEntry | undefined)[] = this.before.filter(({ key }) => within(key, range));
     if (found.length === 0) found.push(undefined);
     return found.every((entry) => {
       if (target === 'value') return entry !== undefined && signHolds(sign, bytesOrder(entry.value, operand));
+      if ((entry?.value.length ?? 0) > (comparison.valueBytesMax ?? Infinity)) return false;
       return signHolds(sign, (entry === undefined ? 0 : entry[target]) - operand);
     });
   }

@@ -248,7 +248,13 @@ export const aKeepingTxn: fc.Arbitrary<KeyRequest> = fc
   .uniqueArray(aLeasedPut, { minLength: 1, maxLength: 3, selector: ({ key }) => key })
   .map((puts) => ({
     kind: 'txn',
-    compare: [],
+    compare: puts.slice(1).map(({ key, value }) => ({
+      target: 'version',
+      range: keyAlone(key),
+      sign: '>=',
+      operand: 0,
+      valueBytesMax: value.length,
+    })),
     success: puts.map((put) => ({ ...put, keepValue: true })),
     failure: [],
   }));

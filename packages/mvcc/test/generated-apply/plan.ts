@@ -259,7 +259,8 @@ class Planner {
     const key = this.#oneIn(4) ? { $job: this.#below(4) } : this.#key();
     const exists = { target: 'version', range: { $only: key }, sign: '>', operand: 0 };
     const put = { ...this.#put(this.#oneIn(3) ? {} : { ttlMs: this.#ttl() }), key, keepValue: true };
-    return { ...txn([put]), compare: this.#oneIn(4) ? [] : [exists] };
+    const ifSmall = { ...txn([put]), compare: [{ ...exists, valueBytesMax: this.#pick([0, 1, 2, 9]) }] };
+    return { ...txn([this.#oneIn(3) ? put : ifSmall]), compare: this.#oneIn(4) ? [] : [exists] };
   }
 
   #readOwnPuts(): Template {
@@ -328,7 +329,9 @@ class Planner {
     const target = this.#pick(['value', 'version', 'modRevision', 'createRevision', 'lease']);
     const range = this.#oneIn(2) ? this.#range() : { $only: this.#key() };
     const sign = this.#pick(['==', '!=', '!=', '<', '<=', '>', '>=', '>=']);
-    return { target, range, sign, operand: target === 'value' ? this.#value() : this.#below(2) };
+    if (target === 'value') return { target, range, sign, operand: this.#value() };
+    const isSized = this.#oneIn(this.#level < featureLevels.keptValues ? 200 : 6);
+    return { target, range, sign, operand: this.#below(2), ...(isSized && { valueBytesMax: this.#below(4) }) };
   }
 
   #key(): unknown {

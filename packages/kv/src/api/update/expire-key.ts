@@ -14,12 +14,18 @@ import { placeOf, type Place } from '../place.js';
 import { Pacer } from '../runtime/pacing.js';
 import { systemClock, systemRandom, systemScheduler } from '../runtime/system-time.js';
 import { defaultKvLimits } from '../limits.js';
-import { isOp, keepValueOp } from '../txn/operations.js';
+import { isOp, keepValueOp, op, smallValueCmp } from '../txn/operations.js';
 import { deadline } from './update-key.js';
 import { updateLoop, type UpdateSteps } from './update-loop.js';
 
 /** A larger value is not sent twice, in the compare and in the put. */
 const comparedBytesMax = replicatedLimits.valueBytes / 16;
+
+/**
+ * The largest value that one write rewrites. A session paces its writes by their size, and this one is tiny whatever it
+ * costs: a burst on values of 1 MB would keep the session's lease renewals waiting for seconds.
+ */
+const keptBytesMax = 16 * 1024;
 
 type RawKv = Kv<unknown, Uint8Array>;
 
@@ -73,13 +79,17 @@ export async function expireWith(
   return existed ?? readAndWrite(raw, call, context);
 }
 
-/** @returns whether the key existed, or undefined if nothing was sent and `readAndWrite` must take over */
+/** @returns whether the key existed, or undefined if nothing was changed and `readAndWrite` must take over */
 async function writeOnce(raw: RawKv, { key, ttlMs, left }: ExpireCall): Promise<boolean | undefined> {
   const put = raw.op.put(key, new Uint8Array(0), { ttlMs });
   // A proxy of a view may have operations of its own. They would lose the flag, and store the empty value.
   if (!isOp(put)) return undefined;
+  const exists = raw.cmp.version(key, '>', 0);
+  const ifSmall = op.txn({ compare: [smallValueCmp(exists, keptBytesMax)], success: [keepValueOp(put)] });
   try {
-    return (await raw.txn({ compare: [raw.cmp.version(key, '>', 0)], success: [keepValueOp(put)] }, left())).succeeded;
+    const done = await raw.txn({ compare: [exists], success: [ifSmall] }, left());
+    if (!done.succeeded) return false;
+    return done.results[0].succeeded ? true : undefined;
   } catch (error) {
     // The read reports an invalid key as `key`, and not as a part of this transaction.
     if (hasCode(error, 'ERR_FEATURE_LEVEL') || hasCode(error, 'ERR_INVALID_ARGUMENT')) return undefined;
@@ -118,7 +128,7 @@ async function readAndWrite(
     },
     pause: (ms) => pacer.sleep(ms, signal),
     random,
-    remedy: 'below feature level 10, expire reads before it writes. Pass ttlMs to add or put instead',
+    remedy: 'on a large value or below feature level 10, expire reads first. Pass ttlMs to add or put instead',
   };
   return (await updateLoop(steps, (value) => value, attempts)).changed;
 }
