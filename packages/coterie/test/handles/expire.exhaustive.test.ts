@@ -78,15 +78,39 @@ describe.each(kinds)('expire of a %s', (kind) => {
   test('rewrites only a small value in one write, because a burst of large ones would hold up renewals', async () => {
     await using site = await Site.of(1);
     const kv = await site.open(kind);
+    await kv.expire('missing', { ttlMs });
+    if (kind !== 'store')
+      await vi.waitFor(async () => expect((await kv.status()).featureLevel).toBe(newestFeatureLevel), 20_000);
     await using lock = await createLocks(kv).mutex('m').acquire();
     for (const bytes of [16_384, 16_385]) {
       const value = 'x'.repeat(bytes);
-      await Promise.all([kv.put('k', value), lock.kv.put('fenced', value), kv.expire('missing', { ttlMs })]);
+      await Promise.all([kv.put('k', value), lock.kv.put('fenced', value)]);
       const reads = bytes > 16_384 ? ['get', 'txn'] : [];
       expect(await traceOf(() => kv.expire('k', { ttlMs }))).toEqual(['expire', 'txn', ...reads]);
       expect(await (lock.kv as View).expire('fenced', { ttlMs })).toBe(true);
       for (const key of ['k', 'fenced'])
         expect([(await kv.get(key))?.value, Number.isFinite(await kv.ttl(key))]).toEqual([value, true]);
+    }
+  });
+
+  test('waits for an earlier update of its key, whose write would remove the TTL again', async () => {
+    await using site = await Site.of(1);
+    const kv = await site.open(kind);
+    await using lock = await createLocks(kv).mutex('m').acquire();
+    await kv.put('old', '1');
+    for (const [view, key] of [
+      [kv, 'old'],
+      [kv, 'new'],
+      [lock.kv, 'old'],
+      [lock.kv, 'fenced'],
+    ] as const) {
+      const updated = view.update(key, () => 'updated', { maxAttempts: 1 });
+      const [, existed] = await Promise.all([updated, (view as View).expire(key, { ttlMs })]);
+      expect([existed, (await kv.get(key))?.value, Number.isFinite(await kv.ttl(key))]).toEqual([
+        true,
+        'updated',
+        true,
+      ]);
     }
   });
 

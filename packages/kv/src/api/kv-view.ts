@@ -31,6 +31,7 @@ import { TxnCompiler, type TxnPlan } from './txn/txn-request.js';
 import { expireWith } from './update/expire-key.js';
 import { deadline, updateKey, updateSymbol, type UpdateCall, type WriteSteps } from './update/update-key.js';
 import { updateChoice, type UpdateFn } from './update/update-loop.js';
+import { afterUpdates } from './update/update-turns.js';
 import { ViewCodec } from './encoding/view-codec.js';
 import { WatchHandle } from './watch/watch-handle.js';
 import type { Watch, WatchOptions } from './watch/watch.js';
@@ -82,7 +83,18 @@ export class KvView implements Placed {
       logger: this.#core.logger,
       answeredWrites: this.#core.answeredWrites,
       keepsValues: this.#core.keepsValues,
+      afterUpdates: (key, control, write) => this.#afterUpdates(key, control, write),
     });
+  }
+
+  #afterUpdates<T>(given: unknown, control: CallControl, write: () => Promise<T>): Promise<T> {
+    const { engine, pacer } = this.#core;
+    const key = beforeSending(() => this.#codec.key(given, 'key'));
+    const read = (): Promise<unknown> =>
+      engine.get({ consistency: 'linearizable', key }, control).catch((error: unknown) => {
+        throw notSent(error);
+      });
+    return afterUpdates({ store: this.#codec.store, key, clock: pacer.clock, ...control }, read, write);
   }
 
   [storedKeysSymbol](): KvView {
@@ -207,14 +219,14 @@ export class KvView implements Placed {
   }
 
   async expire(key: unknown, opts: ExpireOptions): Promise<boolean> {
-    const { pacer, random, member, keepsValues } = this.#core;
+    const { pacer, random, member } = this.#core;
     const binary = beforeSending(() => this.#codec.key(key, 'key'));
     const { limits, logger } = this.#codec;
-    const context = { pacer, random, attempts: limits.updateAttempts, logger, keepsValues };
     // The key is copied now, because the caller may reuse its bytes before the last step.
     const copied = this.#codec.withKeys(keyCodec('bytes'));
-    const view = new KvView(this.#core, copied) as unknown as AnyKv;
-    const run = () => expireWith(view, copied.decodeKey(binary, 0), opts, context);
+    const view = new KvView(this.#core, copied);
+    const context = { ...view[placeSymbol], pacer, random, attempts: limits.updateAttempts, logger };
+    const run = () => expireWith(view as unknown as AnyKv, copied.decodeKey(binary, 0), opts, context);
     if (!callChannel.hasSubscribers) return run();
     return traceCall({ operation: 'expire', member, key: Buffer.from(binary, 'latin1').toString() }, run);
   }

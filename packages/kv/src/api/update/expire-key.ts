@@ -30,7 +30,7 @@ const keptBytesMax = 16 * 1024;
 type RawKv = Kv<unknown, Uint8Array>;
 
 /** What `expire` needs of its store. */
-export interface ExpireContext extends Pick<Place, 'logger' | 'keepsValues'> {
+export interface ExpireContext extends Pick<Place, 'logger' | 'keepsValues' | 'afterUpdates'> {
   readonly pacer: Pacer;
   readonly random: () => number;
   readonly attempts: number;
@@ -53,7 +53,7 @@ export function expireKey(kv: AnyKv, key: unknown, opts: ExpireOptions, clock = 
 
 /** {@link expireKey} for a wrapper that passes its transactions on to a view in this place. */
 export function expireIn(
-  { logger, keepsValues }: Place,
+  { logger, keepsValues, afterUpdates }: Place,
   kv: AnyKv,
   key: unknown,
   opts: ExpireOptions,
@@ -61,7 +61,7 @@ export function expireIn(
 ): Promise<boolean> {
   const pacer = new Pacer(clock, systemScheduler);
   const attempts = defaultKvLimits.updateAttempts;
-  return expireWith(kv, key, opts, { pacer, random: systemRandom, attempts, logger, keepsValues });
+  return expireWith(kv, key, opts, { pacer, random: systemRandom, attempts, logger, keepsValues, afterUpdates });
 }
 
 /** Nothing may be awaited before the write is issued, or a later call could overtake it. */
@@ -71,11 +71,14 @@ export async function expireWith(
   opts: ExpireOptions,
   context: ExpireContext,
 ): Promise<boolean> {
-  const { pacer, logger, keepsValues } = context;
+  const { pacer, logger, keepsValues, afterUpdates } = context;
   const { ttlMs, control } = beforeSending(() => ({ ttlMs: checkedTtl(opts, logger), control: controlOf(opts) }));
   const call = { key, ttlMs, signal: control.signal, left: deadline(control, pacer) };
   const raw = kv.withEncoding({ value: 'bytes' }) as RawKv;
-  const existed = keepsValues === undefined || keepsValues() === false ? undefined : await writeOnce(raw, call);
+  if (afterUpdates === undefined || keepsValues === undefined || keepsValues() === false)
+    return readAndWrite(raw, call, context);
+  // An earlier update is still reading. Its put would remove the TTL again.
+  const existed = await afterUpdates(key, control, () => writeOnce(raw, call));
   return existed ?? readAndWrite(raw, call, context);
 }
 
