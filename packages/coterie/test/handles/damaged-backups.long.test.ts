@@ -177,24 +177,29 @@ describe.each(Object.entries(ways))('a backup through %s', (_name, way) => {
     expect(await ordersIn(await way.take(await placeFor(site, way)))).toEqual(keys);
   });
 
-  test.each(Object.entries(damages))('fails, and reports the damage, if %s', async (_what, damage) => {
-    await using site = await Site.of(1);
-    await prepare(site, way.kind, damage);
-    const place = await placeFor(site, way);
-    if (way.ownsFiles) fs.writeFileSync(`${place.folder}/backup`, 'an earlier backup');
-    const before = filesIn(place.folder);
-    const closed = way.offline ? undefined : holderOf(place).closed;
-    const outcome = await way.take(place).then(
-      () => 'success',
-      (error: unknown) => `${(error as { code?: string }).code} ${String(error)}`,
-    );
-    expect(outcome).toMatch(way.failure ?? /ERR_CORRUPT/);
-    if (!way.offline) expect(await closed).toMatchObject({ reason: 'failed', error: { code: 'ERR_CORRUPT' } });
-    if (way.ownsFiles) expect(filesIn(place.folder)).toEqual(before);
-    else
-      for (const [, partial] of filesIn(place.folder))
-        await expect(ordersIn(Buffer.from(partial, 'latin1'))).rejects.toThrow('truncated');
-  });
+  test.each(Object.entries(damages))(
+    'fails, but leaves the only copy open for an export, if %s',
+    async (_what, damage) => {
+      await using site = await Site.of(1);
+      await prepare(site, way.kind, damage);
+      const place = await placeFor(site, way);
+      if (way.ownsFiles) fs.writeFileSync(`${place.folder}/backup`, 'an earlier backup');
+      const before = filesIn(place.folder);
+      const stops: unknown[] = [];
+      if (!way.offline) void holderOf(place).closed.then((stop) => stops.push(stop));
+      const outcome = await way.take(place).then(
+        () => 'success',
+        (error: unknown) => `${(error as { code?: string }).code} ${String(error)}`,
+      );
+      expect(outcome).toMatch(way.failure ?? /ERR_CORRUPT/);
+      if (!way.offline) expect((await place.handle.get(keys[1]!))?.value).toHaveLength(1_000);
+      expect(stops).toEqual([]);
+      if (way.ownsFiles) expect(filesIn(place.folder)).toEqual(before);
+      else
+        for (const [, partial] of filesIn(place.folder))
+          await expect(ordersIn(Buffer.from(partial, 'latin1'))).rejects.toThrow('truncated');
+    },
+  );
 });
 
 test('a failed backup does not displace the one that a schedule keeps', async () => {

@@ -11,6 +11,7 @@ import {
   type KeyedRecord,
   type StoreView,
 } from '@coterie/store';
+import { decodeCluster } from '../apply/state/cluster-codec.js';
 import {
   backupBlockBytes,
   backupKinds,
@@ -46,8 +47,8 @@ const noSessions = new Uint8Array(0);
  *
  * Sessions are left out, because their clients cannot use a restored cluster.
  *
- * If the keys on disk are not those of the state, the stream fails with ERR_CORRUPT before its end block, and so does
- * the store.
+ * If the keys on disk are not those of the state, the stream fails with ERR_CORRUPT before its end block. So does the
+ * store, if another member has a copy.
  */
 export function backupStream(source: BackupSource): EngineStream<BackupChunk> {
   const { view, state } = source;
@@ -112,7 +113,8 @@ function checkComplete(found: ContentSum, { state, view }: BackupSource): void {
       ? `its ${found.keys} keys do not match their content sum`
       : `it has ${found.keys} keys instead of ${state.keys}`;
   const error = new CoterieError('ERR_CORRUPT', { message: `the backup found the store damaged: ${difference}` });
-  view.reportDamage?.(error);
+  // The only copy must stay open: it may not open again, and its other keys can still be exported.
+  if ((decodeCluster(state.cluster)?.members.length ?? 0) > 1) view.reportDamage?.(error);
   throw error;
 }
 
