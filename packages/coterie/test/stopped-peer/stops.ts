@@ -53,7 +53,7 @@ function sceneOf(kind: HandleKind): Promise<Omit<Scene, 'engine' | 'worker'>> {
 }
 
 /** The clients of a slow machine must not time out, and a closing store must not skip a step. */
-const patient = { logger: false, requestTimeoutMs: 60_000, closeTimeoutMs: 4_000 };
+const patient = { logger: false, requestTimeoutMs: 60_000, closeTimeoutMs: 15_000 };
 
 async function realScene(kind: Exclude<Kind, 'store'>) {
   const site = await Site.of(2);
