@@ -48,7 +48,7 @@ const noSessions = new Uint8Array(0);
  * Sessions are left out, because their clients cannot use a restored cluster.
  *
  * If the keys on disk are not those of the state, the stream fails with ERR_CORRUPT before its end block. So does the
- * store, if another member has a copy.
+ * store, if another voter has a copy.
  */
 export function backupStream(source: BackupSource): EngineStream<BackupChunk> {
   const { view, state } = source;
@@ -114,7 +114,7 @@ function checkComplete(found: ContentSum, { state, view }: BackupSource): void {
       : `it has ${found.keys} keys instead of ${state.keys}`;
   const error = new CoterieError('ERR_CORRUPT', { message: `the backup found the store damaged: ${difference}` });
   // The only copy must stay open: it may not open again, and its other keys can still be exported.
-  if ((decodeCluster(state.cluster)?.members.length ?? 0) > 1) view.reportDamage?.(error);
+  if ((decodeCluster(state.cluster)?.conf.voters.length ?? 0) > 1) view.reportDamage?.(error);
   throw error;
 }
 
