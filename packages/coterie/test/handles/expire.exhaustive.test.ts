@@ -82,10 +82,10 @@ describe.each(kinds)('expire of a %s', (kind) => {
     if (kind !== 'store')
       await vi.waitFor(async () => expect((await kv.status()).featureLevel).toBe(newestFeatureLevel), 20_000);
     await using lock = await createLocks(kv).mutex('m').acquire();
-    for (const bytes of [16_384, 16_385]) {
+    for (const bytes of [4_096, 4_097]) {
       const value = 'x'.repeat(bytes);
       await Promise.all([kv.put('k', value), lock.kv.put('fenced', value)]);
-      const reads = bytes > 16_384 ? ['get', 'txn'] : [];
+      const reads = bytes > 4_096 ? ['get', 'txn'] : [];
       expect(await traceOf(() => kv.expire('k', { ttlMs }))).toEqual(['expire', 'txn', ...reads]);
       expect(await (lock.kv as View).expire('fenced', { ttlMs })).toBe(true);
       for (const key of ['k', 'fenced'])
@@ -93,24 +93,19 @@ describe.each(kinds)('expire of a %s', (kind) => {
     }
   });
 
-  test('waits for an earlier update of its key, whose write would remove the TTL again', async () => {
+  test('neither loses its TTL to a pending update of its key, nor waits for a batch of them', async () => {
     await using site = await Site.of(1);
     const kv = await site.open(kind);
     await using lock = await createLocks(kv).mutex('m').acquire();
-    await kv.put('old', '1');
-    for (const [view, key] of [
-      [kv, 'old'],
-      [kv, 'new'],
-      [lock.kv, 'old'],
-      [lock.kv, 'fenced'],
-    ] as const) {
-      const updated = view.update(key, () => 'updated', { maxAttempts: 1 });
-      const [, existed] = await Promise.all([updated, (view as View).expire(key, { ttlMs })]);
-      expect([existed, (await kv.get(key))?.value, Number.isFinite(await kv.ttl(key))]).toEqual([
-        true,
-        'updated',
-        true,
-      ]);
+    for (const view of [kv, lock.kv as typeof kv]) {
+      await kv.put('k', '0');
+      await Promise.all([view.update('k', () => '1'), view.expire('k', { ttlMs })]);
+      expect([(await kv.get('k'))?.value, Number.isFinite(await kv.ttl('k'))]).toEqual(['1', true]);
+      let updated = 0;
+      const update = () => view.update('k', () => '2', { lease: 'keep' }).then(() => updated++);
+      const batch = Promise.all(Array.from({ length: 100 }, update));
+      expect([await view.expire('k', { ttlMs }), updated < 50]).toEqual([true, true]);
+      await batch;
     }
   });
 

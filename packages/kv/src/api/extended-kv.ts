@@ -31,8 +31,8 @@ export interface ExtendedKv<K = string, V = string> extends Kv<K, V> {
    * Gives a key a new time to live and keeps its value. This is a put: it creates a revision, notifies watches, and
    * detaches the key from its lease. It never undoes a concurrent write or delete.
    *
-   * It is one write, in call order. For a value above 16 KiB, or below feature level 10, it reads the key first, and
-   * has no call order.
+   * It is one write, in call order. For a value above 4 KiB, beside a pending `update` of the key, or below feature
+   * level 10, it reads the key first, and has no call order.
    *
    * @returns false if the key does not exist
    * @throws CoterieError as `put`; if it reads first, ERR_CONFLICT if the value changed during each attempt

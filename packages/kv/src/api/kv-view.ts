@@ -31,7 +31,7 @@ import { TxnCompiler, type TxnPlan } from './txn/txn-request.js';
 import { expireWith } from './update/expire-key.js';
 import { deadline, updateKey, updateSymbol, type UpdateCall, type WriteSteps } from './update/update-key.js';
 import { updateChoice, type UpdateFn } from './update/update-loop.js';
-import { afterUpdates } from './update/update-turns.js';
+import { isUpdating } from './update/update-turns.js';
 import { ViewCodec } from './encoding/view-codec.js';
 import { WatchHandle } from './watch/watch-handle.js';
 import type { Watch, WatchOptions } from './watch/watch.js';
@@ -83,18 +83,8 @@ export class KvView implements Placed {
       logger: this.#core.logger,
       answeredWrites: this.#core.answeredWrites,
       keepsValues: this.#core.keepsValues,
-      afterUpdates: (key, control, write) => this.#afterUpdates(key, control, write),
+      isUpdating: (key) => isUpdating(this.#codec.store, this.#codec.key(key, 'key')),
     });
-  }
-
-  #afterUpdates<T>(given: unknown, control: CallControl, write: () => Promise<T>): Promise<T> {
-    const { engine, pacer } = this.#core;
-    const key = beforeSending(() => this.#codec.key(given, 'key'));
-    const read = (): Promise<unknown> =>
-      engine.get({ consistency: 'linearizable', key }, control).catch((error: unknown) => {
-        throw notSent(error);
-      });
-    return afterUpdates({ store: this.#codec.store, key, clock: pacer.clock, ...control }, read, write);
   }
 
   [storedKeysSymbol](): KvView {

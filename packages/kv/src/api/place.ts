@@ -1,4 +1,3 @@
-import type { CallControl } from '../engine/engine.js';
 import type { AnyKv } from './kv.js';
 import type { Logger } from './logger.js';
 import type { KvLifecycle } from './runtime/lifecycle.js';
@@ -31,8 +30,8 @@ export interface Place {
   readonly answeredWrites?: (() => number) | undefined;
   /** Whether `expire` can be one write, or undefined while the store does not know its feature level. */
   readonly keepsValues?: (() => boolean | undefined) | undefined;
-  /** Starts a write after the store's pending updates of one of the view's keys. */
-  readonly afterUpdates?: (<T>(key: unknown, control: CallControl, write: () => Promise<T>) => Promise<T>) | undefined;
+  /** Whether this process has a pending `update` of one of the view's keys. */
+  readonly isUpdating?: ((key: unknown) => boolean) | undefined;
 }
 
 /** An object that reports its place, as every view of this package does. */

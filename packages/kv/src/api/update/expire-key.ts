@@ -23,14 +23,14 @@ const comparedBytesMax = replicatedLimits.valueBytes / 16;
 
 /**
  * The largest value that one write rewrites. A session paces its writes by their size, and this one is tiny whatever it
- * costs: a burst on values of 1 MB would keep the session's lease renewals waiting for seconds.
+ * costs: a burst on values of just 16 KiB would keep the session's lease renewals waiting for seconds.
  */
-const keptBytesMax = 16 * 1024;
+const keptBytesMax = 4 * 1024;
 
 type RawKv = Kv<unknown, Uint8Array>;
 
 /** What `expire` needs of its store. */
-export interface ExpireContext extends Pick<Place, 'logger' | 'keepsValues' | 'afterUpdates'> {
+export interface ExpireContext extends Pick<Place, 'logger' | 'keepsValues' | 'isUpdating'> {
   readonly pacer: Pacer;
   readonly random: () => number;
   readonly attempts: number;
@@ -53,7 +53,7 @@ export function expireKey(kv: AnyKv, key: unknown, opts: ExpireOptions, clock = 
 
 /** {@link expireKey} for a wrapper that passes its transactions on to a view in this place. */
 export function expireIn(
-  { logger, keepsValues, afterUpdates }: Place,
+  { logger, keepsValues, isUpdating }: Place,
   kv: AnyKv,
   key: unknown,
   opts: ExpireOptions,
@@ -61,7 +61,7 @@ export function expireIn(
 ): Promise<boolean> {
   const pacer = new Pacer(clock, systemScheduler);
   const attempts = defaultKvLimits.updateAttempts;
-  return expireWith(kv, key, opts, { pacer, random: systemRandom, attempts, logger, keepsValues, afterUpdates });
+  return expireWith(kv, key, opts, { pacer, random: systemRandom, attempts, logger, keepsValues, isUpdating });
 }
 
 /** Nothing may be awaited before the write is issued, or a later call could overtake it. */
@@ -71,14 +71,14 @@ export async function expireWith(
   opts: ExpireOptions,
   context: ExpireContext,
 ): Promise<boolean> {
-  const { pacer, logger, keepsValues, afterUpdates } = context;
+  const { pacer, logger, keepsValues, isUpdating } = context;
   const { ttlMs, control } = beforeSending(() => ({ ttlMs: checkedTtl(opts, logger), control: controlOf(opts) }));
   const call = { key, ttlMs, signal: control.signal, left: deadline(control, pacer) };
   const raw = kv.withEncoding({ value: 'bytes' }) as RawKv;
-  if (afterUpdates === undefined || keepsValues === undefined || keepsValues() === false)
-    return readAndWrite(raw, call, context);
-  // An earlier update is still reading. Its put would remove the TTL again.
-  const existed = await afterUpdates(key, control, () => writeOnce(raw, call));
+  // One write would overtake an update that is still reading, whose put then removes the TTL. And behind a batch of
+  // updates, it could come too late.
+  const isOneWrite = keepsValues !== undefined && keepsValues() !== false && !beforeSending(() => isUpdating?.(key));
+  const existed = isOneWrite ? await writeOnce(raw, call) : undefined;
   return existed ?? readAndWrite(raw, call, context);
 }
 

@@ -55,11 +55,9 @@ export function inTurn<T>(turn: Turn, read: () => Promise<unknown>, update: () =
   });
 }
 
-/** Starts a write after this process's pending updates of its key, or at once if there is none. It keeps no turn. */
-export async function afterUpdates<T>(turn: Turn, read: () => Promise<unknown>, write: () => Promise<T>): Promise<T> {
-  if (lanesByStore.get(turn.store)?.has(turn.key) !== true) return write();
-  const { written } = await inTurn(turn, read, () => Promise.resolve({ written: write() }));
-  return written;
+/** Whether this process has a pending update of a key. */
+export function isUpdating(store: object, key: string): boolean {
+  return lanesByStore.get(store)?.has(key) === true;
 }
 
 type SharingUpdate<T> = (shared: Pick<Lane, 'calls' | 'last'>, number: number) => Promise<T>;
