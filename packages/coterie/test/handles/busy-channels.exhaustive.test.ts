@@ -134,11 +134,11 @@ test.each(['channels', 'lease'])('close() revokes leases despite a backlog, with
 
 test('close() grants no more leases while it waits for a backlog, because it has revoked the others', async () => {
   await using site = await Site.of(1);
-  const kv = await site.open('client', { logger: false, closeTimeoutMs: 120_000 });
+  const kv = await site.open('peer', { logger: false, closeTimeoutMs: 120_000 });
   await kv.lease({ ttlMs: 600_000 });
-  await site.server!.subscribe('c', spin, quiet);
+  await kv.subscribe('c', spin, quiet);
   let unsent = 2_000;
-  const publish = () => kv.publish('c', 'x'.repeat(1_000), { timeoutMs: Infinity }).then(() => unsent--);
+  const publish = () => kv.publish('c', '', { timeoutMs: Infinity }).then(() => unsent--);
   const closed = Promise.all([...Array.from({ length: unsent }, publish), kv.close()]);
   const grantAll = async () => {
     for (;;) await kv.lease({ ttlMs: 600_000 });
