@@ -58,18 +58,22 @@ class Drain {
     this.#includesDelayed = includesDelayed;
   }
 
-  /** No producer can prolong it: it skips the new jobs of each priority, and ends at the key that is last now. */
+  /**
+   * Goes from the last job to the first, so that a worker meanwhile runs the first jobs without skipping any.
+   * No producer can prolong it: it skips the new jobs of each priority, and ends at the key that is first now.
+   */
   async empty(state: 'waiting' | 'delayed'): Promise<void> {
     const { kv } = this.#place;
     const prefix = `${this.#place.prefix}${state}/`;
-    const end = await kv.range({ prefix }, { ...this.#call.rest(), keysOnly: true, reverse: true, limit: 1 });
-    const lte = end.entries[0]?.key;
-    if (lte === undefined) return;
-    for (let gte = prefix; ;) {
-      const { entries, more } = await kv.range({ gte, lte }, { ...this.#call.rest(), keysOnly: true, limit: pageKeys });
+    const first = await kv.range({ prefix }, { ...this.#call.rest(), keysOnly: true, limit: 1 });
+    const gte = first.entries[0]?.key;
+    if (gte === undefined) return;
+    for (let lt: string | undefined; ;) {
+      const page = { ...this.#call.rest(), keysOnly: true, reverse: true, limit: pageKeys } as const;
+      const { entries, more } = await kv.range({ prefix, gte, lt }, page);
       await this.#remove(entries.filter((entry) => this.#isSelected(entry)));
       if (!more) return;
-      gte = this.#keyAfter(entries.at(-1)!, prefix);
+      lt = this.#endOfNextPage(entries.at(-1)!, prefix);
     }
   }
 
@@ -80,11 +84,11 @@ class Drain {
     return this.#includesDelayed && job !== undefined && revisionOfOrder(job.order) <= this.#start;
   }
 
-  /** The jobs of one priority sort by age, so only new ones follow a new one. */
-  #keyAfter({ key, modRevision }: StoredJob, prefix: string): string {
+  /** The jobs of one priority sort by age, so the new ones are together at its end. */
+  #endOfNextPage({ key, modRevision }: StoredJob, prefix: string): string {
     const job = parseJobKey(key);
     const isNew = job !== undefined && Math.min(modRevision, revisionOfOrder(job.order)) > this.#start;
-    return isNew ? prefix + jobOrder(jobPriority(job.order) + 1) : `${key}\0`;
+    return isNew ? prefix + jobOrder(jobPriority(job.order), this.#start + 1) : key;
   }
 
   async #remove(jobs: StoredJob[]): Promise<void> {

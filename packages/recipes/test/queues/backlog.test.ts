@@ -185,12 +185,24 @@ describe('drain', () => {
     expect([(await calls)[1], await dataIn(queue, 'waiting')]).toEqual([1, ['after']]);
   });
 
+  it.each([150, 1_005, 2_500])('lets a worker run only the first of %i jobs, and skip none', async (count) => {
+    const { world, a, b } = threeProcesses();
+    await queueIn(a).addBulk(jobs(count));
+    const ran: number[] = [];
+    queueIn<number>(b).process(({ data }) => void ran.push(data), { concurrency: 2 });
+    const removed = await queueIn(a).drain();
+    await world.settle();
+    expect(ran).toEqual(upTo(count - removed));
+    expect(ran).not.toHaveLength(0);
+  });
+
   it.each([
-    ['one priority', () => 1],
-    ['rising priorities', (read: number) => 3 + read],
+    ['one priority', () => 11],
+    ['rising priorities', (read: number) => 13 + read],
+    ['falling priorities', (read: number) => 9 - read],
   ])('ends although a producer adds more than a page per read, with %s', async (_, priorityAt) => {
     const { world, a, b } = threeProcesses();
-    await queueIn(a).addBulk([0, 1, 2].map((priority) => ({ data: 'old', priority })));
+    await queueIn(a).addBulk([10, 11, 12].map((priority) => ({ data: 'old', priority })));
     afterReads(world, async (read) => {
       expect(read).toBeLessThan(4);
       await queueIn(b).addBulk(jobs(1_001, { priority: priorityAt(read) }));
@@ -201,7 +213,7 @@ describe('drain', () => {
   it.each([false, true])('goes on after a page of jobs that have become due, with delayed: %s', async (delayed) => {
     const { world, a } = threeProcesses();
     const queue = queueIn(a);
-    await queue.addBulk([...jobs(1_000, { delayMs: 100 }), { data: 'on the second page' }]);
+    await queue.addBulk([{ data: 'on the second page' }, ...jobs(1_000, { delayMs: 100 })]);
     afterReads(world, (read) => read === 0 && world.pass(300));
     const waiting = delayed ? 0 : 1_000;
     expect([await queue.drain({ delayed }), await queue.counts()]).toEqual([1_001 - waiting, counted({ waiting })]);
@@ -266,7 +278,7 @@ describe('drain', () => {
   });
 });
 
-// With `delayed`, a drain reads the last key and a page of each of the two states. Otherwise it makes two reads.
+// With `delayed`, a drain reads the first key and a page of each of the two states. Otherwise it makes two reads.
 describe.each([false, true].flatMap((delayed) => upTo(delayed ? 4 : 2).map((read) => ({ delayed, read }))))(
   'drain({ delayed: $delayed }), if after its read $read',
   ({ delayed, read }) => {
