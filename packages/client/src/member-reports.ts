@@ -1,6 +1,5 @@
 import { onceAborted, type CallControl, type EngineStream, type VersionsPage, type VersionsRequest } from '@coterie/kv';
 import { keyAlone, type KeyRange } from '@coterie/kv/commands';
-import { keepsValuesAt } from '@coterie/kv/parts';
 import { memberCapabilities, type MemberEngine, type MemberReport } from '@coterie/session';
 import type { MemberLink } from './ports.js';
 import { CoterieError, hasCode } from '@coterie/errors';
@@ -31,13 +30,6 @@ export async function currentRevision(engine: MemberEngine): Promise<number> {
 /** Whether the member has stopped serving for good. */
 export function hasStopped({ state }: MemberReport): boolean {
   return ['closed', 'failed', 'removed'].includes(state);
-}
-
-/** Whether `expire` is one write in the cluster of this report, or undefined if that is not known yet. */
-export function reportKeepsValues(report: MemberReport | undefined): boolean | undefined {
-  if (report === undefined) return undefined;
-  const keeps = keepsValuesAt(report.featureLevel, report.state !== 'starting' && report.lags !== true);
-  return report.capabilities?.includes('keptValues') === true ? keeps : keeps === true;
 }
 
 /** What the member of each connection has announced. An upgrade restarts the member, and so ends the connection. */

@@ -23,13 +23,7 @@ import {
   type WriteRequest,
   type WriteResult,
 } from '@coterie/kv/commands';
-import {
-  channelSourceSymbol,
-  keepsValuesSymbol,
-  type KeepsValues,
-  type RawChannelCount,
-  type SubscribersRequest,
-} from '@coterie/kv/parts';
+import { channelSourceSymbol, type RawChannelCount, type SubscribersRequest } from '@coterie/kv/parts';
 import {
   Deadlines,
   memberPortLimits,
@@ -39,7 +33,7 @@ import {
   type WriteQueueOptions,
 } from '@coterie/session';
 import { closedError, isGone, outdatedError } from './call-errors.js';
-import { currentRevision, readAll, readVersions, reportKeepsValues, requireCapability } from './member-reports.js';
+import { currentRevision, readAll, readVersions, requireCapability } from './member-reports.js';
 import { isHistoryBound, replacedText } from './cluster-history.js';
 import { HostedGets } from './hosted-gets.js';
 import { MemberPool, type PoolOptions, type Use } from './member-pool.js';
@@ -67,7 +61,6 @@ export class RemoteEngine implements KvEngine {
   readonly pool: MemberPool;
   readonly management: RemoteManagement;
   readonly [channelSourceSymbol]: RemoteChannels;
-  readonly [keepsValuesSymbol]?: KeepsValues = () => reportKeepsValues(this.pool.report);
   readonly #ports: ClientPorts;
   readonly #requestTimeoutMs: number;
   readonly #deadlines: Deadlines;
@@ -125,7 +118,6 @@ export class RemoteEngine implements KvEngine {
       ...common,
       turns: scheduler,
       featureLevel: () => this.pool.report?.featureLevel ?? featureLevels.base,
-      keepsValues: this[keepsValuesSymbol],
       // Every client may make this linearizable read, because no lease has the id 0.
       catchUp: () => this.#reads.read('a write', {}, (engine, left) => engine.lease({ id: 0 }, left)),
       whyRefuse: (request) => this.#whyOutdated(request) ?? this.pool.refusal ?? this.#proposer.whyFull(request),

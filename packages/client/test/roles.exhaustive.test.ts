@@ -79,7 +79,6 @@ const requests: Readonly<Record<string, readonly [Right, (kv: Kv, prefix: string
   'put with ttl': ['write', (kv, p) => kv.put(`${p}t`, 'v', { ttlMs: 60_000 })],
   'put if absent': ['write', (kv, p) => kv.put(`${p}k`, 'v', { ifRevision: 0 })],
   add: ['write', (kv, p) => kv.add(`${p}n`, 1)],
-  expire: ['write', (kv, p) => (kv as CoterieKv).expire(`${p}k`, { ttlMs: Infinity })],
   delete: ['write', (kv, p) => kv.delete(`${p}gone`)],
   'delete a range': ['write', (kv, p) => kv.delete({ prefix: `${p}gone/` })],
   'txn that reads': ['read', (kv, p) => kv.txn({ success: [op.get(`${p}k`)] })],
@@ -315,7 +314,6 @@ describe('an allow hook that grants write but not read access', () => {
       ifRevision: () => blind.put('in/secret', 'v', { ifRevision: 999 }),
       deleted: () => blind.delete('in/secret', { prev: true }),
       add: () => blind.add('in/secret', 0),
-      expire: () => (blind as unknown as CoterieKv).expire('in/secret', { ttlMs: 60_000 }),
       nested: () => blind.txn({ success: [op.put('in/secret', 'v', { prev: true })] }),
     };
     for (const [name, call] of Object.entries(calls)) expect(await allowed(call), name).toBe(false);

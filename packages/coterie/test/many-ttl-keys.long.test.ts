@@ -99,5 +99,5 @@ test('getMany, ttl and expire obey roles and fences, and are traced', async () =
   await peer.getMany(['in/k']);
   await peer.ttl('in/k');
   await peer.expire('in/k', { ttlMs: hourMs });
-  expect(operations).toEqual(['getMany', 'ttl', 'expire', 'txn']);
+  expect(operations).toEqual(['getMany', 'ttl', 'expire', 'get', 'txn']);
 });

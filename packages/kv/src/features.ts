@@ -1,5 +1,5 @@
 import { CoterieError, invalid } from '@coterie/errors';
-import type { Comparison, Operation, WriteRequest } from './command/operation.js';
+import type { Operation, WriteRequest } from './command/operation.js';
 
 /**
  * Feature levels version the behavior of apply. A level never changes: a log written at it has the same meaning on
@@ -28,15 +28,13 @@ export const featureLevels = {
   jobRecords: 8,
   /** Checkpoints store the leases in pages, which older builds cannot open. Apply does not change. */
   leasePages: 9,
-  /** A put can keep the stored value, so `expire` is one write. */
-  keptValues: 10,
 } as const;
 
 /** The level that a new cluster begins at. */
 export const firstFeatureLevel: number = featureLevels.base;
 
 /** The highest level that this build supports. */
-export const newestFeatureLevel: number = featureLevels.keptValues;
+export const newestFeatureLevel: number = featureLevels.leasePages;
 
 /** The lowest feature level that supports a request. Below it, the request counts as undecodable. */
 export function levelOf(request: WriteRequest | Operation): number {
@@ -48,21 +46,18 @@ export function levelOf(request: WriteRequest | Operation): number {
     case 'revokeLease':
       return request.within === undefined ? featureLevels.base : featureLevels.reach;
     case 'put':
-      if (request.keepValue === true) return featureLevels.keptValues;
       return request.enqueue === undefined ? featureLevels.base : featureLevels.counters;
     case 'delete':
       return request.claim === undefined ? featureLevels.base : featureLevels.counters;
     case 'add':
       return request.ttlMs === undefined ? featureLevels.base : featureLevels.counters;
     case 'txn':
-      if (request.compare.some(limitsSize)) return featureLevels.keptValues;
       return request.failure.reduce(higherLevel, request.success.reduce(higherLevel, featureLevels.base));
     default:
       return featureLevels.base;
   }
 }
 
-const limitsSize = (comparison: Comparison): boolean => 'valueBytesMax' in comparison;
 const higherLevel = (level: number, operation: Operation): number => Math.max(level, levelOf(operation));
 
 /**

@@ -11,7 +11,6 @@
  * ```
  */
 export { deleteInSlices, keyPages, rangeAfter, unlessTooLarge, type ListKeys } from './api/clear.js';
-export { expireIn } from './api/update/expire-key.js';
 export { updateSymbol, type Updatable } from './api/update/update-key.js';
 export { channelSourceSymbol } from './channels/connection.js';
 export type {
@@ -41,4 +40,3 @@ export {
   recordKinds,
 } from './channels/records.js';
 export type { ChannelPiece, HandledPiece, RawChannelCount, SubscribersRequest } from './engine/engine.js';
-export { keepsValuesAt, keepsValuesSymbol, type KeepsValues } from './engine/kept-values.js';

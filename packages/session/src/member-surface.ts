@@ -27,7 +27,6 @@
 //
 // 0.9.0:
 // - `channelFeed`, `channelSend` and `subscribers`, with the capability `channels`.
-// - The capability `keptValues`. Without it, a client does not wait for feature level 10.
 //
 // `getMany` and `ttl` need no capability. They are the fields `keys` and `ttl` of `range`. A member that ignores them
 // omits `byKeys` or `remainingMs`, and the client falls back to other calls.
@@ -94,15 +93,13 @@ export interface MemberReport {
 
 /**
  * The optional calls and guarantees that members announce to clients, each with the release that introduced it. With
- * `completeReads`, an iteration or a history that the member's shutdown interrupts fails instead of ending. A
- * member leaves out `keptValues` if it knows that its cluster is below that feature level.
+ * `completeReads`, an iteration or a history that the member's shutdown interrupts fails instead of ending.
  */
 export const memberCapabilities = {
   history: '0.4.0',
   metrics: '0.4.0',
   completeReads: '0.5.0',
   channels: '0.9.0',
-  keptValues: '0.9.0',
 } as const;
 
 /** The events of a session, in log order. */

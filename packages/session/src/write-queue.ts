@@ -1,7 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { Clock, TurnScheduler } from '@coterie/raft';
 import {
-  featureLevels,
   firstFeatureLevel,
   isUrgent,
   levelOf,
@@ -39,8 +38,6 @@ export interface WriteQueueOptions {
   readonly leaderKnown?: () => boolean;
   /** The cluster's feature level. Default: every write is supported. */
   readonly featureLevel?: () => number;
-  /** Whether the cluster's level allows puts that keep a value, or undefined while that is not known. */
-  readonly keepsValues?: (() => boolean | undefined) | undefined;
   /** Resolves when the member has applied everything that was committed before the call. Default: at once. */
   readonly catchUp?: () => Promise<unknown>;
 }
@@ -96,8 +93,6 @@ export class WriteQueue {
   #movedMs = -Infinity;
   /** When the wait for the feature level began. Infinity while the member catches up, and undefined before that. */
   #levelSinceMs: number | undefined;
-  /** When a put that keeps a value first waited for the level although a leader was known. */
-  #keptSinceMs: number | undefined;
   /** No deadline is earlier than this. */
   #nextDeadline = Infinity;
   #timer: unknown;
@@ -125,7 +120,7 @@ export class WriteQueue {
     const { turns, take } = this.#options;
     if (this.#closed !== undefined) return Promise.reject(withOutcome(this.#closed, 'not-applied'));
     if (this.size === 0) {
-      const refusal = this.#whyLevelLow(request, control.timeoutMs) ?? this.#options.whyRefuse(request);
+      const refusal = this.#whyLevelLow(request) ?? this.#options.whyRefuse(request);
       if (refusal === undefined) return (this.#direct = take(request, control));
       if (refusal.code !== 'ERR_OVERLOADED') return refuseLater(turns, refusal);
       this.#why = refusal;
@@ -186,11 +181,10 @@ export class WriteQueue {
    * A write waits for its feature level in the queue, to keep its order. That delays later writes too, so the queue
    * waits only once: in a cluster that stays below the level, further such writes are refused at once.
    */
-  #whyLevelLow(request: WriteRequest, timeoutMs: number | undefined): CoterieError | undefined {
+  #whyLevelLow(request: WriteRequest): CoterieError | undefined {
     const { clock, featureLevel, leaderKnown, catchUp } = this.#options;
     const level = levelOf(request);
     const supported = level === firstFeatureLevel ? level : (featureLevel?.() ?? level);
-    if (level === featureLevels.keptValues) return this.#whyValueNotKept(supported, timeoutMs);
     if (level <= supported) return undefined;
     if (leaderKnown?.() === false) this.#levelSinceMs = undefined;
     else if (this.#levelSinceMs === undefined) {
@@ -206,27 +200,6 @@ export class WriteQueue {
     const message = `this needs feature level ${level}, ${dueMs === Infinity ? 'and the member is catching up' : low}`;
     if (clock.now() < dueMs) return new CoterieError('ERR_OVERLOADED', { message });
     this.#levelSinceMs = -Infinity;
-    return new CoterieError('ERR_FEATURE_LEVEL', { message, level, supported, outcome: 'not-applied' });
-  }
-
-  /**
-   * `expire` also works at lower levels, so its write waits only while the level is unknown. With a leader, that is
-   * once, and for at most half of its timeout.
-   */
-  #whyValueNotKept(supported: number, timeoutMs: number | undefined): CoterieError | undefined {
-    const { clock, keepsValues, leaderKnown, requestTimeoutMs = 10_000 } = this.#options;
-    const level = featureLevels.keptValues;
-    if (level <= supported) {
-      this.#keptSinceMs = undefined;
-      return undefined;
-    }
-    const message = `this needs feature level ${level}, and the member is at ${supported}`;
-    if (keepsValues !== undefined && keepsValues() === undefined) {
-      if (leaderKnown?.() !== false) this.#keptSinceMs ??= clock.now();
-      const waitMs = Math.min(levelWaitMs, ((timeoutMs ?? requestTimeoutMs) || Infinity) / 2);
-      if (clock.now() < (this.#keptSinceMs ?? Infinity) + waitMs)
-        return new CoterieError('ERR_OVERLOADED', { message });
-    }
     return new CoterieError('ERR_FEATURE_LEVEL', { message, level, supported, outcome: 'not-applied' });
   }
 
@@ -338,7 +311,7 @@ export class WriteQueue {
           return;
         }
         const { request, signal, limitMs, patient } = waiting;
-        const refusal = this.#whyLevelLow(request, limitMs) ?? this.#options.whyRefuse(request);
+        const refusal = this.#whyLevelLow(request) ?? this.#options.whyRefuse(request);
         if (refusal?.code === 'ERR_OVERLOADED') {
           this.#why = refusal;
           return;

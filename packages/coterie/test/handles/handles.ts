@@ -64,14 +64,14 @@ export class Site {
   /** A handle of the first member. */
   async open(kind: Kind, changes: Parameters<Site['options']>[1] = {}): Promise<Handle> {
     const options = this.options(0, changes);
-    const { dataDir, logger, name, featureLevelMax } = options;
+    const { dataDir, logger, name } = options;
     if (kind === 'client') this.server = await this.other(0, changes);
     if (kind === 'shared worker') {
       fs.mkdirSync(dataDir, { recursive: true });
       this.server = this.keep((await trySeparateHost(options, new AbortController().signal))!);
     }
     const open = {
-      store: () => openStore({ dir: dataDir, logger, featureLevelMax }),
+      store: () => openStore({ dir: dataDir, logger }),
       peer: () => openPeer(options),
       thread: () => openPeer({ ...options, thread: true }),
       client: () => connect({ urls: [this.peers[name]!], cluster: { id: 'handles', secret }, logger }),

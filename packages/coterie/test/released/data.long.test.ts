@@ -1,4 +1,3 @@
-import { newestFeatureLevel as currentLevel } from '@coterie/kv/commands';
 import { freePorts } from '@coterie/examples/free-ports';
 import { MvccStateMachine, openStore, restoreStore, type KvStore } from '@coterie/mvcc';
 import { openLevelStore } from '@coterie/store';
@@ -189,9 +188,9 @@ describe('many keys with a TTL, and 0.5.0', () => {
       expected = await leasesOf(peer);
     }
     for (const open of [old, held, old]) await run(open, 8);
-    await run(() => openPeer(options), currentLevel);
+    await run(() => openPeer(options), 9);
     await expect(old()).rejects.toMatchObject({ code: 'ERR_FEATURE_LEVEL' });
-    await run(() => openPeer(options), currentLevel);
+    await run(() => openPeer(options), 9);
   });
 
   test('snapshots and backups have the same bytes at level 8', async () => {

@@ -1,4 +1,3 @@
-import { featureLevels, newestFeatureLevel } from '@coterie/kv/commands';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -10,9 +9,8 @@ import { childFile, endProcesses } from '../../../peer/test/e2e/processes/peer-p
 import * as current from '../../src/index.js';
 import { installRelease } from './released-build.mjs';
 
-/** 0.8.0, the last release in which `expire` always reads first. */
+/** 0.8.0 */
 const release = 'ca60615';
-const oldLevel = featureLevels.leasePages;
 const ttlMs = 3_600_000;
 
 const eventually = (check: () => unknown): Promise<unknown> => vi.waitFor(check, { timeout: 60_000, interval: 50 });
@@ -65,7 +63,7 @@ test('an upgrade from 0.8.0 and its rollback lose nothing under expire calls', {
     for (const [counter, before] of counters.map((each) => [each, each.rounds] as const))
       await eventually(() => expect(counter.rounds).toBeGreaterThan(before + 10));
   };
-  const restartEach = async (build: Build, level: number): Promise<void> => {
+  const restartEach = async (build: Build): Promise<void> => {
     for (const name of cluster.names) {
       await someRounds();
       expect(await cluster.at(name).call('rebuilds'), name).toBe(0);
@@ -73,20 +71,16 @@ test('an upgrade from 0.8.0 and its rollback lose nothing under expire calls', {
       await cluster.start(name, build);
       await cluster.ready([name]);
     }
-    for (const name of cluster.names)
-      await eventually(async () => expect((await cluster.status(name)).featureLevel, name).toBe(level));
     await someRounds();
   };
   const steps = async (): Promise<void> => {
-    await restartEach({ options: { featureLevelMax: oldLevel } }, oldLevel);
-    await restartEach(was, oldLevel);
-    await restartEach({}, newestFeatureLevel);
+    await restartEach({});
+    await restartEach(was);
+    await restartEach({});
   };
   const stop = new AbortController();
   await Promise.all([...counters.map((counter) => counter.run(stop.signal)), steps().finally(() => stop.abort())]);
 
-  const [, existed] = await Promise.all([newClient.add('last', 1), newClient.expire('last', { ttlMs })]);
-  expect(existed, 'the client has noticed the new level').toBe(true);
   const hashes = [...(await cluster.equalIndex()).values()];
   expect(hashes).toEqual(hashes.map(() => hashes[0]));
   for (const name of cluster.names) expect(await cluster.at(name).call('rebuilds'), name).toBe(0);

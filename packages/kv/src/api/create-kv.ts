@@ -2,7 +2,6 @@ import { hasCode } from '@coterie/errors';
 import { channelSourceSymbol, type WithChannelSource } from '../channels/connection.js';
 import { portSource } from '../channels/port-connection.js';
 import type { KvEngine } from '../engine/engine.js';
-import { keepsValuesOf } from '../engine/kept-values.js';
 import { HandleChannels } from './channels/handle-channels.js';
 import { keyCodec, valueCodec } from './encoding/codecs.js';
 import type { CoterieKv } from './coterie-kv.js';
@@ -93,7 +92,6 @@ class RootView extends KvView {
       member: options.member,
       sharedName: options.sharedName,
       answeredWrites: () => answered,
-      keepsValues: keepsValuesOf(engine),
       channels: () => (channels ??= openChannels()),
     };
     options.trackLeases?.(core.leases);

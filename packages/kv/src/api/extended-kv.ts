@@ -31,11 +31,11 @@ export interface ExtendedKv<K = string, V = string> extends Kv<K, V> {
    * Gives a key a new time to live and keeps its value. This is a put: it creates a revision, notifies watches, and
    * detaches the key from its lease. It never undoes a concurrent write or delete.
    *
-   * It is one write, in call order. For a value above 4 KiB, beside a pending `update` of the key, or below feature
-   * level 10, it reads the key first, and has no call order.
+   * It reads before it writes, so it has **no call order**. It can miss a key whose `add` you have not awaited, and its
+   * TTL can apply to the value of a later `put`. Await each call, or pass `ttlMs` to `add` or `put` instead.
    *
    * @returns false if the key does not exist
-   * @throws CoterieError as `put`; if it reads first, ERR_CONFLICT if the value changed during each attempt
+   * @throws CoterieError ERR_CONFLICT if other writers changed the value during each attempt, as on a busy counter
    */
   expire(key: K, opts: ExpireOptions): Promise<boolean>;
 

@@ -31,7 +31,6 @@ import { TxnCompiler, type TxnPlan } from './txn/txn-request.js';
 import { expireWith } from './update/expire-key.js';
 import { deadline, updateKey, updateSymbol, type UpdateCall, type WriteSteps } from './update/update-key.js';
 import { updateChoice, type UpdateFn } from './update/update-loop.js';
-import { isUpdating } from './update/update-turns.js';
 import { ViewCodec } from './encoding/view-codec.js';
 import { WatchHandle } from './watch/watch-handle.js';
 import type { Watch, WatchOptions } from './watch/watch.js';
@@ -49,7 +48,6 @@ export interface SharedContext extends ChannelContext {
   readonly member: string | undefined;
   readonly sharedName?: boolean | undefined;
   readonly answeredWrites: () => number;
-  readonly keepsValues?: Place['keepsValues'];
 }
 
 /**
@@ -82,8 +80,6 @@ export class KvView implements Placed {
       lifecycle: this.#core.lifecycle,
       logger: this.#core.logger,
       answeredWrites: this.#core.answeredWrites,
-      keepsValues: this.#core.keepsValues,
-      isUpdating: (key) => isUpdating(this.#codec.store, this.#codec.key(key, 'key')),
     });
   }
 
@@ -211,12 +207,11 @@ export class KvView implements Placed {
   async expire(key: unknown, opts: ExpireOptions): Promise<boolean> {
     const { pacer, random, member } = this.#core;
     const binary = beforeSending(() => this.#codec.key(key, 'key'));
-    const { limits, logger } = this.#codec;
+    const retries = { pacer, random, attempts: this.#codec.limits.updateAttempts, logger: this.#codec.logger };
     // The key is copied now, because the caller may reuse its bytes before the last step.
     const copied = this.#codec.withKeys(keyCodec('bytes'));
-    const view = new KvView(this.#core, copied);
-    const context = { ...view[placeSymbol], pacer, random, attempts: limits.updateAttempts, logger };
-    const run = () => expireWith(view as unknown as AnyKv, copied.decodeKey(binary, 0), opts, context);
+    const view = new KvView(this.#core, copied) as unknown as AnyKv;
+    const run = () => expireWith(view, copied.decodeKey(binary, 0), opts, retries);
     if (!callChannel.hasSubscribers) return run();
     return traceCall({ operation: 'expire', member, key: Buffer.from(binary, 'latin1').toString() }, run);
   }

@@ -28,10 +28,6 @@ export interface Place {
   readonly logger?: Logger | undefined;
   /** Counts the writes, lease renewals included, that the store has answered through any of its views. */
   readonly answeredWrites?: (() => number) | undefined;
-  /** Whether `expire` can be one write, or undefined while the store does not know its feature level. */
-  readonly keepsValues?: (() => boolean | undefined) | undefined;
-  /** Whether this process has a pending `update` of one of the view's keys. */
-  readonly isUpdating?: ((key: unknown) => boolean) | undefined;
 }
 
 /** An object that reports its place, as every view of this package does. */

@@ -96,8 +96,7 @@ class RequestCheck {
   }
 
   condition(request: Extract<WriteRequest, { kind: 'put' | 'delete' }>): void {
-    if ('enqueue' in request || 'claim' in request || 'keepValue' in request)
-      throw invalidWrite('request', 'is valid only in a transaction');
+    if ('enqueue' in request || 'claim' in request) throw invalidWrite('request', 'is valid only in a transaction');
     if (request.ifRevision === undefined) return;
     checkInteger(request.ifRevision, 'ifRevision');
     if (request.kind === 'delete' && onlyKey(request.range) === undefined) {
@@ -114,8 +113,6 @@ class RequestCheck {
         checkLeaseOfPut(operation);
         if (operation.enqueue === true && parseJobKey(operation.key) === undefined)
           throw invalidWrite('key', 'is not the key of a job');
-        if (operation.enqueue === true && operation.keepValue === true)
-          throw invalidWrite('keepValue', 'cannot be used for a new job');
         return;
       case 'delete':
         this.#range(operation.range);
@@ -181,7 +178,6 @@ class RequestCheck {
     this.#range(comparison.range);
     if (comparison.target === 'value') this.#value(comparison.operand);
     else checkInteger(comparison.operand, comparison.target);
-    if ('valueBytesMax' in comparison) checkInteger(comparison.valueBytesMax, 'valueBytesMax');
   }
 
   #key(key: BinaryKey): void {

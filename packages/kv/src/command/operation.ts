@@ -14,8 +14,6 @@ export type Comparison =
       readonly range: KeyRange;
       readonly sign: CompareSign;
       readonly operand: number;
-      /** The compare also fails for a key with a larger value. */
-      readonly valueBytesMax?: number;
     };
 
 export interface PutOperation {
@@ -29,8 +27,6 @@ export interface PutOperation {
   readonly ttlMs?: number;
   /** The key is that of a job, and apply fills in its place in the queue. Only within a transaction. */
   readonly enqueue?: true;
-  /** A key that exists keeps its value, so `value` is only for a missing key. Only within a transaction. */
-  readonly keepValue?: true;
 }
 export interface DeleteOperation {
   readonly kind: 'delete';

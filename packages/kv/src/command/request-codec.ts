@@ -27,12 +27,6 @@ export const operationTag = { put: 1, delete: 2, get: 3, range: 4, add: 5, txn: 
 /** Each is followed by the put or the delete that it changes. */
 const jobTag = { enqueue: 17, claim: 18 } as const;
 
-/** Followed by the put that it changes. */
-const keepValueTag = 19;
-
-/** In place of a compare's target. Followed by the size, and by the compare that it changes. */
-const valueBytesMaxTag = 5;
-
 /** Tags of settings. The rules for the tags of operations apply. */
 const settingTag = { setQuota: 12, removeQuota: 13, countQuota: 14, raiseLevel: 15 } as const;
 
@@ -89,7 +83,6 @@ function writeSetting(out: ByteWriter, request: SettingRequest): void {
 
 function writeOperation(out: ByteWriter, operation: Operation, ifRevision?: number): void {
   if (operation.kind === 'put' && operation.enqueue === true) out.u8(jobTag.enqueue);
-  if (operation.kind === 'put' && operation.keepValue === true) out.u8(keepValueTag);
   if (operation.kind === 'delete' && operation.claim !== undefined) {
     out.u8(jobTag.claim);
     out.uint(operation.claim.limit);
@@ -178,10 +171,6 @@ function writeTxn(out: ByteWriter, txn: TxnOperation): void {
 }
 
 function writeComparison(out: ByteWriter, comparison: Comparison): void {
-  if (comparison.target !== 'value' && comparison.valueBytesMax !== undefined) {
-    out.u8(valueBytesMaxTag);
-    out.uint(comparison.valueBytesMax);
-  }
   out.u8(targets.indexOf(comparison.target));
   out.u8(signs.indexOf(comparison.sign));
   writeRange(out, comparison.range);
@@ -259,9 +248,6 @@ function readOperation(from: ByteReader, tag: number, depth: number): Operation 
       return readAdd(from);
     case operationTag.txn:
       return readTxn(from, depth);
-    case keepValueTag:
-      if (from.u8() !== operationTag.put) throw corrupt('only a put can keep a value');
-      return { ...(readOperation(from, operationTag.put, depth) as PutOperation), keepValue: true };
     case jobTag.enqueue:
     case jobTag.claim:
       return readJobOperation(from, tag, depth);
@@ -328,16 +314,7 @@ function readCount(from: ByteReader): number {
 }
 
 function readComparison(from: ByteReader): Comparison {
-  const tag = from.u8();
-  if (tag !== valueBytesMaxTag) return readPlainComparison(from, tag);
-  const valueBytesMax = from.uint();
-  const comparison = readPlainComparison(from, from.u8());
-  if (comparison.target === 'value') throw corrupt('only a compare of a number can limit the size');
-  return { ...comparison, valueBytesMax };
-}
-
-function readPlainComparison(from: ByteReader, tag: number): Comparison {
-  const target = targets[tag];
+  const target = targets[from.u8()];
   const sign = signs[from.u8()];
   if (target === undefined || sign === undefined) throw corrupt('unknown compare');
   const range = readRange(from);

@@ -14,7 +14,6 @@ import type {
   ReadRequest,
   WatchRequest,
 } from '../engine/engine.js';
-import { keepsValuesSymbol, type KeepsValues } from '../engine/kept-values.js';
 import type { KvClock } from '../api/runtime/system-time.js';
 import { systemClock } from '../api/runtime/system-time.js';
 import type { NaiveLease } from './naive-leases.js';
@@ -42,8 +41,6 @@ export interface ModelEngineOptions {
  */
 export class ModelEngine implements KvEngine {
   readonly state = new NaiveModel();
-  /** The model behaves as the newest feature level does. */
-  readonly [keepsValuesSymbol]?: KeepsValues = () => true;
   readonly #options: Required<ModelEngineOptions>;
   /** Notified after every write, and on close. */
   readonly #wakers = new Set<() => void>();

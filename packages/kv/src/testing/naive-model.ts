@@ -327,23 +327,20 @@ class Work {
   }
 
   /** Every key of the range must pass. An empty range is compared as a missing key, which has no value. */
-  #holds(comparison: Comparison): boolean {
-    const { target, sign, operand, range } = comparison;
+  #holds({ target, sign, operand, range }: Comparison): boolean {
     const found: (RawEntry | undefined)[] = this.before.filter(({ key }) => within(key, range));
     if (found.length === 0) found.push(undefined);
     return found.every((entry) => {
       if (target === 'value') return entry !== undefined && signHolds(sign, bytesOrder(entry.value, operand));
-      if ((entry?.value.length ?? 0) > (comparison.valueBytesMax ?? Infinity)) return false;
       return signHolds(sign, (entry === undefined ? 0 : entry[target]) - operand);
     });
   }
 
   #put(put: PutOperation): Extract<OperationResult, { kind: 'put' }> {
-    const { prev, lease, ttlMs } = put;
+    const { value, prev, lease, ttlMs } = put;
     const place =
       (this.#revision + 1).toString(16).padStart(14, '0') + this.events.length.toString(16).padStart(4, '0');
     const key = put.enqueue ? put.key.replace(/[0-9a-f]{18}(?=\/[^/]+\/[0-9]\.job$)/, place) : put.key;
-    const value = (put.keepValue && find(this.now, key)?.value) ?? put.value;
     const had = find(this.now, key)?.lease ?? 0;
     let chosen = lease === 'keep' ? had : (lease ?? 0);
     if (ttlMs !== undefined) chosen = this.leases.grant(0, ttlMs, true).id;

@@ -2,8 +2,6 @@ import { inRootContext } from '@coterie/system';
 import type { BinaryKey } from '../command/binary-key.js';
 import type { WriteRequest } from '../command/operation.js';
 import type { KvEngine, RangeRequest } from '../engine/engine.js';
-import { keepsValuesOf } from '../engine/kept-values.js';
-import { featureLevels, levelOf } from '../features.js';
 import { callChannel, traceCall } from './channels.js';
 import { currentHandover } from './handover.js';
 import { isSampled, type TraceContext, type WriteTrace } from './trace-context.js';
@@ -27,9 +25,6 @@ export function tracedEngine(engine: KvEngine, member: string | undefined): KvEn
   }
   // Separate functions, so that the untraced path allocates no closure context.
   const write: KvEngine['write'] = (request, control) => {
-    // Until the level is known, the write of `expire` may be refused locally, which is not a failure of the call.
-    if (levelOf(request) === featureLevels.keptValues && keepsValuesOf(engine)() !== true)
-      return inRootContext(() => engine.write(request, control));
     const handover = currentHandover();
     return traced(request.kind, keyOf(request), (context) =>
       engine.write(withTrace(request, context, handover), control),

@@ -3,7 +3,6 @@ import { CoterieError } from '@coterie/errors';
 import { describe, expect, it } from 'vitest';
 import type { WriteRequest, WriteResult } from '../../src/command/operation.js';
 import type { CallControl, EngineStream, RawBatch } from '../../src/engine/engine.js';
-import { keepsValuesSymbol } from '../../src/engine/kept-values.js';
 import { createKv, KvRoot } from '../../src/api/create-kv.js';
 import { KvLifecycle } from '../../src/api/runtime/lifecycle.js';
 import { op } from '../../src/api/txn/operations.js';
@@ -70,9 +69,8 @@ describe('a call with an invalid argument, an aborted signal or a timeout of 0',
   });
 });
 
-it('below feature level 10, expire fails with ERR_CONFLICT and suggests ttlMs if other writers keep changing the counter', async () => {
+it('expire fails with ERR_CONFLICT and suggests ttlMs if other writers keep changing the counter', async () => {
   class Engine extends ModelEngine {
-    override readonly [keepsValuesSymbol] = () => false;
     override async write(...call: Parameters<ModelEngine['write']>): Promise<WriteResult> {
       if (call[0].kind === 'txn') await kv.add('hits', 1);
       return super.write(...call);

@@ -12,16 +12,9 @@ import {
   encodeWrite,
   readdress,
 } from '../../src/command/encode.js';
-import {
-  aJobRequest,
-  aKeepingTxn,
-  aLeaseRequest,
-  anExpiringAdd,
-  aRequest as aPlainRequest,
-  aSetting,
-} from './request-arbitrary.js';
+import { aJobRequest, aLeaseRequest, anExpiringAdd, aRequest as aPlainRequest, aSetting } from './request-arbitrary.js';
 
-const aRequest = fc.oneof(aPlainRequest, aLeaseRequest, anExpiringAdd, aJobRequest, aKeepingTxn);
+const aRequest = fc.oneof(aPlainRequest, aLeaseRequest, anExpiringAdd, aJobRequest);
 const aLease = fc.record({ id: fc.maxSafeNat(), generation: fc.maxSafeNat() });
 
 const aNumber = fc.integer({ min: 0, max: 2 ** 48 - 1 });

@@ -242,19 +242,3 @@ export const aJobRequest: fc.Arbitrary<KeyRequest> = fc.oneof(
       .map((success): KeyRequest => ({ kind: 'txn', compare: [], success, failure: [] })),
   },
 );
-
-/** Transactions whose puts keep the stored values. They need feature level 10. */
-export const aKeepingTxn: fc.Arbitrary<KeyRequest> = fc
-  .uniqueArray(aLeasedPut, { minLength: 1, maxLength: 3, selector: ({ key }) => key })
-  .map((puts) => ({
-    kind: 'txn',
-    compare: puts.slice(1).map(({ key, value }) => ({
-      target: 'version',
-      range: keyAlone(key),
-      sign: '>=',
-      operand: 0,
-      valueBytesMax: value.length,
-    })),
-    success: puts.map((put) => ({ ...put, keepValue: true })),
-    failure: [],
-  }));

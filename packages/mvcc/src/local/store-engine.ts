@@ -1,7 +1,6 @@
 import { CoterieError, toPlainError } from '@coterie/errors';
 import type { Clock, Random, SubmitResult, TurnScheduler, WallClock } from '@coterie/raft';
 import {
-  featureLevels,
   levelOf,
   type MvccLimits,
   newestFeatureLevel,
@@ -31,10 +30,8 @@ import {
 } from '@coterie/kv';
 import {
   channelSourceSymbol,
-  keepsValuesSymbol,
   type ChannelPiece,
   type HandledPiece,
-  type KeepsValues,
   type RawChannelCount,
   type SubscribersRequest,
 } from '@coterie/kv/parts';
@@ -80,8 +77,6 @@ export class StoreEngine implements LocalEngine, MaintenanceHost {
   readonly machine: MvccStateMachine;
   readonly proposer: Proposer;
   readonly [channelSourceSymbol]: StoreChannels;
-  /** The level is final once the store is open. */
-  readonly [keepsValuesSymbol]?: KeepsValues = () => this.machine.featureLevel >= featureLevels.keptValues;
   readonly #queue: WriteQueue;
   readonly #deadlines: Deadlines;
   readonly #parts: StoreEngineParts;

@@ -51,8 +51,6 @@ const required = [
   'leaseKeys and back',
   'ttlKeys and back',
   'a quota and back',
-  'a value is kept',
-  'no value to keep',
   'a job returns',
   'a job returns past a quota',
   'a key with the name of a job ends',

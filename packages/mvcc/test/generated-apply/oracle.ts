@@ -72,9 +72,6 @@ export class Oracle {
     check(exceeded.length === 0, 'a command that exceeds a limit is refused', { request, exceeded });
     const found = sum(ran, keysFound);
     check(context.level < featureLevels.jobRecords || found <= limits.scanKeys, 'ranges visit at most scanKeys', found);
-    for (const [each] of ran)
-      if (each.kind === 'put' && each.keepValue)
-        this.#note(before.live.some(({ key }) => key === each.key) ? 'a value is kept' : 'no value to keep');
     this.#noteCrossings(before.live, events, context);
   }
 

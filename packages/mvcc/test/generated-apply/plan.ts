@@ -72,6 +72,7 @@ class Planner {
   constructor(readonly seed: number) {
     this.#random = new SeededRandom(seed);
     const any = 1 + this.#below(newestFeatureLevel);
+    // Apply is the same at these two levels.
     const recent = this.#pick([featureLevels.jobRecords, newestFeatureLevel]);
     this.#level = this.#pick([any, featureLevels.counters, recent]);
   }
@@ -178,7 +179,6 @@ class Planner {
       swap: [10, () => this.#swap()],
       queue: [this.#level < 7 ? 1 : 25, () => this.#queueCall()],
       bulk: [1, () => txn(this.#list(3, 7, (at) => ({ ...this.#put(), key: plainKeys[at], value: largest })))],
-      expireKey: [this.#level < featureLevels.keptValues ? 0.5 : 12, () => this.#expireKey()],
       readOwn: [5, () => this.#readOwnPuts()],
       grant: [8, () => ({ kind: 'grantLease', id: this.#pick([0, 0, 1, 2, 2 ** 32 + 3]), ttlMs: this.#ttl() })],
       revoke: [4, () => ({ kind: 'revokeLease', id: this.#lease(), generation: Number(this.#oneIn(9)), ...within() })],
@@ -212,7 +212,6 @@ class Planner {
       getOp: [2, () => ({ kind: 'get', key: this.#key() })],
       rangeOp: [4, () => this.#read()],
       addOp: [1, () => this.#add()],
-      keepOp: [this.#level < featureLevels.keptValues ? 0.1 : 4, () => ({ ...this.#put(), keepValue: true })],
       enqueueOp: [jobs, () => this.#enqueue()],
       claimOp: [jobs, () => this.#claim()],
       nested: [nests, () => this.#txn(depth + 1)],
@@ -252,15 +251,6 @@ class Planner {
       complete: [1, () => [remove(job)]],
     });
     return this.#pick([txn(operations), txn([txn(operations)]), { ...txn(operations), failure: operations }]);
-  }
-
-  /** What `expire` sends, also for a job. */
-  #expireKey(): Template {
-    const key = this.#oneIn(4) ? { $job: this.#below(4) } : this.#key();
-    const exists = { target: 'version', range: { $only: key }, sign: '>', operand: 0 };
-    const put = { ...this.#put(this.#oneIn(3) ? {} : { ttlMs: this.#ttl() }), key, keepValue: true };
-    const ifSmall = { ...txn([put]), compare: [{ ...exists, valueBytesMax: this.#pick([0, 1, 2, 9]) }] };
-    return { ...txn([this.#oneIn(3) ? put : ifSmall]), compare: this.#oneIn(4) ? [] : [exists] };
   }
 
   #readOwnPuts(): Template {
@@ -329,9 +319,7 @@ class Planner {
     const target = this.#pick(['value', 'version', 'modRevision', 'createRevision', 'lease']);
     const range = this.#oneIn(2) ? this.#range() : { $only: this.#key() };
     const sign = this.#pick(['==', '!=', '!=', '<', '<=', '>', '>=', '>=']);
-    if (target === 'value') return { target, range, sign, operand: this.#value() };
-    const isSized = this.#oneIn(this.#level < featureLevels.keptValues ? 200 : 6);
-    return { target, range, sign, operand: this.#below(2), ...(isSized && { valueBytesMax: this.#below(4) }) };
+    return { target, range, sign, operand: target === 'value' ? this.#value() : this.#below(2) };
   }
 
   #key(): unknown {

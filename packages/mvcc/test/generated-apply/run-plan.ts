@@ -1,5 +1,5 @@
 import { hasCode } from '@coterie/errors';
-import { featureLevels, levelOf, type WriteRequest } from '@coterie/kv/commands';
+import { featureLevels, type WriteRequest } from '@coterie/kv/commands';
 import type { CommittedEntry } from '@coterie/raft';
 import { pageLimits } from '@coterie/store';
 import type { MvccStateMachine } from '../../src/machine.js';
@@ -69,9 +69,7 @@ export async function runPlan(plan: Plan, released: Releases, coverage?: Coverag
     checkSame(cold, applied, 'a restarted, cold replica agrees with a warm one');
     const level = warm.state.featureLevel;
     if (level < featureLevels.jobRecords) note(compareWithRelease(saved, entry, applied, released['0.4.0']));
-    const keepsValue = requests.some((request) => request && levelOf(request) === featureLevels.keptValues);
-    if (level < featureLevels.keptValues || !keepsValue)
-      note(compareWithUnpacked(saved, entry, applied, released['0.5.0']));
+    note(compareWithUnpacked(saved, entry, applied, released['0.5.0']));
     note(level > saved.state.featureLevel && entry.index > 2 ? `rise to level ${level}` : `level ${level}`);
     coverage?.probe(saved, entry, requests, applied);
     if (coverage) coverage.commands += commands.length;
@@ -94,19 +92,16 @@ function compareWithRelease(saved: Saved, entry: CommittedEntry, applied: Applie
   return 'equal to 0.4.0';
 }
 
-/**
- * 0.5.0 keeps every lease as an object. Apart from puts that keep a value, apply is the same from level 8, so it can
- * judge all but a further rise.
- */
+/** 0.5.0 keeps every lease as an object. Apply is the same at levels 8 and 9, so it can judge all but that rise. */
 function compareWithUnpacked(saved: Saved, entry: CommittedEntry, applied: Applied, Released: typeof MvccStateMachine) {
-  const isPaged = ({ state }: Saved): boolean => state.featureLevel >= featureLevels.leasePages;
+  const isPaged = ({ state }: Saved): boolean => state.featureLevel === featureLevels.leasePages;
   const held = (each: Saved): Saved =>
     isPaged(each) ? { ...each, state: { ...each.state, featureLevel: featureLevels.jobRecords } } : each;
   let released;
   try {
     released = applyAfterRestart(held(saved), entry, 'warm', Released);
   } catch (error) {
-    if (isPaged(applied.saved) && hasCode(error, 'ERR_FEATURE_LEVEL')) return 'asks 0.5.0 for a later level';
+    if (isPaged(applied.saved) && hasCode(error, 'ERR_FEATURE_LEVEL')) return 'asks 0.5.0 for level 9';
     throw error;
   }
   checkSame({ ...applied, saved: held(applied.saved) }, released, 'an entry has the outcome that it has in 0.5.0');

@@ -12,13 +12,7 @@ import {
   firstFeatureLevel,
 } from '@coterie/kv/commands';
 import { crc32c } from '@coterie/wal';
-import {
-  aJobRequest,
-  aKeepingTxn,
-  aLeaseRequest,
-  aRequest,
-  aSetting,
-} from '../../../kv/test/command/request-arbitrary.js';
+import { aJobRequest, aLeaseRequest, aRequest, aSetting } from '../../../kv/test/command/request-arbitrary.js';
 import { cluster, Replica } from '../machine/replica.js';
 
 /**
@@ -142,16 +136,6 @@ export function drawGoldenLog(level: number): GoldenLog {
     const revoke = fc.constantFrom(1, 2).map((id) => ({ kind: 'revokeLease', id, generation: 0 }) as const);
     const jobs = fc.sample(fc.oneof({ weight: 6, arbitrary: aJobRequest }, revoke), { numRuns: 120, seed: level });
     const writes = jobs.map((request, at) => encodeWrite(session, at + 4, at + 1, request));
-    while (writes.length > 0) entries.push(writes.splice(0, 4));
-  }
-  if (level >= featureLevels.keptValues) {
-    const session = clusterIndex + entries.length + 1;
-    entries.push([encodeOpenSession('f'.repeat(16))]);
-    // The quotas drawn so far could refuse every put.
-    const unlimited = ['', 'a', 'a/', 'b', '\xff'].map((prefix) => ({ kind: 'removeQuota', prefix }) as const);
-    const drawn = fc.sample(fc.oneof(aKeepingTxn, aLeaseRequest), { numRuns: 120, seed: level });
-    const requests = [...unlimited, ...drawn];
-    const writes = requests.map((request, at) => encodeWrite(session, at + 1, at + 1, request));
     while (writes.length > 0) entries.push(writes.splice(0, 4));
   }
   entries.push([Uint8Array.of(9, 9, 9)], [encodeEndSession(sessions[0]!), encodeEndSession(sessions[1]!)]);

@@ -129,20 +129,6 @@ test('after an entry has looked up resultBytes, later writes must be resent, but
   expect(resent(featureLevels.expiry, comparing, comparing, ...overwrites)).toBe(-1);
 });
 
-test('puts that keep large values count toward the limits of a revision and of an entry, even if refused', () => {
-  const keep = (key: string, more = {}) => ({ ...put(key, ''), keepValue: true, ...more }) as Operation;
-  const stored = times(34, (at) => put(`k${at}`, 'v'.repeat(1_000_000)));
-  const applied = (...requests: KeyRequest[]) => outcomes(filled(stored, featureLevels.keptValues), ...requests);
-  expect(applied(txn(...times(34, (at) => keep(`k${at}`))))).toEqual([
-    { ...tooLarge, limit: replicatedLimits.revisionBytes },
-  ]);
-  for (const request of [txn(keep('k0')), txn(keep('k0'), keep('k1', { lease: 404 }))]) {
-    const postponedAt = applied(...times(40, () => request)).indexOf('gap');
-    expect(postponedAt).toBeGreaterThan(0);
-    expect(postponedAt * 1_000_000).toBeLessThan(replicatedLimits.resultBytes);
-  }
-});
-
 test("a large value counts once toward an entry's lookup limit, and that limit postpones no lease renewal", () => {
   const guarded = times(40, (at) => ({ ...txn(put(`x${at}`) as Operation), compare: [exists('k0')] }));
   expect(outcomes(filled(largeValues), ...guarded)).not.toContain('gap');

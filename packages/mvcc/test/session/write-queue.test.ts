@@ -2,7 +2,6 @@ import { CoterieError } from '@coterie/errors';
 import { describe, expect, test } from 'vitest';
 import type { WriteRequest } from '@coterie/kv/commands';
 import type { CallControl } from '@coterie/kv';
-import { keepsValuesAt } from '@coterie/kv/parts';
 import { WriteQueue, type WriteQueueOptions } from '@coterie/session';
 import { settle, VirtualClock } from '../machine/virtual-clock.js';
 
@@ -266,62 +265,5 @@ describe('writes that wait for capacity', () => {
     for (const key of ['a', 'b']) other.write(put(key, 1000));
     await settle();
     expect(other.said).toEqual(['b ERR_OVERLOADED not-applied']);
-  });
-});
-
-describe('a put that keeps a value, before the level is known', () => {
-  const keep = { kind: 'put', key: 'k', value: new Uint8Array(0), prev: false, keepValue: true } as const;
-  const expire: WriteRequest = { kind: 'txn', compare: [], success: [keep], failure: [] };
-  const refused = 'txn ERR_FEATURE_LEVEL not-applied';
-
-  function starting() {
-    const member = { level: 1, led: false };
-    const queue = setUp({
-      featureLevel: () => member.level,
-      leaderKnown: () => member.led,
-      keepsValues: () => keepsValuesAt(member.level, member.led),
-      catchUp: () => Promise.reject(new Error('it needs no round trip')),
-    });
-    queue.way.room = 9;
-    return { ...queue, member };
-  }
-
-  test.each([
-    [10, ['txn', 'later'], []],
-    [9, ['later'], [refused]],
-  ])('keeps its place, and is decided as soon as the level is %i', async (level, ...result) => {
-    const { member, said, write, pass, names } = starting();
-    write(expire);
-    write(put('later'));
-    await pass(5_000);
-    expect([names(), said]).toEqual([[], []]);
-    Object.assign(member, { level, led: true });
-    await pass(10);
-    expect([names(), said]).toEqual(result);
-  });
-
-  test.each([
-    [undefined, 3_000],
-    [0, 3_000],
-    [1_000, 500],
-  ])('at level 1 with timeoutMs %s, waits once for %i ms', async (timeoutMs, waitMs) => {
-    const { member, said, write, pass } = starting();
-    member.led = true;
-    write(expire, { timeoutMs });
-    await pass(waitMs - 10);
-    expect(said).toEqual([]);
-    await pass(10);
-    write(expire, { timeoutMs });
-    await pass(0);
-    expect(said).toEqual([refused, refused]);
-  });
-
-  test('does not use up the wait of writes that have no alternative', async () => {
-    const { said, write, pass } = setUp({ featureLevel: () => 6, keepsValues: () => false });
-    write(expire);
-    write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000 });
-    await pass(0);
-    await pass(1_000);
-    expect(said).toEqual([refused]);
   });
 });

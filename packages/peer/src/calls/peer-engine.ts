@@ -17,10 +17,8 @@ import type {
 import type { RawEntry, RawRange, WriteRequest, WriteResult } from '@coterie/kv/commands';
 import {
   channelSourceSymbol,
-  keepsValuesSymbol,
   type ChannelPiece,
   type HandledPiece,
-  type KeepsValues,
   type RawChannelCount,
   type SubscribersRequest,
 } from '@coterie/kv/parts';
@@ -30,7 +28,7 @@ import { Deadlines, type HistoryInfo, type MemberChange } from '@coterie/session
 import type { Engine, MemberInfo, PeerDiagnostics, PeerStatus, QuotaInfo, StopReason } from '../api/engine.js';
 import type { PeerMetrics } from '../api/metrics.js';
 import { PeerLifecycle } from '../lifecycle/peer-lifecycle.js';
-import { supportedLevel, type PeerParts } from '../lifecycle/peer-parts.js';
+import type { PeerParts } from '../lifecycle/peer-parts.js';
 import { diagnosticsOf, quotaInfos, statusOf } from '../lifecycle/status.js';
 import type { CallMeter } from '../metrics/call-meter.js';
 import type { Readings } from '../metrics/catalog.js';
@@ -42,7 +40,6 @@ import { errorForCall } from '../replica/peer-errors.js';
 import type { Replica } from '../replica/replica.js';
 import { deferredStream } from './deferred-stream.js';
 import { discardedError, explainDiscarded } from './discarded-replica.js';
-import { peerKeepsValues } from './kept-values.js';
 import { MembershipCalls } from './membership-calls.js';
 import { explainNoLeader } from './no-leader.js';
 import { PeerChannels } from './peer-channels.js';
@@ -66,7 +63,6 @@ export type ReadTurn = <T>(
 export class PeerEngine implements Engine {
   readonly calls: CallMeter | undefined;
   readonly [channelSourceSymbol]: PeerChannels;
-  readonly [keepsValuesSymbol]?: KeepsValues = () => peerKeepsValues(this.status, supportedLevel(this.#parts));
   /** On a shared peer: the metrics that its processes have reported. */
   readRecipes?: () => Readings;
   readonly #parts: PeerParts;

@@ -1,5 +1,4 @@
 import type { EngineStream } from '@coterie/kv';
-import { keepsValuesSymbol } from '@coterie/kv/parts';
 import { memberCapabilities, type MemberReport } from '@coterie/session';
 import type { PeerStatus } from '../api/engine.js';
 import type { PeerEngine } from '../calls/peer-engine.js';
@@ -15,7 +14,7 @@ export function memberReports(engine: PeerEngine): EngineStream<MemberReport> {
       for (;;) {
         const latest = (await stream.next())?.at(-1);
         if (latest === undefined) return undefined;
-        const { report, text } = reportOf(latest, engine);
+        const { report, text } = reportOf(latest);
         const { history } = engine;
         // The status changes with every heartbeat, but the fields that a client uses rarely do.
         if (text === sent && history?.uid === sentUid) continue;
@@ -31,18 +30,16 @@ export function memberReports(engine: PeerEngine): EngineStream<MemberReport> {
 /** Caches the result per status, because every client receives the same one. */
 const reportOfStatus = new WeakMap<PeerStatus, { readonly report: MemberReport; readonly text: string }>();
 
-function reportOf(status: PeerStatus, engine: PeerEngine): { readonly report: MemberReport; readonly text: string } {
+function reportOf(status: PeerStatus): { readonly report: MemberReport; readonly text: string } {
   const known = reportOfStatus.get(status);
   if (known !== undefined) return known;
   const { name, state, leader, members, featureLevel, doubt, problems, noSpace } = status;
   const outsiders = otherClusterPeers(status);
-  // At the first level, a client cannot otherwise tell `featureLevelMax` from a new cluster.
-  const lacking = engine[keepsValuesSymbol]?.() === false ? 'keptValues' : undefined;
   const report: MemberReport = {
     name,
     state,
     featureLevel,
-    capabilities: Object.keys(memberCapabilities).filter((capability) => capability !== lacking),
+    capabilities: Object.keys(memberCapabilities),
     ...(leader === undefined ? problems && { problems } : { leader }),
     ...(doubt === undefined ? {} : { refusal: doubt }),
     ...(noSpace && { noSpace: noSpace.message }),

@@ -205,11 +205,9 @@ export class Rights {
   }
 }
 
-/** Whether the result reveals a previous value, or why a condition failed. A limit can reveal a kept value's size. */
+/** Whether the result reveals a previous value, or why a condition failed. */
 function revealsValues(request: WriteRequest | Operation): boolean {
-  return (
-    request.kind === 'add' || ('prev' in request && request.prev) || 'ifRevision' in request || 'keepValue' in request
-  );
+  return request.kind === 'add' || ('prev' in request && request.prev) || 'ifRevision' in request;
 }
 
 /** The keys that a write accesses, except through leases. */

@@ -1,6 +1,6 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import type { Consistency, EngineStream } from '@coterie/kv';
-import { featureLevels, replicatedLimits, type WriteResult } from '@coterie/kv/commands';
+import { replicatedLimits, type WriteResult } from '@coterie/kv/commands';
 import type { SessionEvent } from '@coterie/session';
 import { sample, type Readings } from './catalog.js';
 
@@ -29,8 +29,6 @@ export class CallMeter {
 
   /** Counts a write of this process, and throws its error on. */
   readonly countFailed? = (error: unknown): never => {
-    // `expire` goes on to read and write, so nothing has failed.
-    if (hasCode(error, 'ERR_FEATURE_LEVEL') && error.level === featureLevels.keptValues) throw error;
     this.onFailure?.(error);
     this.#fail(error instanceof CoterieError ? error.code : 'other');
     throw error;

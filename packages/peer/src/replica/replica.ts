@@ -1,7 +1,6 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import type { EngineStream } from '@coterie/kv';
 import { isUrgent, type MvccLimits, type WriteRequest } from '@coterie/kv/commands';
-import { keepsValuesAt } from '@coterie/kv/parts';
 import {
   isBehind,
   isHalfFull,
@@ -35,7 +34,6 @@ import type { Identity } from '../data-dir/identity.js';
 import { wholeLog } from '../data-dir/member-log.js';
 import type { MemberLog, PeerStorage } from '../data-dir/storage.js';
 import type { TraceChannel } from '../network/trace-channel.js';
-import { catchingUp } from './catching-up.js';
 import { ClientSessions } from './client-sessions.js';
 import { LogTimeSync } from './log-time-sync.js';
 import { DamagedStore, errorForCall } from './peer-errors.js';
@@ -167,8 +165,6 @@ export class Replica implements MaintenanceHost {
     this.queue = new WriteQueue({
       ...writes,
       featureLevel: () => this.machine.featureLevel,
-      keepsValues: () =>
-        keepsValuesAt(machine.featureLevel, this.node.leader !== 0 && catchingUp(this.node).catchingUp === undefined),
       catchUp: () =>
         new Promise<void>((resolve, reject) => {
           this.node.read({ cancelled: false, settle: (error) => (error === undefined ? resolve() : reject(error)) });

@@ -1,8 +1,8 @@
 import type { Worker } from 'node:worker_threads';
 import { CoterieError, fromPlainError, toPlainErrorWithCause } from '@coterie/errors';
 import { resolveKvLimits, systemClock, type CallControl, type EngineStream, type KvLimits } from '@coterie/kv';
-import { heldLevel, isUrgent } from '@coterie/kv/commands';
-import { channelSourceSymbol, keepsValuesSymbol, portSource } from '@coterie/kv/parts';
+import { isUrgent } from '@coterie/kv/commands';
+import { channelSourceSymbol, portSource } from '@coterie/kv/parts';
 import type { DataDirPorts } from '@coterie/mvcc';
 import { refuseLater } from '@coterie/session';
 import { clearTimeout, setTimeout, systemTurns, timeoutSignal } from '@coterie/system';
@@ -10,7 +10,6 @@ import { engineSurface, type Engine, type PeerStatus, type StopReason } from '..
 import { gatewaySurface, type GatewayEngine } from '../api/gateway-engine.js';
 import type { PeerMetrics } from '../api/metrics.js';
 import { defaultRequestTimeoutMs, type PreparedPeer } from '../assembly/start-engine.js';
-import { peerKeepsValues } from '../calls/kept-values.js';
 import { LatestValue } from '../lifecycle/latest-value.js';
 import { describe } from '../metrics/catalog.js';
 import { stateGauges } from '../metrics/gauges.js';
@@ -107,7 +106,6 @@ export class ThreadedPeer {
     this.engine = {
       ...this.#remote,
       ...{ [channelSourceSymbol]: portSource(this.#remote, turnPorts, options.requestTimeoutMs) },
-      ...{ [keepsValuesSymbol]: () => peerKeepsValues(this.status, heldLevel(options.featureLevelMax)) },
       write: boundedWriter(thread, resolveKvLimits(limits.kv)),
       watch: (request) => this.#held(this.#remote.watch(request)),
       ready: (_, control) => this.#ready(control),

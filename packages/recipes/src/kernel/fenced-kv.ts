@@ -1,6 +1,7 @@
 /* eslint-disable @typescript-eslint/no-explicit-any -- the types of the view are those of the one that it stands on */
 import { CoterieError, hasCode } from '@coterie/errors';
 import {
+  expireKey,
   inTurn,
   isPlainObject,
   notSent,
@@ -24,7 +25,7 @@ import {
   type UpdateOptions,
   type UpdateSteps,
 } from '@coterie/kv';
-import { expireIn, updateSymbol, type Updatable } from '@coterie/kv/parts';
+import { updateSymbol, type Updatable } from '@coterie/kv/parts';
 import { Deadline } from './call.js';
 import { lockLost } from './errors.js';
 import type { Hold } from './hold.js';
@@ -182,9 +183,8 @@ class Fenced {
   }
 
   async expire(key: unknown, opts: ExpireOptions): Promise<boolean> {
-    const place = placeIn(this.#kv);
-    const { ttlMs, signal, timeoutMs } = writeOptions(opts, 'expire', place.logger) ?? {};
-    return expireIn(place, this as unknown as AnyKv, key, { ttlMs: ttlMs!, signal, timeoutMs }, this.#holding.clock);
+    const { ttlMs, signal, timeoutMs } = writeOptions(opts, 'expire', placeIn(this.#kv).logger) ?? {};
+    return expireKey(this as unknown as AnyKv, key, { ttlMs: ttlMs!, signal, timeoutMs }, this.#holding.clock);
   }
 
   getMany: ExtendedKv['getMany'] = (...args) => (this.#kv as ExtendedKv).getMany(...args);

@@ -1,6 +1,5 @@
 import { channelSourceSymbol, type WithChannelSource } from '../../channels/connection.js';
 import type { CallControl, EngineStream, KvEngine } from '../../engine/engine.js';
-import { keepsValuesOf, keepsValuesSymbol } from '../../engine/kept-values.js';
 import { clearInterval, setInterval } from '@coterie/system';
 
 /** The longest delay of a Node.js timer. */
@@ -73,7 +72,6 @@ export function holdingEngine(engine: KvEngine, hold: ProcessHold): KvEngine {
     ...(engine.subscribers && {
       subscribers: (request, control) => hold.duringRead(engine.subscribers!(request, control)),
     }),
-    ...{ [keepsValuesSymbol]: keepsValuesOf(engine) },
     // The timer of their timeouts keeps the process alive for the other calls of channels.
     ...{ [channelSourceSymbol]: (engine as Partial<WithChannelSource>)[channelSourceSymbol] },
     ...(engine.channelFeed && {

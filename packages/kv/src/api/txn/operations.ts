@@ -303,12 +303,5 @@ function extended<T>(operation: T, more: object): T {
 /** Makes the put of a job's key number the job. Internal to the queue recipe. */
 export const enqueueOp = <K, V>(put: PutOp<K, V>): PutOp<K, V> => extended(put, { enqueue: true });
 
-/** Makes a put keep the value of a key that exists. Internal to `expire`. */
-export const keepValueOp = <K, V>(put: PutOp<K, V>): PutOp<K, V> => extended(put, { keepValue: true });
-
-/** Makes a compare of a number fail for a larger value. Internal to `expire`. */
-export const smallValueCmp = <K, V>(compare: Compare<K, V>, valueBytesMax: number): Compare<K, V> =>
-  extended(compare, { valueBytesMax });
-
 /** Makes the delete of a queue's waiting jobs claim the first ones instead. Internal to the queue recipe. */
 export const claimOp = <K, V>(remove: DeleteOp<K, V>, claim: JobClaim): DeleteOp<K, V> => extended(remove, { claim });

@@ -55,11 +55,6 @@ export function inTurn<T>(turn: Turn, read: () => Promise<unknown>, update: () =
   });
 }
 
-/** Whether this process has a pending update of a key. */
-export function isUpdating(store: object, key: string): boolean {
-  return lanesByStore.get(store)?.has(key) === true;
-}
-
 type SharingUpdate<T> = (shared: Pick<Lane, 'calls' | 'last'>, number: number) => Promise<T>;
 
 /** Like `inTurn`, for an update that can use the read of an earlier one. */

@@ -54,7 +54,6 @@ function exceededBy(operations: readonly Operation[], quotas: Quotas, state: Key
     if (before === 'on-disk') return undefined;
     // The key may be a job that moves, which apply charges to its old key.
     if (before !== undefined && returnedKey(key) !== undefined) return undefined;
-    if (before !== undefined && 'keepValue' in operation) continue;
     const after = operation.kind === 'put' ? { ...absent, value: operation.value } : undefined;
     events.push({ key, before, after });
   }

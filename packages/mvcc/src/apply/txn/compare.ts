@@ -17,16 +17,11 @@ export function holds(comparison: Comparison, state: TxnState): boolean {
   state.countVisits?.(records.length);
   if (records.length === 0) return recordHolds(comparison, undefined);
   for (const found of records) {
-    const record = readsValue(comparison) ? found.record : (found.head ?? found.record);
+    const record = comparison.target === 'value' ? found.record : (found.head ?? found.record);
     if (!recordHolds(comparison, record)) return false;
   }
   if (records.length > replicatedLimits.txnRangeEntries) throw tooLarge(replicatedLimits.txnRangeEntries);
   return true;
-}
-
-/** Whether a compare needs more of a record than its numbers. */
-export function readsValue(comparison: Comparison): boolean {
-  return comparison.target === 'value' || comparison.valueBytesMax !== undefined;
 }
 
 /** How many records of its range decide a compare. */
@@ -46,8 +41,6 @@ export function recordHolds(comparison: Comparison, record: Omit<RawEntry, 'key'
   if (comparison.target === 'value') {
     return record !== undefined && signHolds(comparison.sign, Buffer.compare(record.value, comparison.operand));
   }
-  const { valueBytesMax } = comparison;
-  if (valueBytesMax !== undefined && record !== undefined && record.value.length > valueBytesMax) return false;
   const actual = record === undefined ? 0 : record[comparison.target];
   return signHolds(comparison.sign, actual - comparison.operand);
 }

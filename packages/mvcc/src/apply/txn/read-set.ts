@@ -15,7 +15,7 @@ import {
   type WriteRequest,
 } from '@coterie/kv/commands';
 import type { Wanted } from '@coterie/store';
-import { compareLimit, readsValue } from './compare.js';
+import { compareLimit } from './compare.js';
 import { rangeNeed } from './txn-run.js';
 
 /** Above this many deletes of one kind, each is assumed to overlap every range. Comparing them would cost more. */
@@ -144,7 +144,7 @@ export class ReadSet {
       this.#read(
         comparison.range,
         compareLimit(comparison),
-        readsValue(comparison) ? { values: 'compared', whole: true } : {},
+        comparison.target === 'value' ? { values: 'compared', whole: true } : {},
       );
     for (const operation of txn.success) this.#operation(operation);
     for (const operation of txn.failure) this.#operation(operation);

@@ -11,7 +11,6 @@ import {
   type Operation,
   type OperationResult,
   parseJobKey,
-  type PutOperation,
   type RangeOperation,
   type RawEntry,
   replicatedLimits,
@@ -122,10 +121,10 @@ export class TxnRun {
   #operation(operation: Exclude<Operation, TxnOperation>): OperationResult {
     switch (operation.kind) {
       case 'put': {
-        const { prev, enqueue } = operation;
+        const { value, prev, enqueue } = operation;
         const key = enqueue ? numberedKey(operation.key, this.#state.revision + 1, this.#writes.size) : operation.key;
         const before = this.#writes.lookup(key);
-        this.#put(key, this.#valueOf(operation, key, before), before, this.leases.choose(operation, before));
+        this.#put(key, value, before, this.leases.choose(operation, before));
         if (enqueue) (this.jobs ??= new Set()).add(key);
         return prev && before !== undefined ? { kind: 'put', prev: this.#entry(key, before) } : { kind: 'put' };
       }
@@ -140,13 +139,6 @@ export class TxnRun {
       case 'add':
         return this.#add(operation);
     }
-  }
-
-  #valueOf({ value, keepValue }: PutOperation, key: BinaryKey, before: KeyRecord | undefined): Uint8Array {
-    if (!keepValue || before === undefined) return value;
-    // A repeated lookup is free, so refused commands could otherwise checksum a large value any number of times.
-    this.#state.countRead?.(entryBytes(key, before));
-    return before.value;
   }
 
   #put(key: BinaryKey, value: Uint8Array, before: KeyRecord | undefined, lease: number): void {
