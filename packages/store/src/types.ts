@@ -1,4 +1,3 @@
-import type { CoterieError } from '@coterie/errors';
 import type { BinaryKey, DeleteReason, KeyRange } from '@coterie/kv/commands';
 import type { Page } from './pages/paged-bytes.js';
 
@@ -119,8 +118,6 @@ export interface StoreView {
   scan(what: ViewRange & PageSize): AsyncIterableIterator<readonly KeyedRecord[]>;
   /** Counts keys, if that costs less than a scan. @param check called for each page; throws to stop */
   count?(range: KeyRange, check?: () => void): Promise<number>;
-  /** Fails the store, as a wrong checksum does, because the reader has found that records are missing or outdated. */
-  reportDamage?(error: CoterieError): void;
   close(): Promise<void>;
 }
 

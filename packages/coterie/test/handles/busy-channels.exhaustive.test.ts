@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import type { CoterieKv } from '../../src/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
@@ -83,6 +84,25 @@ describe.each(kinds)('%s', (kind) => {
       expect(await longestRun(from, 'async', nothing)).toBeGreaterThan(40);
     });
   });
+});
+
+test('a broadcast to many cheap listeners does not enlarge the slices of a later burst', async () => {
+  await using site = await Site.of(1);
+  const kv = await site.open('peer', { logger: false });
+  const run = { length: 0, longest: 0, all: 0 };
+  const slowListener = () => {
+    if (run.length++ === 0) setImmediate(() => (run.length = 0));
+    run.longest = Math.max(run.longest, run.length);
+    run.all++;
+    spin();
+  };
+  await kv.subscribe('slow', styles.async(slowListener), quiet);
+  await Promise.all(Array.from({ length: 500 }, () => kv.subscribe('cheap', nothing, quiet)));
+  await kv.publish('cheap', '');
+  await sleep(1_200);
+  await Promise.all(Array.from({ length: 300 }, () => kv.publish('slow', '')));
+  await expect.poll(() => run.all, patient).toBe(300);
+  expect(run.longest).toBeLessThan(40);
 });
 
 test.each(['peer', 'thread'] as const)('leave() of a %s sends what was published', async (kind) => {

@@ -102,10 +102,6 @@ export class LiveView implements StoreView {
     }
   }
 
-  reportDamage(error: CoterieError): void {
-    this.#source.image.damaged(error);
-  }
-
   close(): Promise<void> {
     this.end(viewClosed);
     return Promise.resolve();

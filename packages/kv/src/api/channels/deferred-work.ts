@@ -5,6 +5,8 @@ import { afterMicrotasks, type KvClock } from '../runtime/system-time.js';
 const callMs = { min: sliceMs / 256, max: sliceMs / 16 } as const;
 /** Added to each measurement. After n cheap calls a slice has at most 4n, because the next ones may be expensive. */
 const marginMs = sliceMs / 4;
+/** An older measurement belongs to another burst, which may have had other listeners. */
+const validMs = 1_000;
 
 /**
  * Estimates the work that listeners do after an `await`. It runs before the event loop does, but only once the slice is
@@ -16,6 +18,7 @@ export class DeferredWork {
   /** The calls whose microtasks have not ended yet. */
   #calls = 0;
   #untakenMs = 0;
+  #measuredAtMs = 0;
 
   constructor(clock: Pick<KvClock, 'now'>) {
     this.#clock = clock;
@@ -23,8 +26,11 @@ export class DeferredWork {
 
   /** Call it before the listener, so that the measurement starts ahead of the listener's microtasks. */
   addCall(): void {
+    if (this.#calls++ === 0) {
+      if (this.#clock.now() - this.#measuredAtMs > validMs) this.#callMs = callMs.max;
+      void Promise.resolve().then(this.#measure);
+    }
     this.#untakenMs += this.#callMs;
-    if (this.#calls++ === 0) void Promise.resolve().then(this.#measure);
   }
 
   /** The estimate for the calls since the last `takeMs`. */
@@ -37,7 +43,8 @@ export class DeferredWork {
   readonly #measure = (): void => {
     const startMs = this.#clock.now();
     afterMicrotasks(() => {
-      const perCallMs = (this.#clock.now() - startMs + marginMs) / this.#calls;
+      this.#measuredAtMs = this.#clock.now();
+      const perCallMs = (this.#measuredAtMs - startMs + marginMs) / this.#calls;
       this.#callMs = Math.min(callMs.max, Math.max(callMs.min, perCallMs));
       this.#calls = 0;
     });
