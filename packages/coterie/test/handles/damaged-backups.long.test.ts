@@ -177,29 +177,26 @@ describe.each(Object.entries(ways))('a backup through %s', (_name, way) => {
     expect(await ordersIn(await way.take(await placeFor(site, way)))).toEqual(keys);
   });
 
-  test.each(Object.entries(damages))(
-    'fails, but leaves the only copy open for an export, if %s',
-    async (_what, damage) => {
-      await using site = await Site.of(1);
-      await prepare(site, way.kind, damage);
-      const place = await placeFor(site, way);
-      if (way.ownsFiles) fs.writeFileSync(`${place.folder}/backup`, 'an earlier backup');
-      const before = filesIn(place.folder);
-      const stops: unknown[] = [];
-      if (!way.offline) void holderOf(place).closed.then((stop) => stops.push(stop));
-      const outcome = await way.take(place).then(
-        () => 'success',
-        (error: unknown) => `${(error as { code?: string }).code} ${String(error)}`,
-      );
-      expect(outcome).toMatch(way.failure ?? /ERR_CORRUPT/);
-      if (!way.offline) expect((await place.handle.get(keys[1]!))?.value).toHaveLength(1_000);
-      expect(stops).toEqual([]);
-      if (way.ownsFiles) expect(filesIn(place.folder)).toEqual(before);
-      else
-        for (const [, partial] of filesIn(place.folder))
-          await expect(ordersIn(Buffer.from(partial, 'latin1'))).rejects.toThrow('truncated');
-    },
-  );
+  test.each(Object.entries(damages))('fails, but leaves the store open for an export, if %s', async (_what, damage) => {
+    await using site = await Site.of(1);
+    await prepare(site, way.kind, damage);
+    const place = await placeFor(site, way);
+    if (way.ownsFiles) fs.writeFileSync(`${place.folder}/backup`, 'an earlier backup');
+    const before = filesIn(place.folder);
+    const stops: unknown[] = [];
+    if (!way.offline) void holderOf(place).closed.then((stop) => stops.push(stop));
+    const outcome = await way.take(place).then(
+      () => 'success',
+      (error: unknown) => `${(error as { code?: string }).code} ${String(error)}`,
+    );
+    expect(outcome).toMatch(way.failure ?? /ERR_CORRUPT/);
+    if (!way.offline) expect((await place.handle.get(keys[1]!))?.value).toHaveLength(1_000);
+    expect(stops).toEqual([]);
+    if (way.ownsFiles) expect(filesIn(place.folder)).toEqual(before);
+    else
+      for (const [, partial] of filesIn(place.folder))
+        await expect(ordersIn(Buffer.from(partial, 'latin1'))).rejects.toThrow('truncated');
+  });
 });
 
 test('a failed backup does not displace the one that a schedule keeps', async () => {
@@ -216,15 +213,21 @@ test('a failed backup does not displace the one that a schedule keeps', async ()
   expect(filesIn(intact.folder)).toEqual(before);
 });
 
-test('a member whose backup finds damage rebuilds from the others, and its next backup is complete', async () => {
+test.each([0, 2])('a member whose backup misses a key keeps the others, with %i of 3 members down', async (down) => {
   await using site = await Site.of(3);
-  const [first] = await Promise.all([site.other(0), site.other(1), site.other(2)]);
+  const [first, ...others] = await Promise.all([site.other(0), site.other(1), site.other(2)]);
   await Promise.all(keys.map((key) => first.put(key, 'v')));
   await first.compact((await first.put('last', '')).revision, { physical: true });
   await first.close();
   await withLevel(site, (level) => level.del(stored(keys[150]!)));
-  const place = await placeFor(site, ways['a peer']!);
-  await place.handle.ready();
-  await expect(toStream(place)).rejects.toMatchObject({ code: 'ERR_CORRUPT' });
-  await expect.poll(() => toStream(place).then(ordersIn), { timeout: 50_000, interval: 200 }).toEqual(keys);
+  const peer = await site.other(0);
+  await peer.ready();
+  for (const other of others.slice(0, down)) await other.close();
+  const consistency = 'serializable';
+  for (let attempt = 0; attempt < 2; attempt++) {
+    await expect(peer.backup(new WritableStream(), { consistency })).rejects.toThrow(
+      'the backup found the store damaged',
+    );
+    expect((await peer.range({ prefix: 'orders/' }, { consistency })).entries).toHaveLength(keys.length - 1);
+  }
 });

@@ -11,7 +11,6 @@ import {
   type KeyedRecord,
   type StoreView,
 } from '@coterie/store';
-import { decodeCluster } from '../apply/state/cluster-codec.js';
 import {
   backupBlockBytes,
   backupKinds,
@@ -47,8 +46,8 @@ const noSessions = new Uint8Array(0);
  *
  * Sessions are left out, because their clients cannot use a restored cluster.
  *
- * If the keys on disk are not those of the state, the stream fails with ERR_CORRUPT before its end block. So does the
- * store, if another voter has a copy.
+ * If the keys on disk are not those of the state, the stream fails with ERR_CORRUPT before its end block.
+ * The store stays open: it may be the last copy that can be reached, and a rebuild would discard its other keys.
  */
 export function backupStream(source: BackupSource): EngineStream<BackupChunk> {
   const { view, state } = source;
@@ -106,16 +105,13 @@ async function* backupChunks(source: BackupSource): AsyncGenerator<Uint8Array, v
  *
  * A scan that is cut short throws, so a difference is never due to a view that has ended.
  */
-function checkComplete(found: ContentSum, { state, view }: BackupSource): void {
+function checkComplete(found: ContentSum, { state }: BackupSource): void {
   if (found.equals(new ContentSum(state.contentSum, state.keys))) return;
   const difference =
     found.keys === state.keys
       ? `its ${found.keys} keys do not match their content sum`
       : `it has ${found.keys} keys instead of ${state.keys}`;
-  const error = new CoterieError('ERR_CORRUPT', { message: `the backup found the store damaged: ${difference}` });
-  // The only copy must stay open: it may not open again, and its other keys can still be exported.
-  if ((decodeCluster(state.cluster)?.conf.voters.length ?? 0) > 1) view.reportDamage?.(error);
-  throw error;
+  throw new CoterieError('ERR_CORRUPT', { message: `the backup found the store damaged: ${difference}` });
 }
 
 function encodePage(page: readonly KeyedRecord[]): Uint8Array {
