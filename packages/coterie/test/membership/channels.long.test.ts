@@ -12,8 +12,11 @@ test('learners link only for channels, and see each other as healthy after a pro
   const info = ({ peer }: { peer?: string }, text?: string) => text === 'connected' && connected.push(peer!);
   const logger = { debug: () => undefined, info, warn: () => undefined, error: () => undefined };
   const joining = { learner: true, logger, cluster: { peers: undefined, join: [first![1]] } };
-  const [b, c] = [await site.other(1, joining), await site.other(2, joining)];
-  await Promise.all([b.ready(), c.ready()]);
+  const b = await site.other(1, joining);
+  // Members are listed in the order in which they joined.
+  await b.ready();
+  const c = await site.other(2, joining);
+  await c.ready();
   const view = (member: Peer) => member.status().members.map(({ voter, healthy }) => [voter, healthy]);
   const expectVoters = (...voters: boolean[]) =>
     expect.poll(() => [voter, b, c].map(view), patient).toEqual(voters.map(() => voters.map((each) => [each, true])));

@@ -68,13 +68,16 @@ test('an old learner causes one gap, and neither learner reports a problem', asy
   const states = () =>
     members.map((member) => member.status()).map(({ members }) => members.map(({ healthy }) => healthy));
   await expect.poll(states, patient).toEqual(members.map(() => [true, true, true]));
+  const problems = () => learners.map((learner) => learner.status().problems);
+  // A join that came before the feature level rose was refused at first, which stays listed for a few seconds.
+  await expect.poll(problems, patient).toEqual([undefined, undefined]);
 
   const seen: unknown[] = [];
   await learners[0]!.subscribe('c', ({ value }) => seen.push(value), { onGap: ({ resumed }) => seen.push(resumed) });
   // Longer than the grace period of a new link.
   for (const timer = AbortSignal.timeout(6_000); !timer.aborted;) {
     await learners[1]!.add('n', 1);
-    expect(learners.map((learner) => learner.status().problems)).toEqual([undefined, undefined]);
+    expect(problems()).toEqual([undefined, undefined]);
   }
   await voter.publish('c', 'm');
   await expect.poll(() => seen.at(-1), patient).toBe('m');
