@@ -217,6 +217,8 @@ test.each([false, true])('background work does not run in the request that start
     return opened;
   });
   await peer.put('k', 'v');
+  // The exporter confirms each of the request's spans from a timer, which runs in that request.
+  await provider.forceFlush();
   const contexts = new Set<string | undefined>();
   const hook = createHook({ before: () => void contexts.add(storage.getStore()) }).enable();
   await sleep(250);
