@@ -7,7 +7,7 @@ export interface ClientHost {
   readonly engine: KvEngine;
   readonly process: ProcessTime;
   readonly dead: boolean;
-  /** Whether the process's member has stopped for good: it has failed, was removed or is closed. */
+  /** Whether the process's member or client has stopped for good: it has failed, was removed or is closed. */
   readonly stopped?: boolean;
   /**
    * The position that the process's replica has applied, or Infinity if unknown. Undefined for a remote client, which

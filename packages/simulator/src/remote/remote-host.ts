@@ -18,6 +18,7 @@ export class RemoteHost implements ClientHost {
   readonly engine: RemoteEngine;
   readonly applied = undefined;
   #dead = false;
+  #stopped = false;
 
   constructor(name: string, { time, random, urls, idleTimeoutMs, dial, report }: RemoteHostOptions) {
     this.name = name;
@@ -39,6 +40,16 @@ export class RemoteHost implements ClientHost {
 
   get dead(): boolean {
     return this.#dead;
+  }
+
+  get stopped(): boolean {
+    return this.#stopped;
+  }
+
+  /** Closes the client, which rejects its open reads. */
+  close(timeoutMs: number): Promise<void> {
+    this.#stopped = true;
+    return this.engine.close(timeoutMs);
   }
 
   die(): void {

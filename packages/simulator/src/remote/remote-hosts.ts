@@ -126,7 +126,7 @@ export class RemoteHosts {
   async finish(openCalls: (host: RemoteHost) => number, runUntil: RunUntil): Promise<void> {
     const { alive } = this;
     let closed = 0;
-    for (const host of alive) void host.engine.close(closeTimeoutMs).then(() => closed++);
+    for (const host of alive) void host.close(closeTimeoutMs).then(() => closed++);
     const over = (): boolean => closed === alive.length && alive.every((host) => openCalls(host) === 0);
     const done = await runUntil(over, 2 * closeTimeoutMs);
     if (this.#world.problems.length > 0) return;
