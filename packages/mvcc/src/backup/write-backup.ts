@@ -47,7 +47,7 @@ const noSessions = new Uint8Array(0);
  * Sessions are left out, because their clients cannot use a restored cluster.
  *
  * If the keys on disk are not those of the state, the stream fails with ERR_CORRUPT before its end block.
- * The store stays open: it may be the last copy that can be reached, and a rebuild would discard its other keys.
+ * The store stays open: it may be the last copy that can be reached, and a rebuilding member serves no keys.
  */
 export function backupStream(source: BackupSource): EngineStream<BackupChunk> {
   const { view, state } = source;

@@ -42,7 +42,7 @@ const pollMs = 100;
 const backoffMsMax = 30_000;
 /** The peer fails after this many unsuccessful requests, which take about 15 minutes. */
 export const rebuildAttemptsMax = 40;
-/** How many times a store is verified before it is discarded. Each pass ends at the first damage. */
+/** How many times a store is verified before a snapshot is requested. Each pass ends at the first damage. */
 const readingsMax = 3;
 /** A snapshot transfer is abandoned after this long without data. */
 const idleMsMax = 10_000;
@@ -56,6 +56,8 @@ const idleMsMax = 10_000;
  * differs from the log's at that index, it replaces the log, like a leader's snapshot. It holds only committed entries,
  * so no acknowledged write is lost.
  *
+ * The store is kept until another member offers a snapshot, because it may be the last copy of the data.
+ *
  * During a rebuild the member neither votes nor acknowledges entries. It appears to be down, so every step is safe to
  * repeat. The order is that of a leader's snapshot: make the data durable, write the mark in the log, then activate the
  * data. The damage marker is cleared last, and a start that finds it rebuilds again.
@@ -64,7 +66,8 @@ export class Rebuild {
   readonly #host: RebuildHost;
   #log: MemberLog | undefined;
   #loaded: LoadedLog | undefined;
-  #store: Store | undefined;
+  /** The store that replaces the damaged one. Undefined until a snapshot is offered. */
+  #replacement: Promise<Store> | undefined;
   readonly #reception: SnapshotReception;
   #attempts = 0;
   #nextAskMs = 0;
@@ -87,23 +90,19 @@ export class Rebuild {
       const loaded = (this.#loaded = log.load());
       const condemned = storage.condemned();
       checkLog(loaded, condemned?.checkpoint ?? 0);
-      if (condemned?.differs === false) {
-        if (await this.#isSoundAfterAll(loaded)) {
-          storage.storeRebuilt();
-          return undefined;
-        }
-        // A later start may find an intact received store, and must not mistake it for the original one.
-        storage.condemnStore({ ...condemned, differs: true });
+      if (condemned?.differs === false && (await this.#isSoundAfterAll(loaded))) {
+        storage.storeRebuilt();
+        return undefined;
       }
-      await storage.discardStore();
-      this.#store = await storage.openStore(0);
       const meta = await this.#received(clock);
       if (meta instanceof Error) return meta;
+      const store = await this.#replacement!;
       if (termAt(loaded, meta.index) !== meta.term) await mark(log, loaded, meta);
-      this.#store.installSnapshot(meta);
+      store.installSnapshot(meta);
     } finally {
       this.#ended ??= new CoterieError('ERR_CLOSED', { message: 'the rebuild is over' });
-      await this.#store?.close();
+      const store = await this.#replacement?.catch(() => undefined);
+      await store?.close();
       await log.close();
     }
     storage.storeRebuilt();
@@ -111,13 +110,13 @@ export class Rebuild {
   }
 
   /**
-   * Whether the fault was in the read (memory, a cable) and not in the stored data. The store is then kept. Otherwise a
-   * transient fault on several members at once could leave no member with a state to copy.
+   * Whether the fault was in the read (memory, a cable) and not in the stored data. The store is then used again.
+   * Otherwise a transient fault on several members at once could leave no member with a state to copy.
    */
   async #isSoundAfterAll(loaded: LoadedLog): Promise<boolean> {
     for (let reading = 1; reading <= readingsMax; reading++) {
       if (await this.#isSound(loaded)) return true;
-      // Too few passes to justify discarding the store. The next start verifies it again.
+      // The next start verifies it again.
       if (this.#ended !== undefined) throw this.#ended;
     }
     return false;
@@ -148,12 +147,13 @@ export class Rebuild {
 
   /** Receives a snapshot, either a requested one or one that the leader's Raft node sends. */
   async receive(meta: SnapshotMeta): Promise<SnapshotSink> {
-    const store = this.#store;
-    if (store === undefined || this.#settle === undefined || this.#ended !== undefined)
-      throw new Error('no snapshot is wanted now');
+    if (this.#settle === undefined || this.#ended !== undefined) throw new Error('no snapshot is wanted now');
     if (meta.index < this.#minIndex) throw new Error(`a snapshot of entry ${this.#minIndex} or later is wanted`);
     return this.#reception.receive(
-      () => store.receiveSnapshot(meta),
+      async () => {
+        const store = await (this.#replacement ??= this.#replaceStore());
+        return store.receiveSnapshot(meta);
+      },
       async (sink) => {
         await sink.commit();
         this.#settle?.resolve(meta);
@@ -161,6 +161,21 @@ export class Rebuild {
         this.#settle = undefined;
       },
     );
+  }
+
+  /** A failure ends the rebuild as well as the transfer. */
+  async #replaceStore(): Promise<Store> {
+    const { storage } = this.#host;
+    try {
+      const condemned = storage.condemned();
+      // A later start may find an intact received store, and must not mistake it for the original one.
+      if (condemned?.differs === false) storage.condemnStore({ ...condemned, differs: true });
+      await storage.discardStore();
+      return await storage.openStore(0);
+    } catch (error) {
+      this.#settle?.reject(error as Error);
+      throw error;
+    }
   }
 
   onControl(link: NodeId, message: ControlMessage): void {
