@@ -120,7 +120,8 @@ export class SimWatchers {
     const { time } = this.#world;
     time.schedule(1 + random.nextInt(2000), () => {
       if (time.now >= this.#untilMs) return;
-      const hosts = random === this.#remote ? this.#world.remotes.alive : this.#world.clientHosts;
+      const hosts: readonly ClientHost[] =
+        random === this.#remote ? this.#world.remotes.alive : this.#world.clientHosts;
       if (hosts.length === 0) this.#follow(random, request);
       else this.#open(random, random.pick(hosts), request);
     });
