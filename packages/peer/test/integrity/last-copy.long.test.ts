@@ -1,9 +1,11 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { CoterieError } from '@coterie/errors';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { Rebuild } from '../../src/integrity/rebuild.js';
+import type { PeerParts } from '../../src/lifecycle/peer-parts.js';
 import { codeOf, type Machine, SmallCluster, until } from './small-cluster.js';
 
 const names = ['a', 'b', 'c'];
-const marker = 'data/REBUILD';
 let cluster: SmallCluster;
 
 afterEach(() => cluster.close());
@@ -39,8 +41,8 @@ function serves(name: string, key: string, value: string) {
   return until(`${name} serves ${key}`, async () => (await cluster.get(name, key).catch(() => undefined)) === value);
 }
 
-async function openUntilItAsks(name: string) {
-  await cluster.open(name);
+async function openUntilItAsks(name: string, more: Partial<PeerParts> = {}) {
+  await cluster.open(name, more);
   await until(`${name} asks for a copy`, async () => {
     await codeOf(cluster.get(name, 'key-3'));
     return (cluster.engine(name).status.rebuild?.attempts ?? 0) > 0;
@@ -78,15 +80,25 @@ describe.each(Object.entries(faults))('with %s', (_, strike) => {
   });
 });
 
-test('the undamaged keys of the last copy can be read after its marker is deleted', async () => {
+test('a refused offer deletes nothing, and offers after an aborted one use the same new store', async () => {
   await fillAndClose();
   const machine = cluster.machines['a']!;
-  faults['a flipped bit in a record']!(machine);
-  await openUntilItAsks('a');
-  await cluster.close();
-  machine.disk.files.unlink(marker);
-  await cluster.open('a');
-  for (let at = 4; at < 30; at++) expect(await cluster.get('a', `key-${at}`)).toBe(`v${at}`);
+  machine.storage().condemnStore({ reason: 'a test', checkpoint: 0, differs: true });
+  const storage = machine.storage();
+  const discard = vi.spyOn(storage, 'discardStore');
+  const run = vi.spyOn(Rebuild.prototype, 'run');
+  onTestFinished(() => run.mockRestore());
+  await openUntilItAsks('a', { storage });
+  const conf = { voters: [1, 2, 3], learners: [], votersOutgoing: [], learnersNext: [], autoLeave: false };
+  const offer = (index: number) => (run.mock.contexts[0] as Rebuild).receive({ index, term: 1, conf, size: 1000 });
+
+  await expect(offer(1)).rejects.toThrow('or later is wanted');
+  expect(discard).not.toHaveBeenCalled();
+
+  await (await offer(1000)).abort();
+  await Promise.all([cluster.open('b'), cluster.open('c')]);
+  await serves('a', 'key-3', 'v3');
+  expect(discard).toHaveBeenCalledOnce();
 });
 
 test.for(['discardStore', 'openStore'] as const)('a member fails if %s fails when a copy is offered', async (step) => {
@@ -94,7 +106,7 @@ test.for(['discardStore', 'openStore'] as const)('a member fails if %s fails whe
   const machine = cluster.machines['a']!;
   machine.storage().condemnStore({ reason: 'a test', checkpoint: 0, differs: true });
   const storage = machine.storage();
-  storage[step] = () => Promise.reject(new CoterieError('ERR_STORAGE', { message: 'a bad disk' }));
+  vi.spyOn(storage, step).mockRejectedValue(new CoterieError('ERR_STORAGE', { message: 'a bad disk' }));
   await Promise.all([cluster.open('a', { storage }), cluster.open('b'), cluster.open('c')]);
   const { error } = await cluster.engine('a').stopped(null, {});
   expect(error).toMatchObject({ code: 'ERR_STORAGE', message: expect.stringContaining('a bad disk') });
@@ -108,15 +120,22 @@ test('a member that is closed while it replaces its store releases the new one, 
   const machine = cluster.machines['a']!;
   machine.storage().condemnStore({ reason: 'a test', checkpoint: 0, differs: true });
   const storage = machine.storage();
-  const discard = storage.discardStore.bind(storage);
-  let closed: Promise<unknown> | undefined;
-  storage.discardStore = () => {
-    closed = cluster.engine('a').close();
-    return discard();
+  const openStore = storage.openStore.bind(storage);
+  const steps: string[] = [];
+  storage.openStore = async (index) => {
+    void cluster
+      .engine('a')
+      .close()
+      .then(() => steps.push('peer closed'));
+    await sleep(50);
+    const store = await openStore(index);
+    const close = store.close.bind(store);
+    store.close = () => close().then(() => void steps.push('store closed'));
+    return store;
   };
   await Promise.all([cluster.open('a', { storage }), cluster.open('b'), cluster.open('c')]);
-  await until('it is being closed', () => closed !== undefined);
-  await closed;
+  await until('it is closed', () => steps.includes('peer closed'));
+  expect(steps).toEqual(['store closed', 'peer closed']);
   await cluster.open('a');
   await serves('a', 'key-3', 'v3');
 });
