@@ -71,10 +71,14 @@ function begin({ method, name, rule, start }: Call, when: When): Cell {
   return cell;
 }
 
+/** It reads on a timer, so one of its reads can race with the failure however early it began. */
+const polling = 'gray.autoRollback';
+
 /** The ends that the rule allows. A call that races with the stop may count as earlier or later. */
-function allowed({ rule, when }: Cell, effect: 'failed' | 'closed'): End[] {
+function allowed({ method, rule, when }: Cell, effect: 'failed' | 'closed'): End[] {
   const { before, after } = rule[effect];
-  if (when !== 'during') return [rule[effect][when]];
+  if (when === 'after') return [after];
+  if (when === 'before' && !(method === polling && effect === 'failed')) return [before];
   // A read that is pending when the disk fails gets ERR_CLOSED, which ends a listener as closing does.
   return before === 'pending' ? [before, 'resolved'] : [before, after];
 }
