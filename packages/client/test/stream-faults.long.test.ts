@@ -292,11 +292,17 @@ describe('a weak read on a lagging member never returns data older than', () => 
 
 it('a client with the most watches allowed can still write', async () => {
   const client = await clientOf([await gatedMember()]);
-  const opened: Promise<unknown>[] = [];
-  for (let n = 0; n < 16_384; n++) opened.push((async () => client.watch(`k${n}`).ready)());
+  // The garbage collector closes a watch that nothing refers to.
+  const watches: { close(): Promise<void> }[] = [];
+  const opened = Array.from({ length: 16_384 }, async (_, n) => {
+    const watch = client.watch(`k${n}`);
+    watches.push(watch);
+    await watch.ready;
+  });
   const refused = (await Promise.allSettled(opened)).filter(({ status }) => status === 'rejected');
   expect(refused[0]).toMatchObject({ reason: { code: 'ERR_OVERLOADED' } });
   await client.put('k', 'v', { timeoutMs: 5_000 });
+  await Promise.all(watches.map((watch) => watch.close()));
 }, 120_000);
 
 it('a large change for many watches is sent gradually, so other answers pass it', async () => {
