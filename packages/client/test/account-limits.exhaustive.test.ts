@@ -26,7 +26,9 @@ it("one account cannot use up all of a member's watches or revision waiters", as
 
   const watches = Array.from({ length: 7 }, (_, at) => one.watch(`k${at}`));
   // This keeps them reachable. The garbage collector would otherwise close them, and free their places.
-  onTestFinished(async () => void (await Promise.all(watches.map((watch) => watch.close()))));
+  onTestFinished(async () => {
+    await Promise.all(watches.map((watch) => watch.close()));
+  });
   await Promise.all(watches.map((watch) => watch.ready));
   await expect(one.watch('k').ready).rejects.toMatchObject(refusal);
   await two.watch('k').ready;
