@@ -140,6 +140,7 @@ export const everydayCalls: Readonly<Record<string, EverydayCall>> = {
   publish: { ...callKinds.publish, factory: 'createTopics' },
   'queue-add': callKinds['queue-add'],
   'queue-list': {
+    sharedLimit,
     seed: addJobs,
     prepare: using(
       queueOf,
