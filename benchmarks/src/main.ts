@@ -80,7 +80,7 @@ async function usage(): Promise<string> {
     '  --jobs N       jobs per row or turn of the suite queue (backlog-large: ten times as many)',
     '  --minutes N    for how long the case hour goes on (default 60, 2 with --quick)',
     '  --against X    also measures a stored release, such as 0.6.0, or a built checkout',
-    '                 (the suites of --seconds except channels, and queue and costs)',
+    '                 (queue, costs, and the suites of --seconds except channels and app)',
     ...costUsage,
     '  --json FILE    the figures as JSON as well',
     '  --html FILE    a self-contained report with charts',
