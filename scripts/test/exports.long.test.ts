@@ -4,23 +4,13 @@ import os from 'node:os';
 import path from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { standAlonePackages } from '../install/workspace.mjs';
-import { checkout, installRelease, releases } from '../../packages/coterie/test/released/released-build.mjs';
+import { checkout, installRelease, lastRelease } from '../../packages/coterie/test/released/released-build.mjs';
 
 /**
  * The public names that the next release adds, as `import path: name`. Each is a promise, so add only what users need.
  * Empty the list when that release is stored.
  */
-const additions: string[] = [
-  'coterie/socket.io: createChannelAdapter',
-  ...['coterie', 'coterie/mvcc', '@coterie/mvcc'].flatMap((entry) =>
-    ['Count', 'Gap', 'Message', 'Options', 'Selection', 'Subscription'].map((name) => `${entry}: Channel${name}`),
-  ),
-  ...['coterie', 'coterie/recipes', '@coterie/recipes'].flatMap((entry) =>
-    ['CoterieQueue', 'ListedJob', 'QueueCountsOptions', 'QueueDrainOptions', 'QueueListOptions', 'QueueListState'].map(
-      (name) => `${entry}: ${name}`,
-    ),
-  ),
-];
+const additions: string[] = [];
 
 /** The names in the packages that users install. */
 function publicNames(all: ExportedNames): string[] {
@@ -44,10 +34,11 @@ function addedNames(was: ExportedNames, now: ExportedNames): string[] {
 
 test('every public name is released or a listed addition', () => {
   const now = exportedNames(path.join(checkout, 'node_modules'));
-  expect(addedNames(namesOf(releases.at(-1)!), now).sort()).toEqual(additions.toSorted());
+  expect(addedNames(namesOf(lastRelease), now).sort()).toEqual(additions.toSorted());
 });
 
-test('it notices a helper that `export *` made public in 0.5.0', () => {
-  const added = addedNames(namesOf('34cc108'), namesOf('84e042c'));
-  expect(added).toEqual(expect.arrayContaining(['coterie/mvcc: inTurn', '@coterie/mvcc: inTurn']));
+test('it notices a helper that has become public', () => {
+  const was = namesOf(lastRelease);
+  const now = { ...was, '@coterie/mvcc': { ...was['@coterie/mvcc'], helper: [] } };
+  expect(addedNames(was, now)).toEqual(['@coterie/mvcc: helper']);
 });

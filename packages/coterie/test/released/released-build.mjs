@@ -16,6 +16,9 @@ export const releases = fs
   .map((entry) => entry.name)
   .sort((a, b) => madeAt(a) - madeAt(b));
 
+/** The release that runs beside this build in a rolling upgrade and after a rollback. */
+export const lastRelease = /** @type {string} */ (releases.at(-1));
+
 /** The releases that have `connect()` and the recipes with sessions: all but the first. */
 export const releasesWithClients = releases.slice(1);
 
