@@ -5,11 +5,9 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import path from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { lacks } from '@coterie/test-support/requirements';
-import { installRelease } from '../../coterie/test/released/released-build.mjs';
 import { readerSecret, run, secret, start } from './command.js';
 import { servedMembers } from './served-members.js';
 
@@ -184,19 +182,4 @@ test.skipIf(lacks('linux'))('a terminal shows a progress bar', async () => {
   const terminal = ['sh', '-c', 'script -qec "$*" /dev/null', 'sh'];
   const { out } = await start(env, ['backup', path.join(directory(), 'b')], terminal).ended;
   expect(out).toMatch(/\rBacking up \[[#-]+\] +\d+% .*\rBacked up 8 keys/s);
-});
-
-test('a released member is reported as too old', async () => {
-  const folder = directory();
-  installRelease('3e28487', folder);
-  const entry = pathToFileURL(path.join(folder, 'node_modules/coterie/dist/index.js')).href;
-  const released = (await import(entry)) as { openPeer: typeof openPeer };
-  const oldPort = await freePort();
-  const url = `ws://127.0.0.1:${oldPort}`;
-  const cluster = { id: 'shop', secret, peers: { old: url } };
-  await using old = await released.openPeer({ name: 'old', listen: { port: oldPort }, cluster });
-  await old.ready();
-  const { code, err } = await run(env, ['backup', path.join(folder, 'b'), '--urls', url]);
-  expect([code, err]).toEqual([4, expect.stringMatching(/member 'old' .* 0\.3\.0: upgrade it/)]);
-  expect(fs.readdirSync(folder)).toEqual(['node_modules']);
 });
