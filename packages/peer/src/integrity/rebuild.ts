@@ -56,7 +56,8 @@ const idleMsMax = 10_000;
  * differs from the log's at that index, it replaces the log, like a leader's snapshot. It holds only committed entries,
  * so no acknowledged write is lost.
  *
- * The store is kept until another member offers a snapshot, because it may be the last copy of the data.
+ * The store may be the last copy of the data. It stays in place until another member offers a snapshot, and is then set
+ * aside until that snapshot is installed.
  *
  * During a rebuild the member neither votes nor acknowledges entries. It appears to be down, so every step is safe to
  * repeat. The order is that of a leader's snapshot: make the data durable, write the mark in the log, then activate the
@@ -105,6 +106,7 @@ export class Rebuild {
       await store?.close();
       await log.close();
     }
+    await storage.damagedStore.remove();
     storage.storeRebuilt();
     return undefined;
   }
@@ -170,11 +172,31 @@ export class Rebuild {
       const condemned = storage.condemned();
       // A later start may find an intact received store, and must not mistake it for the original one.
       if (condemned?.differs === false) storage.condemnStore({ ...condemned, differs: true });
+      if (storage.damagedStore.exists() && (await this.#hasLaterStore())) await storage.damagedStore.remove();
       await storage.discardStore();
       return await storage.openStore(0);
     } catch (error) {
       this.#settle?.reject(error as Error);
       throw error;
+    }
+  }
+
+  /**
+   * Whether an interrupted rebuild had received its whole snapshot, and the log continues from there. That store is
+   * then the one to keep, because the log may no longer reach back to the damaged one.
+   */
+  async #hasLaterStore(): Promise<boolean> {
+    const loaded = this.#loaded!;
+    let store: Store | undefined;
+    try {
+      store = await this.#host.storage.openStore(Math.max(1, loaded.start.index));
+      const { appliedIndex, appliedTerm } = store.recovered();
+      return termAt(loaded, appliedIndex) === appliedTerm;
+    } catch (error) {
+      if (hasCode(error, 'ERR_CORRUPT')) return false;
+      throw error;
+    } finally {
+      await store?.close();
     }
   }
 
