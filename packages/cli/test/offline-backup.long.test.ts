@@ -54,9 +54,9 @@ const command = (dir: string, ...more: string[]) =>
   run({ TMPDIR: at('tmp') }, ['backup', '--offline', '--data-dir', at(dir), at('backup'), ...more]);
 
 /** Backs up, checks that the directory is unchanged, and restores. */
-async function backUp(dir = 'a', ...more: string[]) {
+async function backUp(dir = 'a') {
   const before = hashes(dir);
-  const { code, out, err } = await command(dir, '--json', ...more);
+  const { code, out, err } = await command(dir, '--json');
   expect(code, err).toBe(0);
   expect(hashes(dir)).toEqual(before);
   expect(fs.readdirSync(at('tmp'))).toEqual([]);
@@ -98,7 +98,7 @@ test('two backups of a directory without a write in its log have the same time',
   expect((await command('b', '--json')).out).toBe(out);
 });
 
-test('one of several voters leaves out uncommitted entries, unless they are asked for', async () => {
+test('one of several voters is backed up beyond its recorded commit index', async () => {
   const [a, b] = (await freePorts(2)) as [number, number];
   const cluster = { id: 'x', peers: { a: `ws://127.0.0.1:${a}`, b: `ws://127.0.0.1:${b}` } };
   const peers = await Promise.all(
@@ -109,17 +109,12 @@ test('one of several voters leaves out uncommitted entries, unless they are aske
   await peers[0]!.ready();
   await Promise.all(peers.map((peer) => peer.close()));
   await appendEntries(at('a'), [[put('committed')], [put('unknown')], [put('half'), throwing]], 1);
-  expect(await backUp()).toMatchObject({
-    keys: ['committed'],
-    report: { omittedEntries: 2 },
-    err: expect.stringContaining('Acknowledged writes may be missing'),
-  });
   const all = { keys: ['committed', 'unknown'], report: { omittedEntries: 1 } };
-  expect(await backUp('a', '--include-uncommitted')).toMatchObject(all);
+  expect(await backUp()).toMatchObject(all);
 
   const recovery = await run({}, ['recover', '--data-dir', at('a'), '--yes']);
   expect(recovery).toMatchObject({ code: 1, err: expect.stringContaining('backup --offline') });
-  expect((await backUp()).keys).toEqual(['committed']);
+  expect(await backUp()).toMatchObject(all);
 });
 
 test('a torn log tail is ignored and not repaired, even behind a link', async () => {
@@ -150,7 +145,6 @@ test('a store that is marked as damaged is refused, and an older backup is kept'
 
 test.each([
   [['--offline'], 2, '--data-dir is missing'],
-  [['--include-uncommitted'], 2, 'needs --offline'],
   [['--offline', '--data-dir', 'DIR', '--consistency', 'serializable'], 2, 'cannot be combined with --consistency'],
   [['--offline', '--data-dir', 'DIR'], 1, 'is empty or does not exist'],
 ])('%j is refused, and leaves no file', async (args, code, text) => {

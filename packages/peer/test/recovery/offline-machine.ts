@@ -123,7 +123,7 @@ export class OfflineMachine {
   }
 
   backUp(): Promise<OfflineBackupReport & { readonly backup: Uint8Array }> {
-    return backUpOfflineAt(this.#diskPorts(), this.#systemPorts(), { includeUncommitted: true }, async (chunks) => {
+    return backUpOfflineAt(this.#diskPorts(), this.#systemPorts(), {}, async (chunks) => {
       const all: Uint8Array[] = [];
       for await (const chunk of chunks) all.push(chunk);
       return { backup: Buffer.concat(all) };
