@@ -37,7 +37,7 @@ test('a restore begins a history, and starts above every listed revision', async
     to,
     '--data-dir',
     second,
-    '--bump-revisions=100000000000000',
+    '--bump-revisions=2000000000000000',
     '--json',
   );
   expect(JSON.parse(restored.out).backup.revision).toBe(newer.revision);

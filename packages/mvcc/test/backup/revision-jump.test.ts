@@ -9,6 +9,7 @@ import { restoreStore } from '../../src/local/restore-store.js';
 const fresh = temporaryPaths();
 const madeAtMs = 1_700_000_000_000;
 const yearMs = 365 * 86_400_000;
+const clockRevision = (wallMs: number): number => 1000 * (wallMs - Date.UTC(2020, 0));
 const setClock = (ms: number): unknown => vi.spyOn(systemWall, 'wallMs').mockReturnValue(ms);
 afterEach(() => vi.restoreAllMocks());
 
@@ -30,15 +31,11 @@ async function backup(): Promise<Readable> {
 }
 
 it.each([
-  ['grows with the age of the backup', 1234.5, undefined, 1_001_234_500],
-  ['is the minimum if the backup is dated in the future', -5000, undefined, 1_000_000_000],
+  ['leads to the number of the clock', 1234.5, undefined, clockRevision(madeAtMs + 1234.5) - 2],
+  ['leads there too if the backup is dated in the future', -5000, undefined, clockRevision(madeAtMs - 5000) - 2],
+  ['is one billion if the clock is in 1970', -madeAtMs, undefined, 1_000_000_000],
   ['equals bumpRevisions if that is given', yearMs, 5, 5],
-  [
-    'leaves the store usable even if the backup is ten years old',
-    10 * yearMs,
-    undefined,
-    1_000_000_000 + 10_000 * yearMs,
-  ],
+  ['leaves the store usable in a hundred years', 100 * yearMs, undefined, clockRevision(madeAtMs + 100 * yearMs) - 2],
 ])('a restore raises the revision by a jump that %s', async (_, ageMs, bumpRevisions, jump) => {
   const [from, dir] = [await backup(), fresh()];
   setClock(madeAtMs + ageMs);

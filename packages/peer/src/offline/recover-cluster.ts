@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { checkedBump } from '@coterie/mvcc';
+import { checkBump } from '@coterie/mvcc';
 import { diskStorage } from '../data-dir/port-storage.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import type { SystemPorts } from '../replica/replica.js';
@@ -20,7 +20,7 @@ export interface RecoverOptions {
   readonly allowLearner?: boolean | undefined;
   /**
    * How far to advance the revision beyond the survivor's. This prevents reuse of revisions, which serve as the fencing
-   * tokens of locks and elections. Default: 1,000,000,000 plus 1,000 per millisecond since the survivor's last write.
+   * tokens of locks and elections. By default it is calculated from the clock, as for a restore.
    */
   readonly bumpRevisions?: number | undefined;
 }
@@ -59,7 +59,7 @@ export async function recoverClusterAt(
 ): Promise<RecoveredCluster> {
   const { allowLearner = false, bumpRevisions } = options;
   if (typeof allowLearner !== 'boolean') throw invalid('allowLearner', 'is not a boolean');
-  checkedBump(bumpRevisions);
+  checkBump(bumpRevisions);
   return recoverStorage(storage(), ports.random, { allowLearner, bumpRevisions }, ports);
 }
 
