@@ -30,7 +30,13 @@ describe('a transport over node:net', () => {
     const open = async (name: string, cluster: (own: string) => object): Promise<Peer> => {
       const advertise = await freeAddress();
       const options = { id: 'growing', ...cluster(advertise) } as ClusterOptions;
-      const peer = await openPeer({ name, advertise, transport: new NetTransport(), cluster: options });
+      const peer = await openPeer({
+        name,
+        dataDir: ':memory:',
+        advertise,
+        transport: new NetTransport(),
+        cluster: options,
+      });
       onTestFinished(() => peer.close());
       await peer.ready();
       return peer;

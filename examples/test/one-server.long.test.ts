@@ -53,7 +53,12 @@ async function share(applications: Readonly<Record<string, Application>>): Promi
   );
   const open = ([name, { server }]: [string, Application]): Promise<Peer> => {
     new WebSocketServer({ server, path: '/chat' }).on('connection', (socket) => socket.send('welcome to the chat'));
-    return openPeer({ name, listen: { server, path: '/peers' }, cluster: { id: 'shared', peers } });
+    return openPeer({
+      name,
+      dataDir: ':memory:',
+      listen: { server, path: '/peers' },
+      cluster: { id: 'shared', peers },
+    });
   };
   const opened = await Promise.all(Object.entries(applications).map(open));
   const answers = Object.values(applications).map(() => ['hello', 'welcome to the chat']);

@@ -23,7 +23,7 @@ describe.skipIf(process.platform === 'win32')('streams over Unix sockets', () =>
       import { unixStreams } from './unix-streams.js';
       const listen = { streams: unixStreams(process.argv[1], 'a'), tls: 'secret' };
       const cluster = { id: 'c', secret: 's'.repeat(32) };
-      (await openPeer({ name: 'a', listen, cluster: { ...cluster, peers: { a: 'wss://a' } } })).unref();
+      (await openPeer({ name: 'a', dataDir: ':memory:', listen, cluster: { ...cluster, peers: { a: 'wss://a' } } })).unref();
       await (await connect({ urls: ['wss://a'], ...listen, cluster })).unref().put('k', 'v');
       console.log('written');`;
     expect(await node('--input-type=module', '-e', program, folder)).toBe('written\n');

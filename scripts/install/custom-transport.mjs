@@ -15,7 +15,7 @@ import { NetTransport } from './net-transport.js';
 const suite = transportSuite(async () => new NetTransport(), undefined, { snapshots: 'required' });
 for (const test of suite.tests) await test.run();
 
-const store = await openStore();
+const store = await openStore({ dir: ':memory:' });
 assert.equal(await createLocks(store).mutex('m').run(() => 'held'), 'held');
 await store.close();
 await assert.rejects(store.get('key'), CoterieError);

@@ -33,7 +33,7 @@ import { io } from 'socket.io-client';
 const requires = imports.replace(/^import (.*) from (.*);$/gm, 'const $1 = require($2);');
 
 const scenarios = `
-const solo = { name: 'a', cluster: { id: 'example', solo: true } };
+const solo = { name: 'a', dataDir: ':memory:', cluster: { id: 'example', solo: true } };
 const shared = () => ({ sharedPeer: { ...solo, dataDir: 'data/' + Math.random() } });
 const listen = async (server) => {
   await once(server.listen(0, '127.0.0.1'), 'listening');

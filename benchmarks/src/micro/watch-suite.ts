@@ -83,7 +83,7 @@ async function puts(peer: Peer, name: string, count: number): Promise<MicroRow> 
 
 async function run({ quick, signal, print }: SuiteOptions): Promise<{ readonly rows: readonly MicroRow[] }> {
   const rows: MicroRow[] = [];
-  const peer = await openPeer({ name: 'bench', cluster: { id: 'bench', solo: true } });
+  const peer = await openPeer({ name: 'bench', dataDir: ':memory:', cluster: { id: 'bench', solo: true } });
   const count = quick ? 12_800 : 64_000;
   try {
     for (const watchers of [1, 100, 10_000]) {

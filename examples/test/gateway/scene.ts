@@ -11,7 +11,7 @@ let registry: Registry;
 const ends: (() => unknown)[] = [];
 
 beforeAll(async () => {
-  peer = await openPeer({ name: 'a', cluster: { id: 'gateway-test', solo: true } });
+  peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'gateway-test', solo: true } });
   registry = createRegistry(peer);
 });
 afterAll(() => peer.close());

@@ -20,7 +20,7 @@ async function setUp() {
   const warn = (fields: object, message?: string) =>
     /backup/.test(message!) && warnings.push(inspect([fields, message]));
   const logger = { debug: vi.fn(), info: vi.fn(), warn, error: warn };
-  const peer = await openPeer({ name: 'a', cluster: { id: 'shop', solo: true }, logger });
+  const peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'shop', solo: true }, logger });
   onTestFinished(() => peer.close());
   return { peer, warnings };
 }

@@ -197,7 +197,7 @@ describe.skipIf(lacks('shell', { minio: installed('minio'), age: installed('age'
   );
 
   test("the application's client works, and a run deletes only its own stale uploads", async () => {
-    await using peer = await openPeer({ name: 'a', cluster: { id: 'own', solo: true } });
+    await using peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'own', solo: true } });
     const to = 's3://bucket/a folder/own/';
     const backups = await scheduleBackups(peer, { to, s3: bucket, keep: { last: 1 }, schedule: '0 0 29 2 *' });
     const { name } = await backups.run();

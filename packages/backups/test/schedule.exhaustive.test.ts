@@ -18,7 +18,7 @@ import { inMemory } from './in-memory.js';
 import { ManualClock } from './manual-clock.js';
 
 const fresh = temporaryPaths();
-const member = { name: 'a', cluster: { id: 'shop', solo: true } } as const;
+const member = { name: 'a', dataDir: ':memory:', cluster: { id: 'shop', solo: true } } as const;
 const eventually = { timeout: 30_000, interval: 10 };
 const statusKey = '~recipes/backups/status';
 const forever = (): Promise<never> => new Promise(() => undefined);

@@ -33,7 +33,7 @@ async function recordRun(peer: Peer, atMs: number, status: object = { lastMs: at
 /** Two schedules stand for two processes, whose clocks agree. */
 async function setUp(onPut: () => unknown = () => undefined) {
   wall.nowMs = startMs;
-  const peer = await openPeer({ name: 'a', cluster: { id: 'shop', solo: true }, logger: false });
+  const peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'shop', solo: true }, logger: false });
   onTestFinished(() => peer.close());
   const taken: string[] = [];
   const to = inMemory(() => {

@@ -82,7 +82,14 @@ test('the leader cannot stop while the others cannot reach each other', { timeou
     [{}, { c: viaC }, { b: viaB }].map((detour, at) => {
       const cluster = { id: 'shop', peers: { a, b, c, ...detour } };
       const leaderPriority = at === 0 ? 1 : 0;
-      return openPeer({ name: 'abc'[at]!, listen: { port: ports[at]! }, cluster, leaderPriority, logger: false });
+      return openPeer({
+        name: 'abc'[at]!,
+        dataDir: ':memory:',
+        listen: { port: ports[at]! },
+        cluster,
+        leaderPriority,
+        logger: false,
+      });
     }),
   );
   onTestFinished(async () => {

@@ -21,7 +21,13 @@ export async function openCluster(): Promise<{
   const clients = { reader: { secret: readerSecret, roles: { 'open/': 'read' } } } as const;
   const opened = await Promise.all(
     ports.map((port, i) =>
-      openPeer({ name: 'abc'[i]!, listen: { port }, cluster: { id: 'shell', secret, peers }, clients }),
+      openPeer({
+        name: 'abc'[i]!,
+        dataDir: ':memory:',
+        listen: { port },
+        cluster: { id: 'shell', secret, peers },
+        clients,
+      }),
     ),
   );
   const [peer] = opened;

@@ -26,6 +26,7 @@ test.each(['utf8', 'utf16le'] as const)('secret, TLS and txn files work in %s wi
   const tls = { cert, key: fixture('localhost-key.pem'), ca: cert + fixture('ca.crt') };
   await using peer = await openPeer({
     name: 'localhost',
+    dataDir: ':memory:',
     listen: { port, tls },
     cluster: { id: 'tls', secret, peers: { localhost: url } },
   });

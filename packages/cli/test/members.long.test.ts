@@ -24,7 +24,7 @@ const roles = async (): Promise<string[]> => (await rows()).map(([name, role]) =
 beforeAll(async () => {
   ports = await freePorts(4);
   const cluster = { id: 'shell', secret, peers: { a: url(0) } };
-  peers.push(await openPeer({ name: 'a', listen: { port: ports[0]! }, cluster, clients }));
+  peers.push(await openPeer({ name: 'a', dataDir: ':memory:', listen: { port: ports[0]! }, cluster, clients }));
   await peers[0]!.ready();
 });
 afterAll(() => Promise.all(peers.map((peer) => peer.close())));
@@ -36,7 +36,7 @@ test('a member is added, promoted, made the leader, demoted and removed', { time
   });
   expect(await coterie('members promote b')).toMatchObject({ code: 1, err: expect.stringMatching(/^ERR_CONFLICT: /) });
   const cluster = { id: 'shell', secret, join: [url(0)] };
-  const b = await openPeer({ name: 'b', listen: { port: ports[1]! }, cluster, clients });
+  const b = await openPeer({ name: 'b', dataDir: ':memory:', listen: { port: ports[1]! }, cluster, clients });
   peers.push(b);
   await b.ready();
   await vi.waitFor(async () => {

@@ -145,7 +145,7 @@ async function deploy(kind: Kind) {
   const [discoveryPort = 0, ...ports] = await freePorts(kind.size + 1);
   const discoveryUrl = `ws://127.0.0.1:${discoveryPort}`;
   const cluster = { id: 'discovery', peers: { d: discoveryUrl } };
-  const service = await openPeer({ name: 'd', listen: { port: discoveryPort }, cluster });
+  const service = await openPeer({ name: 'd', dataDir: ':memory:', listen: { port: discoveryPort }, cluster });
   onTestFinished(() => service.close());
   const urls = ports.map(kind.url ?? ((port) => `ws://127.0.0.1:${port}`));
   const peers = Object.fromEntries(urls.map((url, index) => [`n${index + 1}`, url]));

@@ -23,7 +23,7 @@ async function plan(dataDir: string, flags = '', variables: Record<string, strin
   return { ...(await planOf(settings, { debug: log, info: log, warn: log, error: log })), logged };
 }
 
-async function directoryOf(options: PeerOptions): Promise<string> {
+async function directoryOf(options: Omit<PeerOptions, 'dataDir'>): Promise<string> {
   const dataDir = fresh();
   await using peer = await openPeer({ ...options, dataDir });
   await peer.ready();
@@ -36,7 +36,7 @@ async function overOwnTransport(scheme: string): Promise<string> {
   const cluster = { id: 'shop', peers: { a: `${scheme}://a`, b: `${scheme}://b` } };
   const dataDir = fresh();
   await using a = await openPeer({ name: 'a', dataDir, cluster, transport: network.transport() });
-  await using b = await openPeer({ name: 'b', cluster, transport: network.transport() });
+  await using b = await openPeer({ name: 'b', dataDir: ':memory:', cluster, transport: network.transport() });
   await Promise.all([a.ready(), b.ready()]);
   return dataDir;
 }
@@ -48,7 +48,7 @@ async function listening(size: number): Promise<string> {
   const open = (port: number, at: number) => {
     const urls = ports.map((each, index) => [`n${index}`, `ws://127.0.0.1:${each}`]);
     const cluster = { id: 'shop', secret, peers: Object.fromEntries(urls) };
-    return openPeer({ name: `n${at}`, dataDir: dataDirs[at], listen: { host: '127.0.0.1', port }, cluster });
+    return openPeer({ name: `n${at}`, dataDir: dataDirs[at]!, listen: { host: '127.0.0.1', port }, cluster });
   };
   const peers = await Promise.all(ports.map(open));
   await Promise.all(peers.map((peer) => peer.ready()));
@@ -158,7 +158,7 @@ describe('serve uses only its settings', () => {
     },
     'was restored, and adopts the first list of members': async () => {
       const [dataDir, backup] = [fresh(), fresh()];
-      await using store = await openStore({});
+      await using store = await openStore({ dir: ':memory:' });
       await store.backup(fs.createWriteStream(backup));
       await restoreBackup(fs.createReadStream(backup), { name: 'a', dataDir, cluster: { id: 'shop' } });
       return dataDir;

@@ -10,6 +10,7 @@ it("one account cannot use up all of a member's watches or revision waiters", as
   const url = `ws://127.0.0.1:${port}`;
   const account = { secret, roles: { '': 'write' } } as const;
   const peer = await openPeer({
+    dataDir: ':memory:',
     ...{ name: 'a', listen: { port }, cluster: { id: 'c', secret: `${secret}, or a peer`, peers: { a: url } } },
     ...{ clients: { one: account, two: account }, limits: { watches: 8, revisionWaiters: 8 } },
   });
@@ -45,7 +46,12 @@ it("one account cannot use up all of a member's watches or revision waiters", as
 it("returns complete results when their total size exceeds a member's send queue for one client", async () => {
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
-  const peer = await openPeer({ name: 'a', listen: { port }, cluster: { id: 'c', secret, peers: { a: url } } });
+  const peer = await openPeer({
+    name: 'a',
+    dataDir: ':memory:',
+    listen: { port },
+    cluster: { id: 'c', secret, peers: { a: url } },
+  });
   onTestFinished(() => peer.close());
   await peer.ready();
   const client = await connect({ urls: [url], cluster: { id: 'c', secret } });
@@ -67,6 +73,7 @@ it("applies another caller's write before an account's backlog of transactions, 
     return true;
   };
   const peer = await openPeer({
+    dataDir: ':memory:',
     ...{ name: 'a', listen: { port }, cluster: { id: 'c', secret: `${secret}, or a peer`, peers: { a: url } } },
     clients: { one: { secret, allow } },
   });

@@ -22,6 +22,7 @@ beforeAll(async () => {
   for (const [at, name] of names.entries())
     peers.push(
       await openPeer({
+        dataDir: ':memory:',
         ...{ name, electionTimeoutMs: 300, cluster: { ...cluster, peers: urls, lenient: true } },
         listen: { host: hostAt(at), port: ports[at]!, tls },
       }),

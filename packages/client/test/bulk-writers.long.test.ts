@@ -28,7 +28,9 @@ it("keeps a client's lease while the leader's own writers outpace the cluster", 
   // A leader has at most 1,024 uncommitted entries, so further commands stay in its queue.
   const limits = { queueBytes: 16 << 10, entryCommands: 1 };
   const members = await Promise.all(
-    ['a', 'b'].map((name, at) => openPeer({ name, listen: { port: ports[at]! }, limits, cluster: { id: 'c', peers } })),
+    ['a', 'b'].map((name, at) =>
+      openPeer({ name, dataDir: ':memory:', listen: { port: ports[at]! }, limits, cluster: { id: 'c', peers } }),
+    ),
   );
   for (const member of members) onTestFinished(() => member.close());
   await members[0]!.ready();

@@ -89,7 +89,13 @@ test('publishing needs write and subscribing read, also when a subscription is r
   const [secret, own] = ['the-secret-of-the-members-0123456789', 'the-secret-of-the-client-0123456789ab'];
   const start = async (roles: Record<string, 'read' | 'write'>) => {
     const cluster = { id: 'roles', secret, peers: { a: url } };
-    const peer = await openPeer({ name: 'a', listen: { port }, cluster, clients: { app: { secret: own, roles } } });
+    const peer = await openPeer({
+      name: 'a',
+      dataDir: ':memory:',
+      listen: { port },
+      cluster,
+      clients: { app: { secret: own, roles } },
+    });
     onTestFinished(() => peer.close());
     return peer;
   };
@@ -156,6 +162,7 @@ test('a prefix is refused if it covers any name that the client may not read', a
   const [secret, own] = ['the-secret-of-the-members-0123456789', 'the-secret-of-the-client-0123456789ab'];
   await using peer = await openPeer({
     name: 'a',
+    dataDir: ':memory:',
     listen: { port },
     cluster: { id: 'allow', secret, peers: { a: url } },
     clients: { app: { secret: own, allow: ({ touches }) => !touches('shop/finance/') } },

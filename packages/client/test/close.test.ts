@@ -13,7 +13,12 @@ let peer: Peer;
 beforeAll(async () => {
   const port = await freePort();
   url = `ws://127.0.0.1:${port}`;
-  peer = await openPeer({ name: 'a', listen: { port }, cluster: { id: 'closing', peers: { a: url } } });
+  peer = await openPeer({
+    name: 'a',
+    dataDir: ':memory:',
+    listen: { port },
+    cluster: { id: 'closing', peers: { a: url } },
+  });
   await peer.ready();
 });
 

@@ -94,7 +94,7 @@ it('a peer without a quorum starts from the last-good file', async () => {
   await (await createConfig(peer).namespace('alone').client({ fallbackFile })).close();
   const [own, absent] = [await freePort(), await freePort()];
   const cluster = { id: 'other', peers: { x: `ws://127.0.0.1:${own}`, y: `ws://127.0.0.1:${absent}` } };
-  await using alone = await openPeer({ name: 'x', listen: { port: own }, cluster });
+  await using alone = await openPeer({ name: 'x', dataDir: ':memory:', listen: { port: own }, cluster });
   const config = await createConfig(alone).namespace('alone').client({ fallbackFile, fallbackAfterMs: 50 });
   expect([config.get('n'), config.stale, config.reason]).toEqual([1, true, 'last-good file']);
 });

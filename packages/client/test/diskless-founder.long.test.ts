@@ -7,7 +7,7 @@ const patiently = { timeout: 30_000 };
 it('a client does not follow a founder without a disk, if a voter that it never used has one', async () => {
   await using cluster = new GrowingCluster();
   const [id, url] = ['mixed', await cluster.url('a')];
-  const founder = { dataDir: undefined, cluster: { id, peers: { a: url } } };
+  const founder = { dataDir: ':memory:', cluster: { id, peers: { a: url } } };
   const a = await cluster.open('a', founder);
   const b = await cluster.open('b', { cluster: { id, join: [url] } });
   await expect.poll(() => a.status().members.filter(({ voter }) => voter).length, patiently).toBe(2);

@@ -112,7 +112,12 @@ describe('a remote client', () => {
 it('opens a session only for writes, and removes it on close', async () => {
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
-  const { engine } = await openPeerEngine({ name: 'a', listen: { port }, cluster: { id: 'one', peers: { a: url } } });
+  const { engine } = await openPeerEngine({
+    name: 'a',
+    dataDir: ':memory:',
+    listen: { port },
+    cluster: { id: 'one', peers: { a: url } },
+  });
   await engine.ready(null, {});
   // A new cluster rises within about a second; before that no member knows how a session ends.
   while (engine.status.featureLevel < featureLevels.endings) await new Promise((resolve) => setTimeout(resolve, 20));

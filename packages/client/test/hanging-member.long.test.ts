@@ -23,7 +23,7 @@ it.skipIf(lacks('signals'))(
     const ports = await Promise.all(['a', 'b', 'c'].map(freePort));
     const [a, b, c] = ports.map((port) => `ws://127.0.0.1:${port}`) as [string, string, string];
     const cluster = { id: 'hanging', peers: { a, b, c } };
-    const options = { name: 'c', listen: { port: ports[2] }, cluster };
+    const options = { name: 'c', dataDir: ':memory:', listen: { port: ports[2] }, cluster };
     const program = `
       import { openPeer } from '@coterie/peer';
       const peer = await openPeer(${JSON.stringify(options)});
@@ -35,7 +35,7 @@ it.skipIf(lacks('signals'))(
       stdio: ['ignore', 'pipe', 'inherit'],
     }));
     for (const [i, name] of ['a', 'b'].entries())
-      peers.push(await openPeer({ name, listen: { port: ports[i]! }, cluster }));
+      peers.push(await openPeer({ name, dataDir: ':memory:', listen: { port: ports[i]! }, cluster }));
     await Promise.all([once(member.stdout, 'data'), ...peers.map((peer) => peer.ready())]);
     // The signs of life of its sockets would take a minute.
     const remote = (client = await connect({ urls: [a, b, c], cluster: { id: 'hanging' }, keepAliveMs: 60_000 }));

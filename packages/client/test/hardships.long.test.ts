@@ -13,7 +13,7 @@ afterEach(async () => {
 
 async function member(port: number): Promise<Peer> {
   const peers = { a: `ws://127.0.0.1:${port}` };
-  const peer = await openPeer({ name: 'a', listen: { port }, cluster: { id: cluster, peers } });
+  const peer = await openPeer({ name: 'a', dataDir: ':memory:', listen: { port }, cluster: { id: cluster, peers } });
   await peer.ready();
   closing.push(peer);
   return peer;

@@ -14,7 +14,12 @@ describe('a client of one member', () => {
   const make = async (): Promise<KvUnderTest> => {
     const url = `ws://127.0.0.1:${await freePort()}`;
     const port = Number(new URL(url).port);
-    const peer = await openPeer({ name: 'a', listen: { port }, cluster: { id: 'surface', peers: { a: url } } });
+    const peer = await openPeer({
+      name: 'a',
+      dataDir: ':memory:',
+      listen: { port },
+      cluster: { id: 'surface', peers: { a: url } },
+    });
     opened.push(() => peer.close());
     const kv = await connect({ urls: [url], cluster: { id: 'surface' } });
     return { kv, close: () => kv.close() };

@@ -21,7 +21,7 @@ it('only manage: true allows changes, and an account’s secret never admits a m
     ops: { secret: 'the secret of the operator', manage: true },
   } as const;
   const cluster = { id: 'managed', secret: 'the secret of the cluster', peers: { a: url } };
-  peers.push(await openPeer({ name: 'a', listen: { port }, cluster, clients }));
+  peers.push(await openPeer({ name: 'a', dataDir: ':memory:', listen: { port }, cluster, clients }));
   const as = (name: keyof typeof clients) =>
     connect({ name, urls: [url], cluster: { id: 'managed', secret: clients[name].secret } });
   await using root = await as('root');
@@ -40,7 +40,7 @@ it('only manage: true allows changes, and an account’s secret never admits a m
 
   await ops.members.add('b', otherUrl);
   const joining = { id: 'managed', secret: clients.ops.secret, join: [url] };
-  const b = await openPeer({ name: 'b', listen: { port: other }, cluster: joining });
+  const b = await openPeer({ name: 'b', dataDir: ':memory:', listen: { port: other }, cluster: joining });
   peers.push(b);
   await expect(b.ready({ timeoutMs: 500 })).rejects.toThrow(CoterieError);
   expect(await root.members.list()).toMatchObject([
@@ -61,6 +61,7 @@ it('without a cluster secret, a client cannot add a member that its own certific
   const cluster = { id: 'certified' };
   peers.push(
     await openPeer({
+      dataDir: ':memory:',
       ...{ name: 'n1', listen: { port, tls: tls('n1') }, cluster: { ...cluster, peers: { n1: url } } },
       clients: { n2: { manage: true } },
     }),

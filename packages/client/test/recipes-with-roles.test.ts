@@ -20,7 +20,13 @@ let stranger: Client;
 beforeAll(async () => {
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
-  peer = await openPeer({ name: 'a', listen: { port }, cluster: { id: 'r', peers: { a: url } }, clients: accounts });
+  peer = await openPeer({
+    name: 'a',
+    dataDir: ':memory:',
+    listen: { port },
+    cluster: { id: 'r', peers: { a: url } },
+    clients: accounts,
+  });
   await peer.ready();
   join = (name) => connect({ name, urls: [url], cluster: { id: 'r', secret: secretOf(name) } });
   [one, other, stranger] = [await join('one'), await join('other'), await join('stranger')];
@@ -84,6 +90,7 @@ it('an allow hook that excludes some keys permits leases, and refuses ranges tha
   const allow: ClientAccount['allow'] = ({ within, touches }) => within('shop/') && !touches('shop/finance/');
   const solo = await openPeer({
     name: 'a',
+    dataDir: ':memory:',
     listen: { port },
     cluster: { id: 'h', peers: { a: url } },
     clients: { shop: { secret: secretOf('shop'), allow } },

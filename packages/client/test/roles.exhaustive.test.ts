@@ -33,6 +33,7 @@ beforeAll(async () => {
   url = `ws://127.0.0.1:${port}`;
   peer = await openPeer({
     name: 'a',
+    dataDir: ':memory:',
     listen: { port },
     cluster: { id: 'roles', secret, peers: { a: url } },
     clients: accounts,

@@ -16,7 +16,12 @@ let peer: Peer;
 beforeAll(async () => {
   const port = await freePort();
   url = `ws://127.0.0.1:${port}`;
-  peer = await openPeer({ name: 'a', listen: { port }, cluster: { id: 'rough', peers: { a: url } } });
+  peer = await openPeer({
+    name: 'a',
+    dataDir: ':memory:',
+    listen: { port },
+    cluster: { id: 'rough', peers: { a: url } },
+  });
   await peer.ready();
 });
 
@@ -92,7 +97,7 @@ describe('a member', () => {
   }, 60_000);
 
   it('refuses a client’s commands for another session, and its attempt to raise the feature level', async () => {
-    const { engine } = await openPeerEngine({ name: 'a', cluster: { id: 'alone', solo: true } });
+    const { engine } = await openPeerEngine({ name: 'a', dataDir: ':memory:', cluster: { id: 'alone', solo: true } });
     await engine.ready(null, {});
     const desk = new ClientHandler(engine);
     const events = desk.session({});
@@ -120,7 +125,7 @@ describe('a member', () => {
   });
 
   it('opens a session that a client requests before it has read the first stream event', async () => {
-    const { engine } = await openPeerEngine({ name: 'a', cluster: { id: 'along', solo: true } });
+    const { engine } = await openPeerEngine({ name: 'a', dataDir: ':memory:', cluster: { id: 'along', solo: true } });
     await engine.ready(null, {});
     const desk = new ClientHandler(engine);
     const events = desk.session({});

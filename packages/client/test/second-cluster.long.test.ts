@@ -10,7 +10,7 @@ const patiently = { timeout: 30_000 };
 const secret = 'a-secret-that-is-long-enough-for-a-test';
 const freeUrl = async (): Promise<string> => `ws://127.0.0.1:${await freePort()}`;
 
-async function open(name: string, url: string, dataDir: string | undefined, how: object): Promise<Peer> {
+async function open(name: string, url: string, dataDir: string, how: object): Promise<Peer> {
   const cluster = { id: 'c', secret, ...how } as PeerOptions['cluster'];
   const peer = await openPeer({ name, dataDir, listen: { port: Number(new URL(url).port) }, advertise: url, cluster });
   onTestFinished(() => peer.close());
@@ -18,7 +18,7 @@ async function open(name: string, url: string, dataDir: string | undefined, how:
 }
 
 /** Two members stop, and the founder returns without its data. */
-async function withWipedFounder(dir: () => string | undefined): ReturnType<typeof connect> {
+async function withWipedFounder(dir: () => string): ReturnType<typeof connect> {
   const [a, b] = [await freeUrl(), await freeUrl()];
   const peers = [await open('a', a, dir(), { peers: { a } }), await open('b', b, dir(), { join: [a] })];
   await expect.poll(() => peers[0]!.status().members.filter(({ voter }) => voter).length, patiently).toBe(2);
@@ -39,13 +39,13 @@ it('calls fail and name the cause while only a wiped founder runs', async () => 
 }, 90_000);
 
 it('a client follows the founder of a cluster that had no disks', async () => {
-  const client = await withWipedFounder(() => undefined);
+  const client = await withWipedFounder(() => ':memory:');
   expect(await client.get('owner', { timeoutMs: 30_000 })).toBeUndefined();
 }, 90_000);
 
 it('a write to one of two restored members names the remedy, and succeeds once the other has stopped', async () => {
   const [peers, backup] = [{ a: await freeUrl(), b: await freeUrl() }, fresh()];
-  await using solo = await openPeer({ name: 'a', cluster: { id: 'c', solo: true } });
+  await using solo = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'c', solo: true } });
   await solo.backup(fs.createWriteStream(backup));
   const restored: Peer[] = [];
   for (const [name, url] of Object.entries(peers)) {
@@ -68,7 +68,7 @@ it.each(['join', 'discovery'])(
   'members that were each restored find each other by cluster.%s',
   async (how) => {
     const [urls, backup] = [{ a: await freeUrl(), b: await freeUrl() }, fresh()];
-    const service = await openPeer({ name: 'a', cluster: { id: 'c', solo: true } });
+    const service = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'c', solo: true } });
     onTestFinished(() => service.close());
     await service.backup(fs.createWriteStream(backup));
     const finding =

@@ -9,6 +9,7 @@ it("reads and writes fail with ERR_UNAUTHENTICATED after a connected client's se
   const open = async (secret: string): Promise<Peer> => {
     const cluster = { id: 'shut-out', secret: 'the secret of the cluster itself', peers: { a: url } };
     const peer = await openPeer({
+      dataDir: ':memory:',
       ...{ name: 'a', listen: { port }, cluster },
       clients: { app: { secret, roles: { '': 'write' } } },
     });

@@ -43,7 +43,12 @@ it('after an in-memory cluster restarts empty, a watch fails with ERR_FUTURE_REV
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
   const open = async (): Promise<Peer> => {
-    const peer = await openPeer({ name: 'a', listen: { port }, cluster: { id: 'anew', peers: { a: url } } });
+    const peer = await openPeer({
+      name: 'a',
+      dataDir: ':memory:',
+      listen: { port },
+      cluster: { id: 'anew', peers: { a: url } },
+    });
     await peer.ready();
     return peer;
   };
@@ -78,7 +83,7 @@ it("a registration obeys an operator's maintenance order after the cluster resta
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
   const open = (): Promise<Peer> =>
-    openPeer({ name: 'a', listen: { port }, cluster: { id: 'anew', peers: { a: url } } });
+    openPeer({ name: 'a', dataDir: ':memory:', listen: { port }, cluster: { id: 'anew', peers: { a: url } } });
   let peer = await open();
   for (let at = 0; at < 30; at++) await peer.put('k', 'v');
   const client = await connect({ urls: [url], cluster: { id: 'anew' } });

@@ -6,7 +6,12 @@ import { connect } from '../src/index.js';
 it('iterate fails with ERR_NO_LEADER, like get, when no member is reachable', async () => {
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
-  const peer = await openPeer({ name: 'a', listen: { port }, cluster: { id: 'gone', peers: { a: url } } });
+  const peer = await openPeer({
+    name: 'a',
+    dataDir: ':memory:',
+    listen: { port },
+    cluster: { id: 'gone', peers: { a: url } },
+  });
   await peer.ready();
   // The timeout also limits the first connection.
   const client = await connect({ urls: [url], cluster: { id: 'gone' }, requestTimeoutMs: 2_000 });

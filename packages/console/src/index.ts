@@ -9,7 +9,7 @@
  * import { createConsole } from '@coterie/console';
  * import { openPeer } from '@coterie/peer';
  *
- * const peer = await openPeer({ name: 'a', cluster: { id: 'example', solo: true } });
+ * const peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'example', solo: true } });
  * const server = createServer(createConsole(peer, { open: true })).listen(0, '127.0.0.1');
  * peer.onClose(() => server.close());
  * await peer.ready();

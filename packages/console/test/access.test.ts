@@ -22,7 +22,7 @@ describe('options', () => {
   });
 
   it('needs open: true for a peer without credentials, and a peer rather than a view', async () => {
-    await using solo = await openPeer({ name: 'a', cluster: { id: 'test', solo: true } });
+    await using solo = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'test', solo: true } });
     expect(() => createConsole(solo)).toThrow('open must be true');
     expect(() => createConsole(solo.namespace('x/') as Peer, { open: true })).toThrow('peer must be');
   });

@@ -12,7 +12,7 @@ const manifest = JSON.parse(fs.readFileSync(new URL('../package.json', import.me
 let peer: Peer;
 let page: Visitor;
 beforeEach(async () => {
-  peer = await openPeer({ name: 'a', cluster: { id: 'test', solo: true } });
+  peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'test', solo: true } });
   page = await visit(peer, { open: true });
 });
 afterEach(() => peer.close());

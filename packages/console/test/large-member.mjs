@@ -3,7 +3,7 @@ import { createConfig, createCron, createElections, createLocks, createRegistry,
 import { createConsole } from 'coterie/console';
 import express from 'express';
 
-const [dataDir, keys, instances, thread] = process.argv.slice(2);
+const [dataDir = '', keys, instances, thread] = process.argv.slice(2);
 process.on('disconnect', () => process.exit(0));
 const peer = await openPeer({ name: 'a', dataDir, cluster: { id: 'large', solo: true }, thread: thread === 'true' });
 

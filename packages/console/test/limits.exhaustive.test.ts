@@ -25,7 +25,7 @@ beforeEach(async () => {
     if (message === 'console action') logged.push(fields);
   };
   const logger = { debug: ignore, info, warn: ignore, error: ignore };
-  peer = await openPeer({ name: 'a', cluster: { id: 'test', solo: true }, logger });
+  peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'test', solo: true }, logger });
   const authenticate = ({ headers }: IncomingMessage) => {
     const name = String(headers['x-user'] ?? 'ann');
     return { name, roles: { [name === 'billing' ? 'billing/' : '']: 'write' as const } };

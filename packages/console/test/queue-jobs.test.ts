@@ -23,7 +23,7 @@ beforeEach(async () => {
     if (message === 'console action') logged.push(fields);
   };
   const logger = { debug: ignore, info, warn: ignore, error: ignore };
-  peer = await openPeer({ name: 'a', cluster: { id: 'test', solo: true }, logger });
+  peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'test', solo: true }, logger });
   page = await visit(peer, { open: true });
   queue = createQueue(peer.namespace(target.scope), { name: target.queue });
 });

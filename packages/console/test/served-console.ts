@@ -79,7 +79,13 @@ export async function listen(listener: RequestListener): Promise<string> {
 /** A single member in memory, with the accounts above. */
 export async function openMember(): Promise<Peer> {
   const cluster = { id: 'test', secret: secrets.cluster, peers: { a: 'ws://127.0.0.1:1' } };
-  const peer = await openPeer({ name: 'a', listen: { port: 0, host: '127.0.0.1' }, cluster, clients });
+  const peer = await openPeer({
+    name: 'a',
+    dataDir: ':memory:',
+    listen: { port: 0, host: '127.0.0.1' },
+    cluster,
+    clients,
+  });
   await peer.ready();
   return peer;
 }

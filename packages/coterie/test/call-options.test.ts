@@ -19,7 +19,7 @@ const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => un
 const warnings = (): string[] => emitWarning.mock.calls.map(([text]) => String(text));
 
 async function open(logger?: Logger | false): Promise<() => Promise<void>> {
-  peer = await openPeer({ name: 'a', cluster: { id: 'options', solo: true }, logger });
+  peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'options', solo: true }, logger });
   fenced = (await createLocks(peer, { ttlMs: 600_000 }).mutex('m').acquire()).kv as CoterieKv;
   return () => peer.close();
 }

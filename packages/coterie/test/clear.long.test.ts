@@ -12,7 +12,7 @@ const name = (n: number): string => String(n).padStart(6, '0');
 const keysOf = async (kv: Kv): Promise<string[]> => (await kv.range({ all: true })).entries.map(({ key }) => key);
 
 async function solo(open = openPeer): Promise<Peer> {
-  const peer = await open({ name: 'a', cluster: { id: 'test', solo: true } });
+  const peer = await open({ name: 'a', dataDir: ':memory:', cluster: { id: 'test', solo: true } });
   onTestFinished(() => peer.close());
   await peer.ready();
   return peer;

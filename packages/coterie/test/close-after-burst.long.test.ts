@@ -19,7 +19,12 @@ const solo = () =>
 async function client() {
   const [port] = await freePorts(1);
   const url = `ws://127.0.0.1:${port!}`;
-  const peer = await openPeer({ name: 'a', listen: { port: port! }, cluster: { ...cluster, peers: { a: url } } });
+  const peer = await openPeer({
+    name: 'a',
+    dataDir: ':memory:',
+    listen: { port: port! },
+    cluster: { ...cluster, peers: { a: url } },
+  });
   onTestFinished(() => peer.close());
   return connect({ urls: [url], cluster });
 }

@@ -66,6 +66,7 @@ test('getMany, ttl and expire obey roles and fences, and are traced', async () =
   const url = `ws://127.0.0.1:${port}`;
   const secret = 'the secret of the reader';
   await using peer = await openPeer({
+    dataDir: ':memory:',
     ...{
       name: 'a',
       listen: { port },

@@ -15,7 +15,7 @@ afterEach(() => {
   fs.rmSync(dataDir, { recursive: true, force: true });
 });
 
-const solo = { name: 'a', cluster: { id: 'budget', solo: true } } as const;
+const solo = { name: 'a', dataDir: ':memory:', cluster: { id: 'budget', solo: true } } as const;
 const peers = {
   peer: (more: object) => openPeer({ ...solo, dataDir, ...more }),
   'peer in memory': (more: object) => openPeer({ ...solo, ...more }),

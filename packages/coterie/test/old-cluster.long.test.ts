@@ -52,7 +52,7 @@ test.each([31, 32])(
       revision: edge - margin.revisions,
       logTimeMs: edge - margin.ms,
     };
-    await using young = await openPeer({ name: 'young', cluster: { id: cluster.id, solo: true } });
+    await using young = await openPeer({ name: 'young', dataDir: ':memory:', cluster: { id: cluster.id, solo: true } });
     await restoreBackup(Readable.from(backupWith(young, counters)), {
       ...{ name: 'a', dataDir: members[0]!.dataDir, bumpRevisions: 0 },
       cluster: { id: cluster.id, peers },

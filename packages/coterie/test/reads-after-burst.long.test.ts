@@ -10,7 +10,7 @@ const program = `
   import { GCProfiler } from 'node:v8';
   import { openPeer } from ${JSON.stringify(entry)};
 
-  const peer = await openPeer({ name: 'a', cluster: { id: 'x', solo: true } });
+  const peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'x', solo: true } });
   await peer.put('k', 'v'.repeat(256));
   const burst = Promise.all(Array.from({ length: 1000 }, () => peer.get('k')));
   gc({ type: 'minor' });

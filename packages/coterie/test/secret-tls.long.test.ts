@@ -27,8 +27,8 @@ const certificate = (name: string) => ({
 const opened: Peer[] = [];
 afterEach(() => Promise.all(opened.splice(0).map((peer) => peer.close())));
 
-async function open(options: Parameters<typeof openPeer>[0]): Promise<Peer> {
-  const peer = await openPeer({ electionTimeoutMs: 500, ...options });
+async function open(options: object): Promise<Peer> {
+  const peer = await openPeer({ dataDir: ':memory:', electionTimeoutMs: 500, ...options } as PeerOptions);
   opened.push(peer);
   return peer;
 }

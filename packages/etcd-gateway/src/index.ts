@@ -7,7 +7,7 @@
  * import { serveEtcd } from '@coterie/etcd-gateway';
  * import { openPeer } from '@coterie/peer';
  *
- * const peer = await openPeer({ name: 'a', cluster: { id: 'example', solo: true } });
+ * const peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'example', solo: true } });
  * const gateway = await serveEtcd(peer, { port: 0, open: true });
  * console.log(`etcdctl --endpoints=${gateway.url} put greeting hello`);
  * await peer.close();

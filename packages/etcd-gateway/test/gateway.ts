@@ -115,7 +115,7 @@ function behindPort(peer: Peer): Peer {
 }
 
 export async function openSolo(options: Partial<PeerOptions> = {}): Promise<Peer> {
-  const peer = await openPeer({ name: 'a', cluster: { id: 'test', solo: true }, ...options });
+  const peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'test', solo: true }, ...options });
   onTestFinished(() => peer.close());
   return peer;
 }

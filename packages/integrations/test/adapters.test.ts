@@ -17,7 +17,7 @@ import { KeyvCoterie } from 'coterie/keyv';
 import { openStore } from 'coterie/mvcc';
 import { coterieDriver } from 'coterie/unstorage';
 
-const root = await openStore();
+const root = await openStore({ dir: ':memory:' });
 afterAll(() => root.close());
 
 let views = 0;
@@ -52,7 +52,7 @@ test.each(['ERR_TIMEOUT', 'ERR_NO_LEADER'] as const)('%s rejects the waiting cal
 });
 
 test('sends the writes that were called before close', async () => {
-  const kv = await openStore();
+  const kv = await openStore({ dir: ':memory:' });
   const [keyv, sessions] = [new KeyvCoterie(kv), new CoterieStore(kv)];
   await promisify(sessions.set.bind(sessions))('s', { cookie: {} });
   sessions.touch('s', { cookie: {} });
@@ -135,7 +135,7 @@ describe('keyv', () => {
 
   test('deletes the old value and warns when cache-manager sets one that is too large', async () => {
     const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
-    await using kv = await openPeer({ name: 'a', cluster: { id: 'cache', solo: true }, logger });
+    await using kv = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'cache', solo: true }, logger });
     const cache = createCache({ stores: [new Keyv({ store: new KeyvCoterie(kv) })] });
     await cache.set('page', 'old');
     logger.warn.mockClear();
@@ -146,7 +146,7 @@ describe('keyv', () => {
   });
 
   test('deletes before later calls when a value is too large, and not after other errors', async () => {
-    await using kv = await openStore({ limits: { valueBytes: 1_000 } });
+    await using kv = await openStore({ dir: ':memory:', limits: { valueBytes: 1_000 } });
     const store = new KeyvCoterie(kv);
     const large = () => store.set('k', 'é'.repeat(600)).catch((error: unknown) => (error as CoterieError).code);
     expect(await Promise.all([store.set('k', 'old'), large(), store.get('k')])).toEqual([
@@ -347,7 +347,7 @@ describe('express-session', () => {
   });
 
   test('passes store errors to the callback', async () => {
-    const closed = await openStore();
+    const closed = await openStore({ dir: ':memory:' });
     const store = promised(new CoterieStore(closed));
     await closed.close();
     await expect(store.get('s')).rejects.toMatchObject({ code: 'ERR_CLOSED' });

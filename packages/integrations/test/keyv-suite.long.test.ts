@@ -34,7 +34,7 @@ async function fetchSuite(): Promise<{ default: Tests; keyvIteratorTests: Tests 
 }
 
 const published = await fetchSuite();
-const peer = await openPeer({ name: 'one', cluster: { id: 'keyv', solo: true } });
+const peer = await openPeer({ name: 'one', dataDir: ':memory:', cluster: { id: 'keyv', solo: true } });
 vitest.afterAll(() => peer.close());
 
 // Some of the suite's tests expect a read to take less than a TTL of 100 ms.

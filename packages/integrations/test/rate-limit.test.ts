@@ -110,7 +110,7 @@ describe('express-rate-limit', () => {
   });
 
   test('warns of a failed refund, which older middlewares do not catch', async () => {
-    const kv = await openStore();
+    const kv = await openStore({ dir: ':memory:' });
     const store = storeOn(kv.withEncoding({ value: 'json' }));
     await kv.close();
     const [[warning]] = await Promise.all([once(process, 'warning'), store.decrement('k')]);

@@ -86,7 +86,7 @@ test('does not charge the last hits of a window to the next one', async () => {
 
 test('a damaged key blocks no other, and one without a TTL is repaired', async () => {
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
-  await using kv = await openPeer({ name: 'a', cluster: { id: 'limits', solo: true }, logger });
+  await using kv = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'limits', solo: true }, logger });
   const store = storeOn(kv, { slack: 1 });
   await Promise.all([kv.put(`${store.prefix}text`, 'x'), kv.put(`${store.prefix}endless`, '1000')]);
   await Promise.all(['text', 'endless', 'sound'].map(store.hit));
@@ -108,7 +108,7 @@ test('gives new keys no slack while 100,000 keys are in memory, until their wind
 });
 
 test('works with fake timers, and fails once the Kv is closed', async () => {
-  const kv = await openStore();
+  const kv = await openStore({ dir: ':memory:' });
   const store = storeOn(kv);
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());

@@ -31,7 +31,7 @@ test('a partitioned server is not waited for, serves its own clients, and return
 }, 120_000);
 
 test('a broadcast above the limit reaches local clients, is logged, and fails flush', async () => {
-  await using store = await openStore();
+  await using store = await openStore({ dir: ':memory:' });
   const server = await startServer(store);
   const ann = await startClient(server);
   server.io.emit('huge', 'x'.repeat(65 * 2 ** 20));

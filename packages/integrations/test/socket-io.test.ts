@@ -7,7 +7,7 @@ import { openStore } from 'coterie/mvcc';
 import { createAdapter } from 'coterie/socket.io';
 import { recovery, startClient, startServer } from './socket-servers.js';
 
-const root = await openStore();
+const root = await openStore({ dir: ':memory:' });
 afterAll(() => root.close());
 let views = 0;
 const view = () => root.namespace(`${views++}/`).withEncoding({ value: 'json' });

@@ -36,7 +36,7 @@ export async function loggingStore() {
   const errors: string[] = [];
   const error = (fields: object, message?: string) => void errors.push(`${message} ${JSON.stringify(fields)}`);
   const ignore = () => undefined;
-  const kv = await openStore({ logger: { error, warn: ignore, info: ignore, debug: ignore } });
+  const kv = await openStore({ dir: ':memory:', logger: { error, warn: ignore, info: ignore, debug: ignore } });
   onTestFinished(() => kv.close());
   return { kv, errors };
 }

@@ -26,14 +26,14 @@ const promised = (store: CoterieStore) => ({
 });
 
 test.each([-1, NaN, '5', null])('refuses touchAfterMs: %s', async (touchAfterMs) => {
-  await using kv = await openStore();
+  await using kv = await openStore({ dir: ':memory:' });
   expect(() => new CoterieStore(kv, { touchAfterMs } as never)).toThrow(
     expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT', argument: 'touchAfterMs' }),
   );
 });
 
 test.each([0, minute])('generated calls take effect in their order, with touchAfterMs: %i', async (touchAfterMs) => {
-  await using kv = await openStore();
+  await using kv = await openStore({ dir: ':memory:' });
   const call = fc.record({
     kind: fc.constantFrom('set', 'set', 'set', 'set in Express', 'touch', 'get', 'destroy', 'clear'),
     id: fc.constantFrom('a', 'a', 'b'),
@@ -71,7 +71,7 @@ test.each([0, minute])('generated calls take effect in their order, with touchAf
 });
 
 test('closing finishes a save that waits for its read, also behind a clear', async () => {
-  const kv = await openStore();
+  const kv = await openStore({ dir: ':memory:' });
   const [plain, cleared] = ['a/', 'b/'].map((prefix) => promised(new CoterieStore(kv, { prefix, touchAfterMs: hour })));
   const calls = Promise.all([plain!.set('s', { cookie: {} }), cleared!.clear(), cleared!.set('s', { cookie: {} })]);
   await kv.close();
@@ -186,7 +186,7 @@ test('an Express request reads its session once, whether it changes it or not', 
 });
 
 test('a save that shortens the expiry is written, and a session without any end is not rewritten', async () => {
-  await using kv = await openStore();
+  await using kv = await openStore({ dir: ':memory:' });
   const store = promised(new CoterieStore(kv, { touchAfterMs: hour, ttlMs: Infinity }));
   for (const ms of [0, 1, -1]) await store.set('s', { cookie: { expires: new Date(4e12 + ms) } });
   for (let save = 0; save < 2; save++) await store.set('t', { cookie: {} });

@@ -1,6 +1,6 @@
 import fs from 'node:fs';
 import { hasCode, invalid } from '@coterie/errors';
-import { placeOf, recipeMeterOf } from '@coterie/kv';
+import { checkDirectory, placeOf, recipeMeterOf } from '@coterie/kv';
 import { directoryError, diskPorts, type DataDirLock } from '@coterie/mvcc';
 import { preloadLevel } from '@coterie/store';
 import { ensureWorkingDirectory } from '@coterie/system';
@@ -11,7 +11,7 @@ import { openPeerHandle } from './open-peer.js';
 import type { PeerOptions, ReplicaOptions } from './options/peer-options.js';
 import type { StandIn } from './options/stand-in.js';
 
-type HostOptions = (PeerOptions | ReplicaOptions) & { readonly dataDir: string };
+type HostOptions = PeerOptions | ReplicaOptions;
 
 /**
  * Validates the options of a shared peer, and creates its directory. In the result, `dataDir` is the real path.
@@ -19,9 +19,9 @@ type HostOptions = (PeerOptions | ReplicaOptions) & { readonly dataDir: string }
  * @throws CoterieError ERR_INVALID_ARGUMENT that names the option; ERR_STORAGE
  */
 export async function prepareSharedPeer(given: PeerOptions | ReplicaOptions): Promise<PreparedPeer> {
+  checkDirectory('dataDir', given.dataDir);
   const prepared = await preparePeer(given);
   const { dataDir, listen, transport } = prepared.options;
-  if (dataDir === undefined) throw invalid('dataDir', 'is required: the processes of a shared peer meet there');
   if (listen?.server !== undefined)
     throw invalid('listen.server', 'cannot be shared, because the peer moves between processes: use listen.port');
   if (transport !== undefined)

@@ -7,7 +7,7 @@
  * ```ts
  * import { openPeer } from '@coterie/peer';
  *
- * const peer = await openPeer({ name: 'a', cluster: { id: 'example', solo: true } });
+ * const peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'example', solo: true } });
  * await peer.put('greeting', 'hello');
  * await peer.close();
  * ```

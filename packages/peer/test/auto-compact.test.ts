@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { openPeer } from '../src/index.js';
 import { keptHistory } from '../src/options/peer-limits.js';
 
-const solo = { name: 'a', cluster: { id: 'test', solo: true } } as const;
+const solo = { name: 'a', dataDir: ':memory:', cluster: { id: 'test', solo: true } } as const;
 
 describe('autoCompact', () => {
   it('set to false lifts every history limit', () => {

@@ -12,7 +12,7 @@ let count = 0;
 const solo = (dataDir: boolean) => ({
   name: 'a',
   cluster: { id: 'surface', solo: true } as const,
-  ...(dataDir ? { dataDir: path.join(root, String(count++)) } : {}),
+  dataDir: dataDir ? path.join(root, String(count++)) : ':memory:',
 });
 
 afterAll(() => {

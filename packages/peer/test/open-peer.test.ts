@@ -20,7 +20,7 @@ beforeEach(() => {
 });
 afterEach(() => fs.rmSync(root, { recursive: true, force: true, maxRetries: 5 }));
 
-const solo = { name: 'a', cluster: { id: 'x', solo: true } } as const;
+const solo = { name: 'a', dataDir: ':memory:', cluster: { id: 'x', solo: true } } as const;
 const inRoot = (name: string): string => path.join(root, name);
 
 /** Every file with a hash of its content, to check that nothing was written. */
@@ -100,7 +100,7 @@ describe('openPeer refuses a data directory with a clear message', () => {
 it('without a LevelDB binary, a peer on disk fails with a clear error, and one in memory works', () => {
   const program = `
     const { openPeer } = await import('${pathToFileURL(path.resolve(import.meta.dirname, '../dist/index.js')).href}');
-    const peer = await openPeer({ name: 'a', cluster: { id: 'x', solo: true } });
+    const peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'x', solo: true } });
     await peer.put('k', 'in memory');
     console.log((await peer.get('k')).value);
     await peer.close();

@@ -9,9 +9,9 @@ import path from 'node:path';
 const root = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-options-'));
 afterAll(() => fs.rmSync(root, { recursive: true, force: true }));
 
-const solo = { name: 'a', cluster: { id: 'x', solo: true } } as const;
+const solo = { name: 'a', dataDir: ':memory:', cluster: { id: 'x', solo: true } } as const;
 const peers = { a: 'ws://127.0.0.1:7001', b: 'ws://127.0.0.1:7002' };
-const list = { name: 'a', listen: { port: 7001 }, cluster: { id: 'x', peers } };
+const list = { name: 'a', dataDir: ':memory:', listen: { port: 7001 }, cluster: { id: 'x', peers } };
 /** The options with a static list, with some fields of `cluster` overridden. */
 const listWith = (more: object) => ({ ...list, cluster: { ...list.cluster, ...more } });
 
@@ -21,7 +21,7 @@ describe('openPeer refuses invalid options with ERR_INVALID_ARGUMENT, and writes
       'options',
       'undefined',
       undefined,
-      "must be an object such as { name: 'a', cluster: { id: 'orders', solo: true } }, not undef",
+      "must be an object such as { name: 'a', dataDir: './data', cluster: { id: 'orders', solo: true } }, not undef",
     ],
     ['options', 'a string', 'one'],
     ['name', 'missing', { ...solo, name: undefined }],
@@ -50,12 +50,12 @@ describe('openPeer refuses invalid options with ERR_INVALID_ARGUMENT, and writes
     [
       'cluster',
       'no way to find peers',
-      { name: 'a', cluster: { id: 'x' } },
+      { name: 'a', dataDir: ':memory:', cluster: { id: 'x' } },
       'needs peers, join, dns, discovery or solo',
     ],
     ['cluster', 'both peers and solo', listWith({ solo: true }), 'takes only one of peers, solo'],
-    ['cluster.id', 'missing', { name: 'a', cluster: { solo: true } }],
-    ['cluster.solo', 'false', { name: 'a', cluster: { id: 'x', solo: false } }],
+    ['cluster.id', 'missing', { name: 'a', dataDir: ':memory:', cluster: { solo: true } }],
+    ['cluster.solo', 'false', { name: 'a', dataDir: ':memory:', cluster: { id: 'x', solo: false } }],
     ['cluster.peer', 'an unknown option', { ...solo, cluster: { ...solo.cluster, peer: {} } }],
     ['cluster.join', 'empty', listWith({ join: [] }), 'must list 1 to 256 addresses'],
     ['cluster.join[0]', 'no scheme', listWith({ join: ['10.0.0.1:7001'] }), 'did you mean ws://10.0.0.1:7001?'],
@@ -152,7 +152,10 @@ describe('openPeer refuses invalid options with ERR_INVALID_ARGUMENT, and writes
 
 it("a remote peer needs cluster.secret if the application's server requests no client certificates", async () => {
   const listen = { server: createServer(), path: '/peers', tls: { cert: 'one', key: 'its key', ca: 'who issued it' } };
-  const opening = openPeer({ ...listWith({ peers: { ...peers, b: 'wss://peer-b:7001' } }), listen });
+  const opening = openPeer({
+    ...listWith({ peers: { ...peers, b: 'wss://peer-b:7001' } }),
+    listen,
+  });
   const message = expect.stringContaining('without a cluster.secret');
   await expect(opening).rejects.toMatchObject({ argument: 'cluster.peers.b', message });
 });
@@ -173,7 +176,10 @@ it('a peer opens and closes although its logger throws', async () => {
   const fail = (): never => {
     throw new Error('logger');
   };
-  const peer = await openPeer({ ...solo, logger: { debug: fail, info: fail, warn: fail, error: fail } });
+  const peer = await openPeer({
+    ...solo,
+    logger: { debug: fail, info: fail, warn: fail, error: fail },
+  });
   peer.onClose(fail);
   await peer.close();
 });

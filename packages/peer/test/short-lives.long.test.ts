@@ -5,7 +5,7 @@ import { temporaryDirectory } from '@coterie/test-support/temporary-paths';
 import { openPeer } from '../src/index.js';
 
 const dataDir = path.join(temporaryDirectory(), 'short');
-const solo = { name: 'a', cluster: { id: 'x', solo: true } } as const;
+const solo = { name: 'a', dataDir: ':memory:', cluster: { id: 'x', solo: true } } as const;
 
 it('a peer that is restarted after each burst of writes keeps its log below 70 MB', async () => {
   const value = 'x'.repeat(50_000);

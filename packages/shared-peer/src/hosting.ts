@@ -15,9 +15,6 @@ import { LocalDialler, sameLock, type ExpectedPeer } from '@coterie/transport-ws
 import { holderOf, whyOnlyAttach } from './directory-users.js';
 import type { SharedPeerOptions } from './shared-peer.js';
 
-/** Validated options with the real path of the data directory. */
-export type HostingOptions = SharedPeerOptions & { readonly dataDir: string };
-
 /** How often a process without a host looks for one, or tries the lock. */
 const pollMs = 25;
 /** A process leaves the lock to each newer one for this long, and to all of them for at most `headStartMsMax`. */
@@ -31,7 +28,7 @@ const lockCheckMs = { every: 1_000, wait: 5_000 };
 /** One process's part in keeping a peer open: it hosts the peer, or stands by until the host is gone. */
 export class Hosting {
   /** The options of the next takeover. */
-  #options: HostingOptions;
+  #options: SharedPeerOptions;
   peer: Peer | undefined;
   /** The member's name. If the options have none, the first host has generated it. */
   name: string | undefined;
@@ -48,7 +45,7 @@ export class Hosting {
   /** Whether the lock of the latest host is still in the directory. */
   #locked = (): boolean => true;
 
-  constructor(options: HostingOptions, expected: ExpectedPeer) {
+  constructor(options: SharedPeerOptions, expected: ExpectedPeer) {
     this.#options = options;
     // The operating system reports the host's death, and a host that is only slow keeps the lock anyway.
     this.#dialler = new LocalDialler({ dataDir: options.dataDir, expected, keepAliveMs: timerMsMax });
@@ -82,7 +79,7 @@ export class Hosting {
   }
 
   /** For each further open in this process. Waits for the next host if the directory was replaced. Never rejects. */
-  async reopen(options: HostingOptions): Promise<void> {
+  async reopen(options: SharedPeerOptions): Promise<void> {
     const { onHost } = this.#options;
     this.#options = { ...options, onHost: options.onHost ?? onHost };
     this.#checkLock();

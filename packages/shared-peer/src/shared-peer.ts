@@ -2,7 +2,7 @@ import type { ClusterClient, MemberStatus } from '@coterie/client';
 import type { CallOptions } from '@coterie/kv';
 import type { Peer, PeerOptions, PeerStatus, ReplicaOptions } from '@coterie/peer';
 
-/** Options of {@link openSharedPeer}: those of `openPeer`, and two more. `dataDir` is required. */
+/** Options of {@link openSharedPeer}: those of `openPeer`, and two more. `dataDir` cannot be `':memory:'`. */
 export type SharedPeerOptions<On = never> = (PeerOptions<'secret', On> | ReplicaOptions<'secret', On>) & {
   /**
    * Runs whenever this process starts to host the peer. Start the etcd gateway or the console here, and stop

@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { checkName, checkOptionNames, loggerFor } from '@coterie/kv';
+import { checkDirectory, checkName, checkOptionNames, loggerFor } from '@coterie/kv';
 import { diskPorts } from '@coterie/mvcc';
 import { completeNodeOptions } from '@coterie/raft';
 import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
@@ -56,7 +56,7 @@ function checkOptions(options: StateMachineOptions<unknown>): void {
   const plain = Object.values(cluster.peers).some((address) => /^ws:/i.test(address));
   if (listen.tls === 'secret' && (plain || ('server' in listen && !('setSecureContext' in Object(listen.server)))))
     throw invalid('listen.tls', "'secret' needs wss: addresses, and a port or an HTTPS server");
-  if (typeof dataDir !== 'string' || dataDir === '') throw invalid('dataDir', 'must be a path');
+  checkDirectory('dataDir', dataDir);
   if (typeof replace !== 'boolean') throw invalid('replace', 'must be a boolean');
   for (const each of ['apply', 'snapshot', 'restore'] as const)
     if (typeof options[each] !== 'function' || types.isAsyncFunction(options[each]))

@@ -111,7 +111,7 @@ function peerTls(settings: Settings, secure: boolean): Placement['tls'] {
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
-export async function checkToken(settings: Settings, { cluster, listen, dataDir = '' }: PeerOptions): Promise<void> {
+export async function checkToken(settings: Settings, { cluster, listen, dataDir }: PeerOptions): Promise<void> {
   if (cluster.join === undefined || existsSync(join(dataDir, 'IDENTITY'))) return;
   const { id, insecure } = cluster;
   const [secret] = [cluster.secret].flat();

@@ -14,7 +14,7 @@ export interface Served {
 
 /** What is printed once the member is ready. A single unsecured member is a first try, so it also shows commands. */
 export function greeting({ name, url, http, etcd, consoles }: Served, plan: Plan, script: string): string {
-  const { cluster, listen, dataDir = '' } = plan.peer;
+  const { cluster, listen, dataDir } = plan.peer;
   const lines = [
     `Member '${name}' of cluster '${cluster.id}' is ready.`,
     ...(url === undefined || url === '' ? [] : [`  address   ${url}`]),

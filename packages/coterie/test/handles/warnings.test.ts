@@ -13,7 +13,7 @@ const patient = { timeout: 30_000, interval: 5 };
 
 test('each cause has a warning of its own, which repeats after five minutes', async () => {
   using warnings = collectWarnings();
-  await using kv = await openStore();
+  await using kv = await openStore({ dir: ':memory:' });
   const warningsOfJobIn = async (name: string) => {
     const queue = createQueue(kv, { name, attempts: 1 });
     const handler = vi.fn(() => Promise.reject(new Error('a bug')));
@@ -39,7 +39,7 @@ test.each([
 ])('no warning shows a stored value that a schema quotes in %s', async (_, refuse) => {
   using warnings = collectWarnings();
   await using site = await Site.of(0);
-  await using kv = await openStore();
+  await using kv = await openStore({ dir: ':memory:' });
   const validate = (input: unknown) => {
     const value = input as { k: string };
     return value.k === 'valid' ? { value } : refuse(`received ${value.k}`);

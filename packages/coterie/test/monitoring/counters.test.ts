@@ -85,7 +85,12 @@ test('a peer that waits for the others reports its state and its certificate', a
   const tls = { cert: fixture('localhost-cert.pem'), key: fixture('localhost-key.pem') };
   const [port, other] = [await freePort(), await freePort()];
   const peers = { a: `wss://127.0.0.1:${port}`, b: `wss://127.0.0.1:${other}` };
-  await using peer = await openPeer({ name: 'a', listen: { port, tls }, cluster: { id: 'shop', peers } });
+  await using peer = await openPeer({
+    name: 'a',
+    dataDir: ':memory:',
+    listen: { port, tls },
+    cluster: { id: 'shop', peers },
+  });
   await expect(peer.put('k', 'v', { timeoutMs: 10 })).rejects.toMatchObject({ code: 'ERR_NO_LEADER' });
   await expect(peer.get('k', { timeoutMs: 10 })).rejects.toMatchObject({ code: 'ERR_NO_LEADER' });
 

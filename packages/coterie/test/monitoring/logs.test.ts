@@ -12,7 +12,7 @@ test('each member logs each leader once, through pino', async () => {
   const network = new MemoryNetwork();
   const cluster = { id: 'shop', peers: { a: 'memory://a', b: 'memory://b', c: 'memory://c' } };
   const open = (name: string) =>
-    openPeer({ name, cluster, logger, transport: network.transport(), electionTimeoutMs: 500 });
+    openPeer({ name, dataDir: ':memory:', cluster, logger, transport: network.transport(), electionTimeoutMs: 500 });
   const peers = await Promise.all(['a', 'b', 'c'].map(open));
   onTestFinished(async () => {
     await Promise.all(peers.map((peer) => peer.close()));

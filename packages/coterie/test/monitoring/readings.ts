@@ -3,7 +3,7 @@ import { openPeer, type Peer, type PeerOptions } from '../../src/index.js';
 
 /** A ready single-member cluster that closes with the test. */
 export async function openSolo(name = 'a', options: Partial<PeerOptions> = {}): Promise<Peer> {
-  const peer = await openPeer({ name, cluster: { id: 'shop', solo: true }, ...options });
+  const peer = await openPeer({ name, dataDir: ':memory:', cluster: { id: 'shop', solo: true }, ...options });
   onTestFinished(() => peer.close());
   await peer.ready();
   return peer;

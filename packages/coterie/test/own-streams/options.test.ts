@@ -68,7 +68,14 @@ test('WsTransport warns of unknown options, also without a logger', async () => 
 
 test('a member serves as many clients as listen.limits allows', async () => {
   const streams = new StreamNetwork(1).at('a');
-  closedAfterwards(await openPeer({ name: 'a', listen: { ...listen, streams, limits: { maxClients: 1 } }, cluster }));
+  closedAfterwards(
+    await openPeer({
+      name: 'a',
+      dataDir: ':memory:',
+      listen: { ...listen, streams, limits: { maxClients: 1 } },
+      cluster,
+    }),
+  );
   const options = { urls: ['wss://a'], streams, tls: 'secret', cluster: { id: 'c', secret } } as const;
   await closedAfterwards(await connect(options)).put('k', 'v');
   await expect(connect({ ...options, requestTimeoutMs: 700 })).rejects.toMatchObject({ code: 'ERR_NO_LEADER' });

@@ -25,7 +25,9 @@ beforeAll(async () => {
   urls = ports.map((port) => `ws://127.0.0.1:${port}`);
   const cluster = { id: 'shop', secret, peers: Object.fromEntries(urls.map((url, i) => ['abc'[i]!, url])) };
   peers = await Promise.all(
-    ports.map((port, i) => openPeer({ name: 'abc'[i]!, listen: { port }, cluster, clients: accounts })),
+    ports.map((port, i) =>
+      openPeer({ name: 'abc'[i]!, dataDir: ':memory:', listen: { port }, cluster, clients: accounts }),
+    ),
   );
   await Promise.all(peers.map((peer) => peer.ready()));
 });
@@ -48,7 +50,7 @@ async function receive<T>(subscription: TopicSubscription<T>, count: number): Pr
 }
 
 async function storeTwice(): Promise<readonly [Kv, Kv]> {
-  const store = await openStore();
+  const store = await openStore({ dir: ':memory:' });
   onTestFinished(() => store.close());
   return [store, store];
 }
@@ -104,12 +106,18 @@ test('a subscription that starts during an outage gets the messages that its pro
   const ports = { a: await freePort(), b: await freePort() };
   const cluster = { id: 'late', peers: { a: `ws://127.0.0.1:${ports.a}`, b: `ws://127.0.0.1:${ports.b}` } };
   const requestTimeoutMs = 500;
-  await using a = await openPeer({ name: 'a', listen: { port: ports.a }, cluster, requestTimeoutMs });
+  await using a = await openPeer({
+    name: 'a',
+    dataDir: ':memory:',
+    listen: { port: ports.a },
+    cluster,
+    requestTimeoutMs,
+  });
   const topic = createTopics(a).topic<string>('t');
   const subscription = topic.subscribe();
   const early = topic.publish('early', { timeoutMs });
   await sleep(2 * requestTimeoutMs);
-  await using b = await openPeer({ name: 'b', listen: { port: ports.b }, cluster });
+  await using b = await openPeer({ name: 'b', dataDir: ':memory:', listen: { port: ports.b }, cluster });
   await Promise.all([b.ready(), early, subscription.ready]);
   await topic.publish('late', { timeoutMs });
   expect(await receive(subscription, 1)).toEqual(['early']);
@@ -136,7 +144,7 @@ test('after a restore, level 2 serves nothing that was invalidated since the bac
   const entries = new Map<string, string>();
   const l2 = { get: (key: string) => entries.get(key), set: entries.set.bind(entries), delete: () => undefined };
   {
-    await using peer = await openPeer({ name: 'a', cluster });
+    await using peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster });
     const cache = createCache(peer, { name: 'c', l2, load: () => 'old', ttlMs: 3_600_000 });
     await cache.ready();
     await cache.get('k');

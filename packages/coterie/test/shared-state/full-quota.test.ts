@@ -13,7 +13,7 @@ const patient = { timeout: 20_000, interval: 10 };
 
 /** `fill` lowers the quota so far that no deletion frees any space. */
 async function open() {
-  const peer = await openPeer({ name: 'a', cluster: { id: 'full', solo: true } });
+  const peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'full', solo: true } });
   onTestFinished(() => peer.close());
   return { peer, fill: () => peer.quotas.set({ bytes: 1 }) };
 }

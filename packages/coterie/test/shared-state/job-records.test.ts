@@ -13,7 +13,7 @@ it.each([1, 1_100])('a backup of %i delayed jobs records which keys are jobs', a
   const dir = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-jobs-'));
   onTestFinished(() => fs.rmSync(dir, { recursive: true, force: true }));
   const [file, restoredDir] = [path.join(dir, 'backup'), path.join(dir, 'restored')];
-  const store = await openStore();
+  const store = await openStore({ dir: ':memory:' });
   await createQueue(store, { name: 'q' }).addBulk(Array.from({ length }, (_, data) => ({ data, delayMs: hourMs })));
   await store.put(page, 'a cached page', { ttlMs: hourMs });
   await store.backup(fs.createWriteStream(file));

@@ -28,7 +28,9 @@ test('members, an engine thread and a named client share a queue, and a reader c
     viewer: { secret: 'the secret of the viewer', roles: { '': 'read', other: 'write' } },
   } as const;
   const members = await Promise.all(
-    ports.map((port, at) => openPeer({ name: 'abc'[at]!, listen: { port }, cluster, clients, thread: at === 0 })),
+    ports.map((port, at) =>
+      openPeer({ name: 'abc'[at]!, dataDir: ':memory:', listen: { port }, cluster, clients, thread: at === 0 }),
+    ),
   );
   onTestFinished(async () => {
     for (const peer of members) await peer.close();
@@ -52,7 +54,7 @@ test('members, an engine thread and a named client share a queue, and a reader c
 });
 
 test('a worker takes as many of the largest jobs as its lease can return, and the rest as they end', async () => {
-  await using store = await openStore();
+  await using store = await openStore({ dir: ':memory:' });
   const queue = createQueue(store, { name: 'q' });
   await queue.addBulk(upTo(160).map(() => ({ data: 'x'.repeat(256 * 1024 - 2) })));
   const waiting: (() => void)[] = [];
@@ -84,7 +86,12 @@ test('delayed and running jobs survive a restart and a restore', async () => {
 });
 
 test('below feature level 7, adding fails and leaves nothing', async () => {
-  await using peer = await openPeer({ name: 'a', cluster: { id: 'held', solo: true }, featureLevelMax: 6 });
+  await using peer = await openPeer({
+    name: 'a',
+    dataDir: ':memory:',
+    cluster: { id: 'held', solo: true },
+    featureLevelMax: 6,
+  });
   const adding = createQueue(peer, { name: 'q' }).add(1, { id: 'x' });
   await expect(adding).rejects.toMatchObject({ code: 'ERR_FEATURE_LEVEL', outcome: 'not-applied' });
   expect((await peer.range({ all: true })).entries).toEqual([]);

@@ -29,7 +29,7 @@ test.skipIf(lacks({ 'redis-server': hasRedis }))(
   'level 2 on Redis is shared, invalidated, expiring and optional',
   async () => {
     const { server, l2, redis } = await startRedis();
-    await using kv = await openStore();
+    await using kv = await openStore({ dir: ':memory:' });
     let version = 1;
     const load = vi.fn((key: string) => ({ key, version }));
     const newCache = async () => {

@@ -3,7 +3,7 @@ import * as coterie from '../../src/index.js';
 
 it('every recipe accepts logger: false, which silences only that recipe', async () => {
   const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
-  const kv = await coterie.openPeer({ name: 'a', cluster: { id: 'silent', solo: true }, logger });
+  const kv = await coterie.openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'silent', solo: true }, logger });
   onTestFinished(() => kv.close());
   const silent = { logger: false } as const;
   coterie.createBarriers(kv, silent);

@@ -12,7 +12,7 @@ export const eventually = <T>(check: () => T | Promise<T>): Promise<T> =>
 export async function openMember(
   network: ShapedNetwork,
   name: string,
-  options: Omit<PeerOptions, 'name'>,
+  options: Omit<PeerOptions, 'name' | 'dataDir'>,
 ): Promise<Peer> {
   const place = { name, dataDir: temporaryFolder(), advertise: urlOf(name), listen: { streams: network.at(name) } };
   const peer = await openPeer({ ...place, logger: false, ...options });

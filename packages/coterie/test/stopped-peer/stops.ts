@@ -57,7 +57,7 @@ const patient = { logger: false, requestTimeoutMs: 60_000, closeTimeoutMs: 15_00
 
 async function realScene(kind: Exclude<Kind, 'store'>) {
   const site = await Site.of(2);
-  const [kv, other] = await Promise.all([site.open(kind, patient), site.other(1, { dataDir: undefined })]);
+  const [kv, other] = await Promise.all([site.open(kind, patient), site.other(1, { dataDir: ':memory:' })]);
   return sceneAt(site, kv, other);
 }
 
@@ -73,7 +73,7 @@ async function autopilotScene() {
   });
   const founder = optionsWith({ peers: { [site.names[1]!]: 'memory://founder' } });
   const joiner = { ...optionsWith({ peers: undefined, join: ['memory://founder'] }), advertise: 'memory://joiner' };
-  const other = await site.other(1, { ...founder, dataDir: undefined });
+  const other = await site.other(1, { ...founder, dataDir: ':memory:' });
   const kv = await site.open('peer', { ...patient, ...joiner });
   await kv.ready();
   return { ...sceneAt(site, kv, other), network };

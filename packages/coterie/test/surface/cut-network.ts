@@ -20,7 +20,7 @@ export class CutNetwork {
         all.#ids.set(name, handler.self.id);
         return start(handler);
       };
-      return openPeer({ name, cluster, transport, electionTimeoutMs: 300 });
+      return openPeer({ name, dataDir: ':memory:', cluster, transport, electionTimeoutMs: 300 });
     };
     all.peers.push(...(await Promise.all(names.map(open))));
     await Promise.all(all.peers.map((peer) => peer.ready()));

@@ -16,7 +16,12 @@ async function manyVersions(kv: CoterieKv, key: string): Promise<number[]> {
 }
 
 async function serve(port: number): Promise<Peer> {
-  const peer = await openPeer({ name: 'a', listen: { port }, cluster: { id: 'x', peers: { a: urlOf(port) } } });
+  const peer = await openPeer({
+    name: 'a',
+    dataDir: ':memory:',
+    listen: { port },
+    cluster: { id: 'x', peers: { a: urlOf(port) } },
+  });
   await peer.ready();
   return peer;
 }
@@ -29,9 +34,9 @@ afterAll(async () => {
 });
 
 const handles: Record<string, () => Promise<CoterieKv & { close(): Promise<void> }>> = {
-  store: () => openStore(),
-  peer: () => openPeer({ name: 'a', cluster: { id: 'x', solo: true } }),
-  'threaded peer': () => openPeer({ name: 'a', cluster: { id: 'x', solo: true }, thread: true }),
+  store: () => openStore({ dir: ':memory:' }),
+  peer: () => openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'x', solo: true } }),
+  'threaded peer': () => openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'x', solo: true }, thread: true }),
   client: async () => {
     const port = await freePort();
     opened.push(await serve(port));

@@ -6,7 +6,7 @@ import { op, openPeer, type CallOptions, type Peer } from '../../src/index.js';
 
 let peer: Peer;
 beforeAll(async () => {
-  peer = await openPeer({ name: 'a', cluster: { id: 'x', solo: true } });
+  peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'x', solo: true } });
   await peer.put('k', 'v');
 });
 afterAll(() => peer.close());

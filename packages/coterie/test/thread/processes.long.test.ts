@@ -70,7 +70,7 @@ describe('the process', () => {
   });
 
   it('survives a worker that runs out of memory, and is not kept alive by the failed peer', () => {
-    const main = `const peer = await open({ dataDir: undefined, logger: false });
+    const main = `const peer = await open({ dataDir: ':memory:', logger: false });
       const fill = async () => { for (let n = 0; ; n++) await peer.put(String(n).padEnd(4000, 'k') + Math.random(), ''); };
       await Promise.allSettled(Array.from({ length: 200 }, fill));
       const { reason, error } = await peer.closed;

@@ -6,7 +6,7 @@ import type { Worker } from 'node:worker_threads';
 import { onTestFinished } from 'vitest';
 import { openPeer, type CoterieError, type Peer, type PeerOptions } from '../../src/index.js';
 
-export const solo = { name: 'a', cluster: { id: 'x', solo: true } } as const;
+export const solo = { name: 'a', dataDir: ':memory:', cluster: { id: 'x', solo: true } } as const;
 
 /** A folder that is removed after the test. */
 export function temporaryFolder(): string {

@@ -18,7 +18,7 @@ let network: CutNetwork;
 let solo: Peer;
 beforeAll(async () => {
   provider.register();
-  solo = await openPeer({ name: 'solo', cluster: { id: 'tracing', solo: true } });
+  solo = await openPeer({ name: 'solo', dataDir: ':memory:', cluster: { id: 'tracing', solo: true } });
   network = await CutNetwork.open(['a', 'b', 'c']);
 });
 afterAll(() => Promise.all([network[Symbol.asyncDispose](), solo.close()]));
@@ -142,7 +142,12 @@ describe('the OpenTelemetry adapter', () => {
 
   test('follows writes that had to wait for capacity', async () => {
     trace();
-    await using peer = await openPeer({ name: 'q', cluster: { id: 'q', solo: true }, limits: { openOperations: 2 } });
+    await using peer = await openPeer({
+      name: 'q',
+      dataDir: ':memory:',
+      cluster: { id: 'q', solo: true },
+      limits: { openOperations: 2 },
+    });
     await request(() => Promise.all(Array.from({ length: 20 }, (_, i) => peer.put(`k${i}`, 'v'))));
     expect(new Set((await commits(20)).map((span) => span.parentSpanContext?.spanId)).size).toBe(20);
   });
@@ -210,7 +215,7 @@ test.each([false, true])('background work does not run in the request that start
   if (traced) trace();
   const storage = new AsyncLocalStorage<string>();
   const peer = await storage.run('request', async () => {
-    const opened = await openPeer({ name: 'b', cluster: { id: 'background', solo: true } });
+    const opened = await openPeer({ name: 'b', dataDir: ':memory:', cluster: { id: 'background', solo: true } });
     await opened.lease({ ttlMs: 300 });
     await createLocks(opened, { ttlMs: 1_000 }).mutex('l').acquire();
     createSingletons(opened).singleton('s', {});

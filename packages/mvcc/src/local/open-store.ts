@@ -4,7 +4,10 @@ import { DataDir } from '../data-dir/data-dir.js';
 import { diskPorts, memoryPorts } from '../data-dir/data-dir-ports.js';
 import { heldLevel } from '@coterie/kv/commands';
 import {
+  checkDirectoryOrMemory,
   checkMethods,
+  checkOptionNames,
+  inMemory,
   isPlainObject,
   kindOf,
   loggerFor,
@@ -25,10 +28,10 @@ import { inRootContext, memoryLimitBytes, SystemClock, systemRandom, systemWall 
 /** Options of {@link openStore}. `undefined` selects the default. */
 export interface OpenStoreOptions extends StoreLimitsOption {
   /**
-   * The data directory, created if it does not exist. One process can use it at a time. Without it, all data is in
-   * memory.
+   * The data directory, created if it does not exist. One process can use it at a time. With `':memory:'`, all data
+   * is in memory, and is lost when the store closes.
    */
-  readonly dir?: string | undefined;
+  readonly dir: string;
   /**
    * When a write resolves.
    *
@@ -80,7 +83,7 @@ const known: Readonly<Record<keyof OpenStoreOptions, true>> = {
  * @throws CoterieError ERR_INVALID_ARGUMENT before anything is opened; ERR_DATA_DIR_IN_USE, or ERR_DATA_DIR_MISMATCH
  *   for a peer's directory, before anything is written; ERR_CORRUPT, ERR_STORAGE
  */
-export async function openStore(options: OrSilent<OpenStoreOptions> = {}): Promise<KvStore> {
+export async function openStore(options: OrSilent<OpenStoreOptions>): Promise<KvStore> {
   const open = await inRootContext(() => openStoreEngine(options as OpenStoreOptions));
   return new LocalStore({ ...open, closeTimeoutMs: options.closeTimeoutMs ?? 5000 });
 }
@@ -94,12 +97,12 @@ export interface OpenStoreEngine {
 }
 
 /** Like {@link openStore}, but returns only the engine. */
-export async function openStoreEngine(options: OpenStoreOptions = {}): Promise<OpenStoreEngine> {
+export async function openStoreEngine(options: OpenStoreOptions): Promise<OpenStoreEngine> {
   checkOptions(options);
   const limits = resolveStoreLimits(options.limits);
   const memory = resolveMemory(options.memoryBytes, memoryLimitBytes());
   const ports =
-    options.dir === undefined
+    options.dir === inMemory
       ? { ...memoryPorts(), storeLimits: memory }
       : diskPorts(options.dir, limits.checkpointBytes, memory);
   const ownClock = new SystemClock();
@@ -130,12 +133,11 @@ export async function openStoreEngine(options: OpenStoreOptions = {}): Promise<O
 }
 
 function checkOptions(options: OpenStoreOptions): void {
-  if (!isPlainObject(options)) throw invalid('options', `must be a plain object, not ${kindOf(options)}`);
-  for (const name of Object.keys(options)) if (!Object.hasOwn(known, name)) throw invalid(name, 'is not an option');
-  const { dir, durability } = options as { readonly dir?: unknown; readonly durability?: unknown };
-  if (dir !== undefined && (typeof dir !== 'string' || dir === '' || dir.includes('\0'))) {
-    throw invalid('dir', 'must be the path of a directory');
-  }
+  if (!isPlainObject(options))
+    throw invalid('options', `must be a plain object such as { dir: './data' }, not ${kindOf(options)}`);
+  checkOptionNames('', options, known);
+  checkDirectoryOrMemory('dir', options.dir);
+  const durability: unknown = options.durability;
   if (durability !== undefined && durability !== 'fsync' && durability !== 'os') {
     throw invalid('durability', "must be 'fsync' or 'os'");
   }

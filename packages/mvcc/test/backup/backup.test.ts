@@ -45,7 +45,7 @@ const all = async (store: KvStore, revision?: number): Promise<readonly unknown[
 
 /** A store with several blocks of keys. */
 async function filled(): Promise<KvStore> {
-  const store = await openStore();
+  const store = await openStore({ dir: ':memory:' });
   for (let i = 0; i < 400; i++) await store.put(`k${i % 300}`, 'x'.repeat(i * 2));
   await store.delete('k7');
   return store;
@@ -108,7 +108,7 @@ it('a restored store survives a restart, and can itself be backed up and restore
 });
 
 it('the backup of an empty store restores to an empty, writable store', async () => {
-  await using store = await openStore();
+  await using store = await openStore({ dir: ':memory:' });
   const dir = fresh();
   await restoreStore(pieces(await backupOf(store)), { dir, bumpRevisions: 0 });
   await using restored = await openStore({ dir });
@@ -117,7 +117,7 @@ it('the backup of an empty store restores to an empty, writable store', async ()
 });
 
 it('a restore keeps leases with their remaining time and their keys', async () => {
-  await using store = await openStore();
+  await using store = await openStore({ dir: ':memory:' });
   const lease = await store.lease({ ttlMs: 60_000, keepAlive: false });
   await store.put('leased', '1', { lease });
   const bytes = await backupOf(store);
@@ -178,7 +178,7 @@ it('a backup is refused if it is truncated or extended, or a block is missing, r
 });
 
 it('a backup may end with the exact trailer of an etcd snapshot, but with no other bytes', async () => {
-  await using store = await openStore();
+  await using store = await openStore({ dir: ':memory:' });
   const withDigest = (...parts: Buffer[]): Buffer =>
     Buffer.concat([...parts, createHash('sha256').update(Buffer.concat(parts)).digest()]);
   let length = 0;
@@ -205,7 +205,7 @@ it('a backup may end with the exact trailer of an etcd snapshot, but with no oth
 });
 
 it('a backup with a flipped bit in any byte is refused', async () => {
-  await using store = await openStore();
+  await using store = await openStore({ dir: ':memory:' });
   for (let i = 0; i < 40; i++) await store.put(`k${i}`, `value ${i}`);
   const bytes = await backupOf(store);
   // The backup is small, so every byte can be damaged in turn, which covers more than random samples.
@@ -253,7 +253,7 @@ it.each([
   ['timeoutMs', { timeoutMs: -1 }],
   ['dir', { dir: '' }],
 ])('a restore refuses an invalid %s: %j', async (argument, options) => {
-  await using store = await openStore();
+  await using store = await openStore({ dir: ':memory:' });
   const dir = fresh();
   const restoring = restoreStore(pieces(await backupOf(store)), { dir, ...options });
   await expect(restoring).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument });

@@ -16,7 +16,7 @@ afterEach(() => vi.restoreAllMocks());
 /** A backup at revision 2. */
 async function backup(): Promise<Readable> {
   setClock(madeAtMs);
-  await using store = await openStore();
+  await using store = await openStore({ dir: ':memory:' });
   await store.put('k', 'v');
   const chunks: Uint8Array[] = [];
   await store.backup(

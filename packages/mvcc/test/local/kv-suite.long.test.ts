@@ -19,7 +19,7 @@ describe('a store of one process on disk', () => {
 
 describe('a store of one process in memory, its engine behind a MessageChannel', () => {
   const make = async (): Promise<KvUnderTest> => {
-    const { engine, limits, logger } = await openStoreEngine({ durability: 'os' });
+    const { engine, limits, logger } = await openStoreEngine({ dir: ':memory:', durability: 'os' });
     const { port1, port2 } = new MessageChannel();
     const server = serveEngine<LocalEngine>(engine, port1, { surface: localSurface });
     const connection = connectEngine<LocalEngine>(port2, { surface: localSurface });

@@ -11,7 +11,7 @@ import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 const fresh = temporaryPaths();
 
 /** The visible contents of a store. */
-async function contents(dir: string, options: OpenStoreOptions = {}): Promise<unknown> {
+async function contents(dir: string, options: Partial<OpenStoreOptions> = {}): Promise<unknown> {
   await using store = await openStore({ ...options, dir });
   const { revision, entries } = await store.range({ all: true });
   return { revision, entries };

@@ -2,7 +2,7 @@
 import { CoterieError } from '@coterie/errors';
 import { openStore } from '@coterie/mvcc';
 
-const [dir, durability, checkpointBytes] = process.argv.slice(2);
+const [dir = '', durability, checkpointBytes] = process.argv.slice(2);
 const store = await openStore({
   dir,
   durability: durability === 'os' ? 'os' : 'fsync',

@@ -8,7 +8,7 @@ const collect = runInNewContext('gc') as () => void;
 
 let store: KvStore;
 beforeEach(async () => {
-  store = await openStore({ limits: { iterators: 3, watches: 3 } });
+  store = await openStore({ dir: ':memory:', limits: { iterators: 3, watches: 3 } });
 });
 afterEach(() => store.close());
 

@@ -8,7 +8,7 @@ test.each([
   ['an existing key by 64 concurrent loops', 'a', 64],
   ['a key at a given revision', 'a', 1, 2],
 ])('repeated reads of %s yield to the event loop', async (_what, key, loops, revision?: number) => {
-  const store = await openStore();
+  const store = await openStore({ dir: ':memory:' });
   try {
     await store.put('a', 'x');
     let turns = 0;

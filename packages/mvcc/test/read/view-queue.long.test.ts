@@ -4,7 +4,7 @@ import { openStore } from '../../src/local/open-store.js';
 import { ViewQueue } from '../../src/read/view-queue.js';
 
 test('30,000 concurrent range reads all succeed, and so do 30,000 gets at an earlier revision', async () => {
-  await using store = await openStore();
+  await using store = await openStore({ dir: ':memory:' });
   const { revision } = await store.put('a', '1');
   await store.put('a', '2');
   const ranges = await Promise.all(Array.from({ length: 30_000 }, () => store.range({ prefix: 'a' })));

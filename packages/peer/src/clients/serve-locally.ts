@@ -29,7 +29,7 @@ export async function serveLocally(engine: PeerEngine, options: PeerOptions, log
   });
   try {
     await endOverdueLeases(engine, logger);
-    await server.start(options.dataDir!, options.cluster.id);
+    await server.start(options.dataDir, options.cluster.id);
   } catch (error) {
     server.close();
     await engine.close();

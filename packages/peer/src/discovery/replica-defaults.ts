@@ -1,5 +1,6 @@
 import os from 'node:os';
 import { invalid } from '@coterie/errors';
+import { inMemory } from '@coterie/kv';
 import { DataDir, diskPorts } from '@coterie/mvcc';
 import { systemRandom } from '@coterie/system';
 import { checkPeerOptions } from '../options/check-options.js';
@@ -53,8 +54,8 @@ function endpointOf({ server, path = '/', tls, host = '127.0.0.1', port }: Liste
 }
 
 /** A member keeps its name with its disk, even when the host name or the port changes. Reading it needs no lock. */
-function storedName(dataDir: string | undefined): string | undefined {
-  const name = dataDir === undefined ? undefined : new DataDir(diskPorts(dataDir, undefined)).identity()?.['name'];
+function storedName(dataDir: string): string | undefined {
+  const name = dataDir === inMemory ? undefined : new DataDir(diskPorts(dataDir, undefined)).identity()?.['name'];
   return typeof name === 'string' ? name : undefined;
 }
 

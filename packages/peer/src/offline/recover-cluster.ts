@@ -1,6 +1,6 @@
 import { invalid } from '@coterie/errors';
+import { checkDirectory } from '@coterie/kv';
 import { checkBump } from '@coterie/mvcc';
-import { diskStorage } from '../data-dir/port-storage.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import type { SystemPorts } from '../replica/replica.js';
 import { systemPorts, type DataDirReport } from './read-data-dir.js';
@@ -65,6 +65,6 @@ export async function recoverClusterAt(
 
 function checkedDir(options: { readonly dataDir: string }): string {
   const dataDir: unknown = (options as { readonly dataDir?: unknown } | undefined)?.dataDir;
-  if (typeof dataDir === 'string' && dataDir !== '' && !dataDir.includes('\0')) return dataDir;
-  throw invalid('dataDir', 'is not the path of a directory');
+  checkDirectory('dataDir', dataDir);
+  return dataDir;
 }

@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { checkMethods, checkName, checkOptionNames, loggerFor, shown } from '@coterie/kv';
+import { checkDirectoryOrMemory, checkMethods, checkName, checkOptionNames, loggerFor, shown } from '@coterie/kv';
 import { heldLevel } from '@coterie/kv/commands';
 import type { Transport } from '@coterie/raft';
 import { checkStreams, completeLimits, isLoopback } from '@coterie/transport-ws';
@@ -74,13 +74,12 @@ export function checkPeerOptions(options: PeerOptions): void {
   if (!isObject(options)) {
     throw invalid(
       'options',
-      `must be an object such as { name: 'a', cluster: ${aloneExample} }, not ${shown(options)}`,
+      `must be an object such as { name: 'a', dataDir: './data', cluster: ${aloneExample} }, not ${shown(options)}`,
     );
   }
   checkOptionNames('', options, knownOptions);
   checkName('name', options.name);
-  checkOptionalString('dataDir', options.dataDir);
-  if (options.dataDir?.includes('\0') === true) throw invalid('dataDir', 'must be a path without NUL characters');
+  checkDirectoryOrMemory('dataDir', options.dataDir);
   checkOptionalString('advertise', options.advertise);
   checkAdvertise(options);
   checkMethods('clock', options.clock, ['now', 'setInterval', 'clearInterval']);

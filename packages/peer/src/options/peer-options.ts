@@ -90,8 +90,8 @@ export interface ThreadOptions {
 export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStreams> extends PeerLimitsOption {
   /** The member's name. It must be unique in the cluster and stable across restarts. */
   name: string;
-  /** The data directory. Without it, all data is in memory, and a restart wipes this member. */
-  dataDir?: string | undefined;
+  /** The data directory. With `':memory:'`, all data is in memory, and a restart wipes this member. */
+  dataDir: string;
   listen?: ListenOptions<Tls, On> | undefined;
   /** A custom transport, used instead of `listen`. */
   transport?: Transport | undefined;

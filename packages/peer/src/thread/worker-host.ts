@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import type { CallControl } from '@coterie/kv';
+import { inMemory, type CallControl } from '@coterie/kv';
 import { directoryError, diskPorts, type DataDirLock, type DataDirPorts } from '@coterie/mvcc';
 import { messageOf } from '../discovery/source-poller.js';
 import type { DiscoverySource, Listing } from '../discovery/source.js';
@@ -19,14 +19,14 @@ export class ApplicationHost implements WorkerHost {
   #unregistered: Promise<void> | undefined;
 
   /** @param held replaces the directory's lock, if the caller has taken that already */
-  constructor(dataDir: string | undefined, source: DiscoverySource | undefined, held?: DataDirPorts['lock']) {
-    this.#ports = dataDir === undefined ? undefined : { ...diskPorts(dataDir, undefined), ...(held && { lock: held }) };
+  constructor(dataDir: string, source: DiscoverySource | undefined, held?: DataDirPorts['lock']) {
+    this.#ports = dataDir === inMemory ? undefined : { ...diskPorts(dataDir, undefined), ...(held && { lock: held }) };
     this.#source = source;
   }
 
-  /** The absolute path of the data directory. */
-  get dataDir(): string | undefined {
-    return this.#ports?.dir;
+  /** The absolute path of the data directory, or `':memory:'`. */
+  get dataDir(): string {
+    return this.#ports?.dir ?? inMemory;
   }
 
   /**

@@ -8,7 +8,9 @@ beforeAll(async () => {
   const ports = await freePorts(names.length);
   const list = Object.fromEntries(names.map((name, i) => [name, `ws://127.0.0.1:${ports[i]}`]));
   peers = await Promise.all(
-    names.map((name, i) => openPeer({ name, listen: { port: ports[i]! }, cluster: { id: 'bulk', peers: list } })),
+    names.map((name, i) =>
+      openPeer({ name, dataDir: ':memory:', listen: { port: ports[i]! }, cluster: { id: 'bulk', peers: list } }),
+    ),
   );
   await Promise.all(peers.map((peer) => peer.ready()));
 });

@@ -14,7 +14,9 @@ it('a cluster opened under fake timers and clocks serves calls, also after real 
   const ports = await freePorts(names.length);
   const list = Object.fromEntries(names.map((name, i) => [name, `ws://127.0.0.1:${ports[i]}`]));
   const peers = await Promise.all(
-    names.map((name, i) => openPeer({ name, listen: { port: ports[i]! }, cluster: { id: 'faked', peers: list } })),
+    names.map((name, i) =>
+      openPeer({ name, dataDir: ':memory:', listen: { port: ports[i]! }, cluster: { id: 'faked', peers: list } }),
+    ),
   );
   try {
     for (const peer of peers) await peer.put('last', peer.name);

@@ -8,7 +8,7 @@ const peers = Object.fromEntries(names.map((name) => [name, `memory://${name}`])
 async function cluster(options: { readonly leaseReads?: boolean }): Promise<readonly Peer[]> {
   const network = new MemoryNetwork();
   const open = names.map((name) =>
-    openPeer({ name, cluster: { id: 'test', peers }, transport: network.transport(), ...options }),
+    openPeer({ name, dataDir: ':memory:', cluster: { id: 'test', peers }, transport: network.transport(), ...options }),
   );
   const all = await Promise.all(open);
   await Promise.all(all.map((peer) => peer.ready()));
@@ -50,6 +50,6 @@ test.each([
   ['leaseDriftPercent', 95],
   ['leaderPriority', 101],
 ])('openPeer refuses the option %s with the value %s', async (argument, value) => {
-  const opening = openPeer({ name: 'a', cluster: { id: 'test', solo: true }, [argument]: value });
+  const opening = openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'test', solo: true }, [argument]: value });
   await expect(opening).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument });
 });

@@ -8,7 +8,9 @@ const peers = Object.fromEntries(names.map((name) => [name, `memory://${name}`])
 async function cluster(): Promise<readonly Peer[]> {
   const network = new MemoryNetwork();
   const all = await Promise.all(
-    names.map((name) => openPeer({ name, cluster: { id: 'test', peers }, transport: network.transport() })),
+    names.map((name) =>
+      openPeer({ name, dataDir: ':memory:', cluster: { id: 'test', peers }, transport: network.transport() }),
+    ),
   );
   await Promise.all(all.map((peer) => peer.ready()));
   return all;

@@ -3,7 +3,12 @@ import { expect, test } from 'vitest';
 import { openPeer } from '../../src/open-peer.js';
 
 test("writes deferred by a log entry's limit on deletes are retried in order", { timeout: 60_000 }, async () => {
-  const peer = await openPeer({ name: 'a', cluster: { id: 'put-off', solo: true }, electionTimeoutMs: 100 });
+  const peer = await openPeer({
+    name: 'a',
+    dataDir: ':memory:',
+    cluster: { id: 'put-off', solo: true },
+    electionTimeoutMs: 100,
+  });
   try {
     await peer.ready();
     const count = 6_000;

@@ -251,7 +251,7 @@ describe('discovery through DNS', () => {
 
 describe('discovery through a service', () => {
   test('the first to register are the founders, and the token records their cluster', async () => {
-    await using kv = await openStore({});
+    await using kv = await openStore({ dir: ':memory:' });
     const world = new Replicas();
     const replicas: Replica[] = [];
     for (const name of 'edcba') {
@@ -264,7 +264,7 @@ describe('discovery through a service', () => {
   });
 
   test('a used token cannot bootstrap a second cluster, even after all members are lost', async () => {
-    await using kv = await openStore({});
+    await using kv = await openStore({ dir: ':memory:' });
     const world = new Replicas();
     const first = world.start('a', { source: new ServiceSource(kv, 't'), expect: 1 });
     await world.run(2000);
@@ -277,7 +277,7 @@ describe('discovery through a service', () => {
   });
 
   test('of two peers that share a token but cannot see each other, only one bootstraps a cluster', async () => {
-    await using kv = await openStore({});
+    await using kv = await openStore({ dir: ':memory:' });
     const world = new Replicas();
     for (const name of 'ab') {
       const source = new ServiceSource(kv, 't');
@@ -289,7 +289,7 @@ describe('discovery through a service', () => {
   });
 
   test('a peer that registers again keeps its rank with any store encoding, and replaces a lost lease', async () => {
-    await using kv = await openStore({});
+    await using kv = await openStore({ dir: ':memory:' });
     const { signal } = new AbortController();
     const first = await new ServiceSource(kv, 't').list({ name: 'a', url: 'ws://old:1' }, signal);
     const again = new ServiceSource(kv.withEncoding({ key: 'bytes', value: 'json' }), 't');
@@ -302,7 +302,7 @@ describe('discovery through a service', () => {
   });
 
   test('a cluster.discovery.kv function is retried if it fails, and its store is closed with discovery', async () => {
-    const kv = await openStore({});
+    const kv = await openStore({ dir: ':memory:' });
     const attempts = [Promise.reject.bind(Promise, new Error('down')), () => Promise.resolve(kv)];
     const source = new ServiceSource(() => attempts.shift()!() as Promise<typeof kv>, 't');
     const world = new Replicas();
@@ -325,7 +325,7 @@ describe('discovery through a service', () => {
   );
 
   test('a member reports a token that belongs to another cluster, and logs a service outage once', async () => {
-    const kv = await openStore({});
+    const kv = await openStore({ dir: ':memory:' });
     const world = new Replicas();
     const a = world.start('a', { source: new ServiceSource(kv, 't'), expect: 1 });
     await world.run(2000);

@@ -117,7 +117,12 @@ describe.each(rounds)('five identical processes form one cluster, round %i', { t
   ])('through a discovery service, %s', async (_, staggered) => {
     const [port = 0, dead = 0, foreign = 0, ...ports] = await freePorts(8);
     const url = `ws://127.0.0.1:${port}`;
-    await using service = await openPeer({ name: 's', listen: { port }, cluster: { id: 'infra', peers: { s: url } } });
+    await using service = await openPeer({
+      name: 's',
+      dataDir: ':memory:',
+      listen: { port },
+      cluster: { id: 'infra', peers: { s: url } },
+    });
     await foreignServer('127.0.0.1', foreign);
     const token = `orders-${round}`;
     const before = async (i: number): Promise<void> => {

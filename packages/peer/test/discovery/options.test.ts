@@ -22,7 +22,12 @@ function host(hostname: string, ...addresses: string[]): NonNullable<Parameters<
 
 /** Only checks and completes the options, so nothing is bound or resolved. */
 async function complete(options: object, facts = host('web-0', 'fe80::1', 'fd00::4', '10.0.0.4')): Promise<string> {
-  const given = { listen: { port: 7001 }, cluster: { id: 'orders', dns, insecure: true }, ...options };
+  const given = {
+    dataDir: ':memory:',
+    listen: { port: 7001 },
+    cluster: { id: 'orders', dns, insecure: true },
+    ...options,
+  };
   const { name, advertise } = await completeOptions(given, facts);
   return `${name} ${advertise}`;
 }

@@ -9,7 +9,7 @@ import { freePort, freePorts } from '@coterie/examples/free-ports';
 import { openStore } from '@coterie/mvcc';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { lacks } from '@coterie/test-support/requirements';
-import { openPeer, type Peer } from '../../src/index.js';
+import { openPeer, type Peer, type PeerOptions } from '../../src/index.js';
 import { until } from '@coterie/test-support/until';
 
 const base = { id: 'orders', secret: 'a secret of sixteen' };
@@ -27,8 +27,12 @@ afterEach(async () => {
   fs.rmSync(folder, { recursive: true, force: true });
 });
 
-async function open(disk: string | number, options: Parameters<typeof openPeer>[0]): Promise<Peer> {
-  const peer = await openPeer({ dataDir: path.join(folder, String(disk)), electionTimeoutMs: 500, ...options });
+async function open(disk: string | number, options: object): Promise<Peer> {
+  const peer = await openPeer({
+    dataDir: path.join(folder, String(disk)),
+    electionTimeoutMs: 500,
+    ...options,
+  } as PeerOptions);
   opened.push(peer);
   return peer;
 }
@@ -200,7 +204,7 @@ describe.skipIf(lacks({ dnsmasq: hasDnsmasq }, 'loopbackAddresses'))(
 
 describe('peers that use a discovery service', { timeout: 90_000 }, () => {
   test('register again after a restart, and can also restart while the service is down', async () => {
-    const kv = await openStore({});
+    const kv = await openStore({ dir: ':memory:' });
     const ports = await freePorts(3);
     const cluster = { ...base, discovery: { kv, token: 't' }, expect: 3 };
     const startAll = (): Promise<Peer[]> => Promise.all(ports.map((port) => open(port, { listen: { port }, cluster })));
@@ -219,7 +223,7 @@ describe('peers that use a discovery service', { timeout: 90_000 }, () => {
   });
 
   test('find each other on ports that the system assigns, also after all have restarted', async () => {
-    await using kv = await openStore({});
+    await using kv = await openStore({ dir: ':memory:' });
     const cluster = { ...base, discovery: { kv, token: 't' }, expect: 3 };
     const startAll = (): Promise<Peer[]> =>
       Promise.all([0, 1, 2].map((i) => open(i, { listen: { port: 0 }, cluster })));

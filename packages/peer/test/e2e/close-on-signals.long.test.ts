@@ -56,7 +56,7 @@ const attached = `
   const servers = [http.createServer((_, res) => res.end('x')), http.createServer()];
   const ports = [await listen(servers[0]), await listen(servers[1])];
   const peers = { a: 'ws://127.0.0.1:' + ports[0] + '/c', b: 'ws://127.0.0.1:' + ports[1] + '/c' };
-  const open = (name, server) => openPeer({ name, listen: { server, path: '/c' }, cluster: { id: 'x', peers } });
+  const open = (name, server) => openPeer({ name, dataDir: ':memory:', listen: { server, path: '/c' }, cluster: { id: 'x', peers } });
   const [a, b] = await Promise.all([open('a', servers[0]), open('b', servers[1])]);
   for (const peer of [a, b]) peer.closed.then(() => say('peer closed'));
   await a.ready();
@@ -156,7 +156,7 @@ describe.skipIf(lacks('signals'))('closeOnSignals', () => {
     const { lines, by } = await closes(`
       const server = net.createServer();
       const port = await listen(server);
-      const peer = await openPeer({ name: 'a', cluster: { id: 'x', solo: true } });
+      const peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'x', solo: true } });
       peer.closed.then(() => say('peer closed'));
       closeOnSignals([{ close: () => new Promise(() => undefined) }, server, peer], { timeoutMs: 3000, logger });
       net.connect(port, '127.0.0.1').on('error', () => undefined);

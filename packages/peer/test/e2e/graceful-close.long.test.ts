@@ -80,7 +80,7 @@ test('after close(), the process of a peer that never reached its cluster exits 
 });
 
 test('after close() with calls in flight, the process of a solo peer exits by itself', async () => {
-  const solo = await PeerProcess.open({ name: 'one', cluster: { id: 'solo', solo: true } });
+  const solo = await PeerProcess.open({ name: 'one', dataDir: ':memory:', cluster: { id: 'solo', solo: true } });
   await solo.call('ready');
   const puts = Array.from({ length: 500 }, (_, i) =>
     solo.call('put', `k${i}`, 'v').then(

@@ -14,7 +14,11 @@ async function open(
   more: Partial<PeerOptions> = {},
 ): Promise<Peer> {
   const options = { name, transport, advertise: `memory://${name}`, electionTimeoutMs: 300, ...more };
-  const peer = await openPeer({ ...options, cluster: { id: 'x', ...cluster } as PeerOptions['cluster'] });
+  const peer = await openPeer({
+    dataDir: ':memory:',
+    ...options,
+    cluster: { id: 'x', ...cluster } as PeerOptions['cluster'],
+  });
   opened.push(peer);
   return peer;
 }

@@ -83,7 +83,7 @@ test('add() with a TTL is refused below feature level 7, and keeps its call orde
   await expect(c.add('n', 1, { ttlMs: 60_000 })).rejects.toMatchObject(refused);
   expect(await a.get('n')).toBeUndefined();
 
-  await using fresh = await openPeer({ name: 'one', cluster: { id: 'fresh', solo: true } });
+  await using fresh = await openPeer({ name: 'one', dataDir: ':memory:', cluster: { id: 'fresh', solo: true } });
   const sums = await Promise.all([fresh.add('n', 1, { ttlMs: 60_000 }), fresh.add('n', 1)]);
   expect(sums).toMatchObject([{ value: 1, remainingMs: 60_000 }, { value: 2 }]);
 });

@@ -74,7 +74,7 @@ describe('autopilot replaces a dead member that has no static peer list', () => 
     ['a peer list', { peers: { a: 'ws://127.0.0.1:1' } }],
   ] as const)('if it was restored with %s, and again after it has rejoined', async (_, restoredWith) => {
     await using peers = new Peers({ autopilot: { deadAfterMs } });
-    await using service = await openPeer({ name: 'infra', cluster: { id: 'infra', solo: true } });
+    await using service = await openPeer({ name: 'infra', dataDir: ':memory:', cluster: { id: 'infra', solo: true } });
     await service.backup(createWriteStream(peers.dir('backup')));
     const target = { name: 'a', dataDir: peers.dir('a'), cluster: { id: 'x', ...restoredWith } };
     await restoreBackup(createReadStream(peers.dir('backup')), target);
@@ -91,7 +91,7 @@ describe('autopilot replaces a dead member that has no static peer list', () => 
 
   test('if it was restored, and runs with a list of only itself', async () => {
     await using peers = new Peers({ autopilot: { deadAfterMs } });
-    await using source = await openPeer({ name: 'old', cluster: { id: 'x', solo: true } });
+    await using source = await openPeer({ name: 'old', dataDir: ':memory:', cluster: { id: 'x', solo: true } });
     await source.backup(createWriteStream(peers.dir('backup')));
     await restoreBackup(createReadStream(peers.dir('backup')), {
       name: 'a',

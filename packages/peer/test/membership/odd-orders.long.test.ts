@@ -15,7 +15,12 @@ function opener(): Open {
   const network = new MemoryNetwork();
   return async (name, cluster, more) => {
     const options = { name, transport: network.transport(), advertise: `memory://${name}`, electionTimeoutMs: 300 };
-    const peer = await openPeer({ ...options, ...more, cluster: { id: 'x', ...cluster } as PeerOptions['cluster'] });
+    const peer = await openPeer({
+      dataDir: ':memory:',
+      ...options,
+      ...more,
+      cluster: { id: 'x', ...cluster } as PeerOptions['cluster'],
+    });
     opened.push(peer);
     return peer;
   };

@@ -36,6 +36,7 @@ class Trio {
       void this.warnings[name]!.push(`${message} ${JSON.stringify(fields)}`);
     const peer = await openPeer({
       name,
+      dataDir: ':memory:',
       listen: { port: this.ports[name] },
       cluster: { id: 'one', peers: this.peers, ...cluster },
       logger: { debug: quiet, info: quiet, warn, error: warn },

@@ -11,7 +11,12 @@ afterEach(async () => {
 });
 
 async function solo(): Promise<Peer> {
-  const peer = await openPeer({ name: 'a', cluster: { id: 'quotas', solo: true }, electionTimeoutMs: 100 });
+  const peer = await openPeer({
+    name: 'a',
+    dataDir: ':memory:',
+    cluster: { id: 'quotas', solo: true },
+    electionTimeoutMs: 100,
+  });
   open.push(peer);
   await peer.ready();
   return peer;

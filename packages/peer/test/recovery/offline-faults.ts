@@ -122,7 +122,7 @@ function opens(machine: OfflineMachine): boolean {
 }
 
 async function backupBytes(): Promise<Uint8Array> {
-  await using store = await openStore();
+  await using store = await openStore({ dir: ':memory:' });
   for (let i = 0; i < keys; i++) await store.put(`k${i}`, 'v'.repeat(12_000));
   const chunks: Uint8Array[] = [];
   const write = (chunk: Uint8Array, _encoding: string, done: () => void): void => {
