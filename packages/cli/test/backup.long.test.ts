@@ -23,7 +23,13 @@ beforeAll(async () => {
     some: { secret: readerSecret, roles: { 'open/': 'admin' } },
     all: { secret: readerSecret, roles: { '': 'read' } },
   } as const;
-  peer = await openPeer({ name: 'a', dataDir: ':memory:', listen: { port }, cluster: { id: 'shop', secret, peers: { a: url } }, clients });
+  peer = await openPeer({
+    name: 'a',
+    dataDir: ':memory:',
+    listen: { port },
+    cluster: { id: 'shop', secret, peers: { a: url } },
+    clients,
+  });
   for (let i = 0; i < 8; i++) await peer.withEncoding({ value: 'bytes' }).put(`k${i}`, randomBytes(500_000));
   env = { COTERIE_URLS: url, COTERIE_CLUSTER: 'shop', COTERIE_SECRET: secret };
 });

@@ -1,6 +1,7 @@
 import { invalid } from '@coterie/errors';
 import { checkDirectory } from '@coterie/kv';
 import { checkBump } from '@coterie/mvcc';
+import { diskStorage } from '../data-dir/port-storage.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import type { SystemPorts } from '../replica/replica.js';
 import { systemPorts, type DataDirReport } from './read-data-dir.js';
