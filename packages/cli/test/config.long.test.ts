@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import { lacks } from '@coterie/test-support/requirements';
 import { openCluster, run, start } from './command.js';
 
@@ -39,13 +39,42 @@ test('import previews, publishes, merges and refuses an ambiguous file', async (
     err: expect.stringContaining('warning: line 1: "pin" is kept as text'),
   });
   expect((await config('export a')).code).toBe(1);
-  await run(cluster.env, ['config', 'import', 'a', file, '--author', 'ann']);
-  const merged = await config('import a - --format env --merge --author bob', 'port=81');
+  await run(cluster.env, ['config', 'import', 'a', file, '--author', 'ann', '--yes']);
+  const merged = await config('import a - --format env --merge --author bob --yes', 'port=81');
   expect(merged.err).toBe("warning: 'port' changes from number to string\n");
   const refused = await config('import a - --format env --author bob', 'x=1\nx=2');
   expect(refused).toMatchObject({ code: 2, err: expect.stringContaining('line 2: duplicate key "x"') });
   expect(JSON.parse((await config('export a --format json')).out)).toEqual({ pin: '007', port: '81' });
   expect(await json('list')).toContainEqual({ namespace: 'a' });
+});
+
+const doubts = [
+  ['a warning of the parser', '{ colour: red, retries: 3, pin: 007 }', 'line 1: "pin" is kept as text'],
+  ['a changed type', '{ colour: red, retries: "3" }', "'retries' changes from number to string"],
+  ['a change that was rolled back', '{ colour: blue, retries: 3 }', "brings back the change to 'colour'"],
+] as const;
+
+describe.each(['import NS', 'gray start NS canary --percent 100'])('config %s', (command) => {
+  test.each(doubts)('publishes %s only with --yes', async (doubt, file, warning) => {
+    const name = `${command} ${doubt}`.replace(/\W/g, '');
+    const namespace = namespaceOf(name);
+    for (const colour of ['red', 'blue'])
+      await (await namespace.draft()).replace({ colour, retries: 3 }).publish({ author: 'ann' });
+    await namespace.rollback({ to: 1, author: 'ann' });
+    const args = `${command.replace('NS', name)} - --format yaml --author bob`;
+    const refused = await config(args, file);
+    expect(refused).toMatchObject({ code: 2, out: '', err: expect.stringContaining(warning) });
+    expect(refused.err).toContain('pass --yes');
+    expect(await namespace.release(4)).toBeUndefined();
+    expect(await config(`${args} --yes`, file)).toMatchObject({ code: 0, err: expect.stringContaining(warning) });
+    expect(await namespace.release(4)).toBeDefined();
+  });
+});
+
+test('an import that changes nothing needs no --yes', async () => {
+  await (await namespaceOf('same').draft()).replace({ pin: '007' }).publish({ author: 'ann' });
+  const again = await config('import same - --format yaml --author bob', 'pin: 007');
+  expect(again).toEqual({ code: 0, out: 'no changes\n', err: expect.stringContaining('warning') });
 });
 
 test('secrets are never printed, and survive the import of an export', async () => {

@@ -10,9 +10,11 @@ export const configCommand: CommandSpec = {
   description: `Every change needs --author. set, delete and import publish one release, or none if nothing changes.
 set stores text, unless the item has another type or --type json is given. The VALUE - reads standard input.
 import replaces all items, unless --merge is given. The format comes from the file name, or from --format.
+import and gray start publish nothing if they print a warning, unless --yes is given.
 Secrets are never printed, exported or replaced. An application's schema and authorize hook do not apply here.
 diff compares the main release with its predecessor, unless versions are given.
 Exits with 1 if something does not exist, another editor changed the namespace, or --verify fails.`,
+  optionHelp: { yes: 'publish in spite of warnings' },
   examples: [
     'coterie config get pay/prod timeoutMs',
     'coterie config set pay/prod timeoutMs 3000 --type json --author ann',
@@ -41,8 +43,8 @@ Exits with 1 if something does not exist, another editor changed the namespace, 
       load: async () => (await editing()).deleteItem,
     },
     import: {
-      usage: ['config import NAMESPACE FILE|- --author NAME [--format FORMAT] [--merge] [--dry-run]'],
-      options: [...change, 'format', 'merge', 'dry-run'],
+      usage: ['config import NAMESPACE FILE|- --author NAME [--format FORMAT] [--merge] [--dry-run] [--yes]'],
+      options: [...change, 'format', 'merge', 'dry-run', 'yes'],
       operands: [2, 2],
       load: async () => (await editing()).importFile,
     },
@@ -68,11 +70,11 @@ Exits with 1 if something does not exist, another editor changed the namespace, 
     gray: {
       usage: [
         'config gray list|instances NAMESPACE',
-        'config gray start NAMESPACE GRAY FILE|- --author NAME [--percent P] [--labels K=V,K=V] [--merge]',
+        'config gray start NAMESPACE GRAY FILE|- --author NAME [--percent P] [--labels K=V,K=V] [--merge] [--yes]',
         'config gray percent NAMESPACE GRAY P --author NAME',
         'config gray promote|abandon NAMESPACE GRAY --author NAME',
       ],
-      options: [...change, 'percent', 'labels', 'format', 'merge'],
+      options: [...change, 'percent', 'labels', 'format', 'merge', 'yes'],
       operands: [2, 4],
       load: async () => (await import('./gray.js')).gray,
     },

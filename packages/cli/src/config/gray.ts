@@ -1,10 +1,9 @@
 import { invalid } from '@coterie/errors';
 import type { Gray, GrayInfo } from '@coterie/recipes';
 import type { Call, Command } from '../command.js';
-import { printError } from '../errors.js';
 import type { OptionName } from '../options.js';
 import { changeOf, labelsOf, namespaceOf } from './arguments.js';
-import { applyItems, readItems } from './editing.js';
+import { confirmWarnings, importDraft } from './editing.js';
 import { printChanges, printRow } from './printing.js';
 
 interface GrayAction {
@@ -13,7 +12,7 @@ interface GrayAction {
   readonly run: (call: Call) => Promise<void>;
 }
 
-const allOptions = ['author', 'comment', 'expect', 'percent', 'labels', 'format', 'merge'] as const;
+const allOptions = ['author', 'comment', 'expect', 'percent', 'labels', 'format', 'merge', 'yes'] as const;
 
 const actions: ReadonlyMap<string, GrayAction> = new Map<string, GrayAction>([
   ['list', { operands: ['NAMESPACE'], options: [], run: list }],
@@ -53,10 +52,9 @@ async function start(call: Call): Promise<void> {
   const percent = options.percent === undefined ? undefined : percentOf('--percent', options.percent);
   const labels = labelsOf(options);
   if (percent === undefined && labels === undefined) throw invalid('config gray start', 'needs --percent or --labels');
-  const items = await readItems(call, path);
+  const { draft, warnings } = await importDraft(call, path);
+  confirmWarnings(call, warnings);
   const namespace = await namespaceOf(call);
-  const draft = applyItems(call, await namespace.draft(), items);
-  for (const { message } of draft.warnings()) printError(`warning: ${message}`);
   const started = await namespace.gray.start({ ...change, name, draft, rules: [{ percent, labels }] });
   if (!out.json) await printChanges(out, draft.diff());
   await printGray(call, await started.info());
