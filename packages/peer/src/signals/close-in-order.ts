@@ -18,15 +18,27 @@ const downloadShare = 0.7;
 interface Neighbor {
   readonly turns?: ReadonlyMap<Closing, Promise<void>>;
   readonly drains?: readonly KeepAliveDrain[];
+  readonly workDone?: Promise<void>;
+}
+
+/** A resource of a list. */
+interface Item {
+  readonly thing: Closing;
+  readonly name: string;
+  readonly role: 'server' | 'worker' | 'store' | 'other';
+  readonly tracker?: SocketTracker;
 }
 
 /** Closes resources in order, and tracks the sockets of their servers until then. */
 export class CloseInOrder implements Neighbor {
-  readonly #things: readonly { readonly thing: Closing; readonly name: string; readonly tracker?: SocketTracker }[];
+  readonly #things: readonly Item[];
   readonly #logger: Logger;
   /** For each resource, a promise that resolves when its turn has come. */
   readonly turns: Map<Closing, Promise<void>> = new Map();
   readonly drains: readonly KeepAliveDrain[];
+  /** Resolves when the list has passed its last server and worker. */
+  readonly workDone: Promise<void>;
+  #endWork: () => void = () => undefined;
   readonly #reach = new Map<Closing, () => void>();
   readonly #drainMs: number;
   readonly #downloadMs: number;
@@ -44,11 +56,8 @@ export class CloseInOrder implements Neighbor {
     this.#drainMs = Math.min(drainMs, timeoutMs * drainShareMax);
     this.#downloadMs = downloadMs;
     this.#logger = logger;
-    this.#things = things.map((thing, i) => {
-      const server = serverOf(thing);
-      const name = `${i + 1}: ${thing.constructor?.name ?? 'object'}`;
-      return { thing: wholeOf(thing), name, ...(server === undefined ? {} : { tracker: new SocketTracker(server) }) };
-    });
+    this.#things = storesAfterWork(things.map(itemOf));
+    this.workDone = new Promise((resolve) => (this.#endWork = resolve));
     this.drains = drainMs === 0 ? [] : this.#things.flatMap(({ tracker }) => tracker?.drain ?? []);
     for (const { thing } of this.#things)
       this.turns.set(thing, new Promise((resolve) => this.#reach.set(thing, resolve)));
@@ -60,6 +69,11 @@ export class CloseInOrder implements Neighbor {
     for (const list of lists)
       for (const [thing, turn] of list.turns ?? []) all.set(thing, Promise.all([all.get(thing), turn]));
     return all;
+  }
+
+  /** Resolves when all of `lists` have passed their servers and workers. */
+  static workDone(lists: readonly Neighbor[]): Promise<unknown> {
+    return Promise.all(lists.flatMap((list) => list.workDone ?? []));
   }
 
   /** Starts to drain the servers of all lists. @returns those that have connections to wait for */
@@ -85,16 +99,18 @@ export class CloseInOrder implements Neighbor {
    * A resource other than a server also waits for its barrier.
    *
    * @param drains of all lists that close side by side
+   * @param workDone of the same lists. A store waits for it
    */
   async run(
     barriers: ReadonlyMap<Closing, Promise<unknown>>,
     drains: readonly KeepAliveDrain[] = CloseInOrder.startDrains([this]),
+    workDone: Promise<unknown> = this.workDone,
   ): Promise<void> {
     const cutAtMs = performance.now() + this.timeoutMs * downloadShare;
     const timer = setInterval(() => this.#cutDownloads(performance.now() >= cutAtMs), pollMs).unref();
     for (const { tracker } of this.#things) tracker?.spareSending();
     try {
-      await this.#closeAll(barriers, drains);
+      await this.#closeAll(barriers, drains, workDone);
     } finally {
       clearInterval(timer);
     }
@@ -107,17 +123,25 @@ export class CloseInOrder implements Neighbor {
     }
   }
 
-  async #closeAll(barriers: ReadonlyMap<Closing, Promise<unknown>>, drains: readonly KeepAliveDrain[]): Promise<void> {
+  async #closeAll(
+    barriers: ReadonlyMap<Closing, Promise<unknown>>,
+    drains: readonly KeepAliveDrain[],
+    workDone: Promise<unknown>,
+  ): Promise<void> {
     const open = new Set<string>();
     const closing: Promise<void>[] = [];
     const alone: Promise<void>[] = [];
     const drainUntilMs = performance.now() + this.#drainMs;
     const isDraining = (): boolean => performance.now() < drainUntilMs && drains.some((drain) => !drain.isDone);
     let followsServer = false;
-    for (const { thing, name, tracker } of this.#things) {
+    const lastWorking = this.#things.findLast(doesWork);
+    if (lastWorking === undefined) this.#endWork();
+    for (const item of this.#things) {
+      const { thing, name, role, tracker } = item;
+      if (role === 'store') await this.#until(workDone);
       followsServer ||= tracker !== undefined;
       // Waiting would let it start more jobs. Behind a server, the last requests may need their results.
-      const isEarlyWorker = !followsServer && Symbol.for('coterie.worker') in thing;
+      const isEarlyWorker = !followsServer && role === 'worker';
       // Only a plain server can stop listening and still answer. The last requests may need anything else, and a
       // framework that is closing would fail them, as Fastify does with 503.
       if (serverOf(thing) !== thing && !isEarlyWorker) while (isDraining()) await nextPoll();
@@ -130,6 +154,7 @@ export class CloseInOrder implements Neighbor {
       if (tracker === undefined) alone.push(done);
       while (tracker?.drain.isDone === false && isDraining()) await nextPoll();
       await this.#until(done, tracker);
+      if (item === lastWorking) this.#endWork();
     }
     await this.#until(Promise.all(alone));
     for (const { tracker } of this.#things) {
@@ -168,6 +193,29 @@ export class CloseInOrder implements Neighbor {
       void done.then(settle);
     });
   }
+}
+
+function itemOf(listed: Closing, index: number): Item {
+  const item = { thing: wholeOf(listed), name: `${index + 1}: ${listed.constructor?.name ?? 'object'}` };
+  const server = serverOf(listed);
+  if (server !== undefined) return { ...item, role: 'server', tracker: new SocketTracker(server) };
+  if (Symbol.for('coterie.worker') in listed) return { ...item, role: 'worker' };
+  return { ...item, role: Symbol.for('coterie.place') in listed ? 'store' : 'other' };
+}
+
+const doesWork = ({ role }: Item): boolean => role === 'server' || role === 'worker';
+
+/**
+ * A store that closed before a server or a worker would release the locks under which those still work. It moves no
+ * further than behind the last of them, because its own hooks and jobs may use what is listed later, such as a database.
+ */
+function storesAfterWork(items: readonly Item[]): readonly Item[] {
+  const early = items.slice(0, items.findLastIndex(doesWork) + 1);
+  return [
+    ...early.filter(({ role }) => role !== 'store'),
+    ...early.filter(({ role }) => role === 'store'),
+    ...items.slice(early.length),
+  ];
 }
 
 const nextPoll = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, pollMs));

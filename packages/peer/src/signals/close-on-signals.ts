@@ -1,7 +1,6 @@
 import { onStopRequest, stopSignals, timerMsMax } from '@coterie/system';
 import { invalid } from '@coterie/errors';
-import { guardedLogger, loggerFor, nearestName, shown, type Logger, type OrSilent } from '@coterie/kv';
-import { warnOfIgnored } from '../options/ignored-options.js';
+import { checkOptionNames, guardedLogger, loggerFor, shown, type Logger, type OrSilent } from '@coterie/kv';
 import { CloseInOrder, defaultDownloadMs, defaultDrainMs } from './close-in-order.js';
 import type { Closing } from './close-thing.js';
 import { endBySignal } from './end-process.js';
@@ -54,6 +53,8 @@ const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder
  * Graceful shutdown: on the first signal, closes `things` in order. It then removes its handlers and raises the signal
  * again, so the process exits with the platform's usual code. A second signal ends the process immediately.
  *
+ * A store closes after all servers and queue workers, wherever they are listed, because closing releases its locks.
+ *
  * If `close` takes a callback, as an HTTP server's does, the callback is awaited. A server that has only WebSockets
  * left does not delay the next item, so a peer can be listed after the server that it shares. Remaining sockets are
  * closed last. After 80 % of the timeout, everything still open is closed regardless of order.
@@ -75,18 +76,18 @@ const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder
  * Under PM2 with `shutdown_with_message` or `PM2_KILL_USE_MESSAGE`, the message `shutdown` counts as SIGINT.
  *
  * @returns a disposable that removes the handlers
- * @throws CoterieError ERR_INVALID_ARGUMENT for an item that cannot be closed, or an invalid option value.
- *   Unknown options only cause a warning.
+ * @throws CoterieError ERR_INVALID_ARGUMENT for an item that cannot be closed, or an unknown or invalid option
  */
 export function closeOnSignals(things: readonly Closing[], opts: OrSilent<CloseOnSignalsOptions> = {}): Disposable {
-  if (opts === null) throw invalid('opts', 'must be an object such as { timeoutMs: 5000 }, or omitted, not null');
+  if (typeof opts !== 'object' || opts === null || Array.isArray(opts))
+    throw invalid('opts', `must be an object such as { timeoutMs: 5000 }, or omitted, not ${shown(opts)}`);
+  checkOptionNames('', opts, known);
   const signals = opts.signals ?? stopSignals;
   const timeoutMs = opts.timeoutMs ?? defaultTimeoutMs;
   const drainMs = opts.drainMs ?? defaultDrainMs;
   const downloadMs = opts.downloadMs ?? defaultDownloadMs;
   check(things, signals, timeoutMs, drainMs, downloadMs);
   const logger = opts.logger ? guardedLogger(opts.logger) : loggerFor(opts.logger === false ? false : undefined);
-  warnOfUnknown(opts, logger);
   const closing = new CloseInOrder(things, logger, timeoutMs, drainMs, downloadMs);
   const group = (groups[Symbol.for(`coterie.close-on ${[...signals].sort().join()}`)] ??= { lists: new Set() });
   group.lists.add(closing);
@@ -113,11 +114,12 @@ export function closeOnSignals(things: readonly Closing[], opts: OrSilent<CloseO
     const lists = [...group.lists];
     const barriers = CloseInOrder.barriers(lists);
     const drains = CloseInOrder.startDrains(lists);
+    const workDone = CloseInOrder.workDone(lists);
     const open = new Set(lists);
     const run = async (list: CloseInOrder): Promise<void> => {
       const timers = [after(list.timeoutMs * inOrderShare, () => list.hurry())];
       const late = new Promise<void>((resolve) => timers.push(after(list.timeoutMs, resolve)));
-      await Promise.race([list.run(barriers, drains).then(() => open.delete(list)), late]);
+      await Promise.race([list.run(barriers, drains, workDone).then(() => open.delete(list)), late]);
       for (const timer of timers) clearTimeout(timer);
     };
     void Promise.all(lists.map(run)).then(async () => {
@@ -138,22 +140,6 @@ export function closeOnSignals(things: readonly Closing[], opts: OrSilent<CloseO
 /** A delay beyond the timer's range never fires, but still keeps the process alive. */
 function after(ms: number, work: () => void): NodeJS.Timeout {
   return ms > timerMsMax ? setInterval(() => undefined, timerMsMax) : setTimeout(work, ms);
-}
-
-/** Unknown options only cause a warning, so that existing programs keep running. */
-function warnOfUnknown(opts: unknown, logger: Logger): void {
-  if (typeof opts !== 'object' || opts === null || Array.isArray(opts)) {
-    const text = `closeOnSignals: opts has no effect: it must be an object such as { timeoutMs: 5000 }, not ${shown(opts)}`;
-    warnOfIgnored('opts', text, logger);
-    return;
-  }
-  const names = Object.keys(known);
-  for (const option of Object.keys(opts)) {
-    if (Object.hasOwn(known, option)) continue;
-    const near = nearestName(option, names);
-    const hint = near === undefined ? `there are ${names.join(', ')}` : `did you mean ${near}?`;
-    warnOfIgnored(option, `closeOnSignals: the option ${option} has no effect: ${hint}`, logger);
-  }
 }
 
 function check(

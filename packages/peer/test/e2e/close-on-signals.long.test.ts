@@ -3,7 +3,7 @@ import { closeOnSignals, type CloseOnSignalsOptions } from '../../src/index.js';
 import { spawn, spawnSync, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it } from 'vitest';
 
 const childFile = fileURLToPath(new URL('./processes/closing-child.mjs', import.meta.url));
 const running = new Set<ChildProcess>();
@@ -296,24 +296,12 @@ describe('the arguments of closeOnSignals', () => {
     ['signals', 'SIGKILL', () => closeOnSignals([], { signals: ['SIGKILL'] })],
     ['things[1]', 'undefined', () => closeOnSignals([{ close: () => undefined }, undefined as never])],
     ['opts', 'null', () => closeOnSignals([], null as never)],
+    ['opts', 'a number', () => closeOnSignals([], 5000 as never)],
+    ['timeout', 'misspelt', () => closeOnSignals([], { timeout: 5 } as CloseOnSignalsOptions)],
     ['things', 'not an array', () => closeOnSignals({ close: () => undefined } as never)],
   ])('an invalid %s (%s) throws ERR_INVALID_ARGUMENT, and adds no signal listener', (argument, _what, call) => {
     const before = process.listenerCount('SIGTERM');
     expect(call).toThrow(expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT', argument }));
     expect(process.listenerCount('SIGTERM')).toBe(before);
-  });
-
-  it.each<[unknown, string]>([
-    [{ timeout: 5 }, 'closeOnSignals: the option timeout has no effect: did you mean timeoutMs?'],
-    [
-      { order: 'any' },
-      'closeOnSignals: the option order has no effect: there are signals, timeoutMs, drainMs, downloadMs, logger',
-    ],
-    [5000, 'closeOnSignals: opts has no effect: it must be an object such as { timeoutMs: 5000 }, not 5000'],
-  ])('the unusable options %o cause one warning instead of an error', (opts, text) => {
-    const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
-    for (let i = 0; i < 2; i++) closeOnSignals([], opts as CloseOnSignalsOptions)[Symbol.dispose]();
-    expect(emitWarning.mock.calls).toEqual([[text, 'CoterieWarning', 'COTERIE_IGNORED_OPTION']]);
-    emitWarning.mockRestore();
   });
 });
