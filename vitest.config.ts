@@ -31,7 +31,8 @@ const tidy = ['scripts/test/tidy.test.ts', 'scripts/test/readme-examples.long.te
 const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/test/**/*.test.ts'];
 const long = '**/*.long.test.ts';
 const released = [
-  'packages/coterie/test/released/{data,features,paged,queues,programs,queue-upgrade,expire-upgrade,state-machine}.long.test.ts',
+  'packages/coterie/test/released/{data,features,group-data,paged,queues,state-machine,stopped-by-apply}.long.test.ts',
+  'packages/coterie/test/released/{programs,upgrade,queue-upgrade,expire-upgrade}.long.test.ts',
   'packages/coterie/test/compare/releases.long.test.ts',
   'packages/raft/test/core/released-core.long.test.ts',
   'scripts/test/exports.long.test.ts',
@@ -87,7 +88,7 @@ export default defineConfig({
         extends: true,
         test: { name: 'long', include: [long], exclude: [...released, ...tidy, drill, ...installed], ...afterOthers },
       },
-      // The long tests that CI always runs: released data and programs work, and the last release can be upgraded.
+      // The long tests that CI always runs: all released data opens, and the last release can be upgraded.
       { extends: true, test: { name: 'released', include: released, ...afterOthers } },
       // Backups to a real S3 server, and the manual's restore. CI always runs it too.
       { extends: true, test: { name: 'drill', include: [drill], ...afterOthers } },

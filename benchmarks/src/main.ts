@@ -79,7 +79,7 @@ async function usage(): Promise<string> {
     '  --clients N,M  main rows with so many clients (default 1,64,1000; hand-overs: 50)',
     '  --jobs N       jobs per row or turn of the suite queue (backlog-large: ten times as many)',
     '  --minutes N    for how long the case hour goes on (default 60, 2 with --quick)',
-    '  --against X    also measures a stored release, such as 0.6.0, or a built checkout',
+    '  --against X    also measures a stored release, such as 0.9.0, or a built checkout',
     '                 (queue, costs, and the suites of --seconds except channels and app)',
     ...costUsage,
     '  --json FILE    the figures as JSON as well',

@@ -150,7 +150,7 @@ it.skipIf(lacks({ Redis: canRun('redis-server') }))(
 );
 
 it('measures the cold calls of a stored release beside this build', { timeout }, async () => {
-  const args = ['cluster', '--against', '0.6.0', '--cases', 'cold-put', '--systems', 'coterie'];
+  const args = ['cluster', '--against', '0.9.0', '--cases', 'cold-put', '--systems', 'coterie'];
   const { code, output, rows, errors } = await bench(args);
   expect([code, errors], output).toEqual([0, []]);
   expect(rows).toMatchObject([{ system: 'coterie', ratios: [{ against: 'other' }] }, { system: 'other' }]);

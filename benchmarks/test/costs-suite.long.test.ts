@@ -14,7 +14,7 @@ describe('the costs suite', { timeout: 300_000 }, () => {
     const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-bench-test-'));
     onTestFinished(() => fs.rmSync(folder, { recursive: true }));
     const json = path.join(folder, 'costs.json');
-    const args = ['costs', '--quick', '--against', '0.6.0', '--cases', 'put,worker-get,reopen', '--keys', '2000'];
+    const args = ['costs', '--quick', '--against', '0.9.0', '--cases', 'put,worker-get,reopen', '--keys', '2000'];
     await promisify(execFile)(process.execPath, [main, ...args, '--json', json, '--data', folder]);
 
     const { costs } = JSON.parse(fs.readFileSync(json, 'utf8')) as { costs: CostRow[] };

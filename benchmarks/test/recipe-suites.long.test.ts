@@ -18,7 +18,7 @@ it.skipIf(lacks({ 'redis-server': redis.unavailable() === undefined }))(
     const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-bench-test-'));
     onTestFinished(() => fs.rmSync(folder, { recursive: true }));
     const json = path.join(folder, 'limiter.json');
-    const args = ['limiter', '--quick', '--cases', 'exact', '--against', '0.6.0', '--json', json, '--data', folder];
+    const args = ['limiter', '--quick', '--cases', 'exact', '--against', '0.9.0', '--json', json, '--data', folder];
     const { stdout } = await promisify(execFile)(process.execPath, [main, ...args]);
     const { rows } = JSON.parse(fs.readFileSync(json, 'utf8')) as { rows: RecipeRow[] };
     expect(rows.map(({ system, ratios = [] }) => [system, ...ratios.map(({ against }) => against)])).toEqual([

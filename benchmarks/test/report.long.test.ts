@@ -128,7 +128,7 @@ describe('the benchmark report', () => {
     await expect(publish(root)).rejects.toThrow('does not exist');
     store({ quick: true });
     await expect(publish(root)).rejects.toThrow('quick run');
-    store({ against: '0.6.0' });
+    store({ against: '0.9.0' });
     await expect(publish(root)).rejects.toThrow('another build');
     store({ rows: rows.filter(({ system }) => system !== 'etcd-go') });
     await expect(publish(root)).rejects.toThrow('of etcd-go');

@@ -6,7 +6,7 @@ import { randomValues } from '../load/put-load.js';
 import { Callers } from './callers.js';
 import { callKinds, type CallName } from './calls.js';
 import type { Place } from './cases.js';
-import { importEntry, soloPeer, withBudget, type ProcessOptions } from './open-build.js';
+import { importEntry, soloPeer, type ProcessOptions } from './open-build.js';
 import { ProcessMeter, writtenBytes, type Counter } from './process-meter.js';
 
 /** A request to the process. */
@@ -31,8 +31,8 @@ let kv: Coterie.Peer | Coterie.SharedPeer | undefined;
 let callers: Callers | undefined;
 
 async function open(place: Place): Promise<Coterie.Peer | Coterie.SharedPeer> {
-  if (place === 'peer') return withBudget(given, (budget) => coterie.openPeer({ ...soloPeer(given), ...budget }));
-  const shared = await withBudget(given, (budget) => coterie.openSharedPeer({ ...soloPeer(given), ...budget }));
+  if (place === 'peer') return coterie.openPeer(soloPeer(given));
+  const shared = await coterie.openSharedPeer(soloPeer(given));
   await shared.ready();
   if ((shared.peer !== undefined) !== (place === 'host')) throw new Error(`the process did not become the ${place}`);
   return shared;

@@ -7,7 +7,7 @@ import { patiently } from '../load/fill.js';
 import { randomValues } from '../load/put-load.js';
 import { Callers } from './callers.js';
 import { keyOf } from './calls.js';
-import { importEntry, soloPeer, withBudget, type ProcessOptions } from './open-build.js';
+import { importEntry, soloPeer, type ProcessOptions } from './open-build.js';
 import { cpuUs } from './process-meter.js';
 
 /** A request to the process. */
@@ -26,7 +26,7 @@ const values = randomValues(given.valueBytes);
 const valueOf = (n: number): string => values[n % values.length]!;
 
 const openStore = (): Promise<Mvcc.KvStore> =>
-  withBudget(given, (budget) => mvcc.openStore({ dir: given.dataDir, closeTimeoutMs: 120_000, ...budget }));
+  mvcc.openStore({ dir: given.dataDir, memoryBytes: given.memoryBytes, closeTimeoutMs: 120_000 });
 
 /** The benchmarks' usual `fill` builds its operations with this checkout, not with the measured build. */
 async function fill(kv: Coterie.Peer | Mvcc.KvStore): Promise<void> {
@@ -43,7 +43,7 @@ async function fill(kv: Coterie.Peer | Mvcc.KvStore): Promise<void> {
 }
 
 async function fillPeer(isLarge: boolean): Promise<void> {
-  const peer = await withBudget(given, (budget) => coterie.openPeer({ ...soloPeer(given), ...budget }));
+  const peer = await coterie.openPeer(soloPeer(given));
   await peer.ready();
   await fill(peer);
   if (isLarge) await digested(() => [cpuUs()], undefined, 5);

@@ -1,4 +1,4 @@
-import { fullBudgetBytes, type StoreSize } from './cases.js';
+import type { StoreSize } from './cases.js';
 
 /** What every process of the suite is started with. */
 export interface ProcessOptions extends StoreSize {
@@ -12,18 +12,5 @@ export const importEntry = <T>({ dist }: ProcessOptions, entry: string): Promise
   import(`${dist}${entry}.js`) as Promise<T>;
 
 /** The options of the only member. */
-export const soloPeer = ({ dataDir }: ProcessOptions) =>
-  ({ name: 'a', dataDir, cluster: { id: 'costs', solo: true }, closeTimeoutMs: 120_000 }) as const;
-
-/** Opens with the budget. Releases without that option have fixed sizes, which match the full budget. */
-export async function withBudget<T>(
-  { memoryBytes }: ProcessOptions,
-  open: (budget: { readonly memoryBytes?: number }) => Promise<T>,
-): Promise<T> {
-  try {
-    return await open({ memoryBytes });
-  } catch (error) {
-    if (memoryBytes !== fullBudgetBytes || !String(error).includes('memoryBytes')) throw error;
-    return open({});
-  }
-}
+export const soloPeer = ({ dataDir, memoryBytes }: ProcessOptions) =>
+  ({ name: 'a', dataDir, memoryBytes, cluster: { id: 'costs', solo: true }, closeTimeoutMs: 120_000 }) as const;

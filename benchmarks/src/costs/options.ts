@@ -23,7 +23,7 @@ export const costFlags = {
 
 /** For `--help`. */
 export const costUsage: readonly string[] = [
-  '  --build B      costs, habits: a stored release (0.6.0) or a built checkout; --against accepts both too',
+  '  --build B      costs, habits: a stored release (0.9.0) or a built checkout; --against accepts both too',
   '  --keys N, --value-bytes N, --memory-mib N   costs: the store (default 5000 keys of 256 bytes, 512 MiB)',
   '  --check, --record   costs: compares the counts with benchmarks/results/costs.json, or writes them there',
 ];

@@ -1,6 +1,4 @@
-import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { pathToFileURL } from 'node:url';
 import type { Worker } from '../load/worker.js';
 import { median } from '../row.js';
 import { inFolder, type MicroRow, type Suite, type SuiteOptions } from '../suite.js';
@@ -9,7 +7,7 @@ import { table } from '../table.js';
 import { askAll, withDeployment } from './deployment.js';
 import type { Order, Progress } from './group-process.js';
 
-const systems = ['coterie', 'coterie-0.3.0', 'redis'] as const;
+const systems = ['coterie', 'redis'] as const;
 type SystemName = (typeof systems)[number];
 
 interface Case {
@@ -36,13 +34,11 @@ const cases: Readonly<Record<string, Case>> = {
 
 /** Each is the rate of `many` or `many-busy`, divided by that of another row. */
 const ratios = [
-  ['64 workers / 4 workers of 0.3.0 (required: 10)', 'many', 'few', 'coterie-0.3.0'],
   ['64 workers / 4 workers, with 20 ms of work (required: 5)', 'many-busy', 'few-busy', 'coterie'],
   ['64 workers / 64 workers of Redis (goal: 0.5)', 'many', 'many', 'redis'],
 ] as const;
 
 const processModule = new URL('./group-process.js', import.meta.url);
-const releasesModule = new URL('../../../packages/coterie/test/released/released-build.mjs', import.meta.url);
 const pollMs = 100;
 const drainMsMax = 300_000;
 let topics = 0;
@@ -67,17 +63,9 @@ async function drain(processes: readonly Worker[], each: Case, messages: number,
   throw new Error(`${each.what}: the backlog was not drained within ${drainMsMax} ms`);
 }
 
-/** Unpacks the stored build of 0.3.0, and returns its main module. */
-async function releasedBuild(folder: string): Promise<string> {
-  const stored = (await import(releasesModule.href)) as { installRelease: (release: string, folder: string) => void };
-  stored.installRelease('7276f51', folder);
-  return pathToFileURL(path.join(folder, 'node_modules/coterie/dist/index.js')).href;
-}
-
 async function measure(system: SystemName, names: readonly string[], options: SuiteOptions, folder: string) {
   const { quick, repeat, signal } = options;
-  const build = system === 'coterie-0.3.0' ? await releasedBuild(folder) : 'coterie';
-  const plan = { program: processModule, build: system === 'redis' ? undefined : build, folder, signal };
+  const plan = { program: processModule, build: system === 'redis' ? undefined : 'coterie', folder, signal };
   return withDeployment(plan, async ({ members, startClient }) => {
     const clients: Worker[] = [];
     const rows: MicroRow[] = [];
@@ -89,7 +77,7 @@ async function measure(system: SystemName, names: readonly string[], options: Su
       const processes = each.clients === undefined ? local : clients.slice(0, each.clients);
       // Four busy workers would need more than ten seconds for the full backlog.
       const messages = (quick ? 500 : 2_000) / (name === 'few-busy' ? 5 : 1);
-      const isSlow = system === 'coterie-0.3.0' || name === 'few-busy';
+      const isSlow = name === 'few-busy';
       await drain(processes, each, isSlow ? messages / 10 : messages, signal);
       const runs = [];
       while (runs.length < (isSlow ? 1 : repeat)) runs.push(await drain(processes, each, messages, signal));
@@ -104,7 +92,7 @@ async function measure(system: SystemName, names: readonly string[], options: Su
 
 /** Consumer groups that drain a backlog. */
 export const groupsSuite: Suite = {
-  summary: 'a consumer group drains a backlog, beside 0.3.0 and Redis Streams with appendfsync always',
+  summary: 'a consumer group drains a backlog, beside Redis Streams with appendfsync always',
   cases: Object.keys(cases),
   systems,
   async run(options) {
@@ -112,10 +100,9 @@ export const groupsSuite: Suite = {
     const rows: MicroRow[] = [];
     for (const system of systems.filter((name) => options.systems?.has(name) ?? true)) {
       const missing = system === 'redis' ? redis.unavailable() : undefined;
-      // With more workers, 0.3.0 would need minutes.
-      const names = wanted.filter((name) => system !== 'coterie-0.3.0' || name === 'few');
       if (missing !== undefined) options.print(`redis is skipped: ${missing}`);
-      else if (names.length > 0) rows.push(...(await inFolder(options, (own) => measure(system, names, options, own))));
+      else if (wanted.length > 0)
+        rows.push(...(await inFolder(options, (own) => measure(system, wanted, options, own))));
     }
     const rate = (name: string, system: SystemName): number =>
       rows.find((row) => row.case === name && row.system === system)?.opsPerSec ?? NaN;

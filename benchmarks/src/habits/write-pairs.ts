@@ -84,8 +84,7 @@ const items: readonly ((scene: Scene) => Item)[] = [
       'kv.publish': (n) => kv.publish('room', String(n)),
       'kv.publish to another channel': (n) => kv.publish('lobby', String(n)),
     };
-    // Releases before 0.9.0, which `--build` can run, have no channels.
-    return { writes: 'subscribe' in kv ? writes : {}, read };
+    return { writes, read };
   },
   ({ coterie, kv }) => {
     const barrier = coterie.createBarriers(kv).barrier('gate');

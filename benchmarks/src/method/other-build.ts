@@ -8,7 +8,7 @@ const checkout = path.resolve(programs, '../..');
 const releasesModule = pathToFileURL(path.join(checkout, 'packages/coterie/test/released/released-build.mjs'));
 
 interface StoredReleases {
-  readonly releases: readonly string[];
+  readonly releasesWithBuilds: readonly string[];
   readonly fixture: (release: string, name: string) => string;
   readonly installRelease: (release: string, folder: string) => void;
 }
@@ -53,11 +53,11 @@ function link(from: string, to: string, name: string): void {
 /** Unpacks a stored release into `build`. @throws Error if there is none of this version */
 export async function installRelease(version: string, build: string): Promise<void> {
   const stored = (await import(releasesModule.href)) as StoredReleases;
-  const versions = stored.releases.map((release) => {
+  const versions = stored.releasesWithBuilds.map((release) => {
     const manifest = fs.readFileSync(stored.fixture(release, 'manifest.json'), 'utf8');
     return (JSON.parse(manifest) as { version: string }).version;
   });
-  const release = stored.releases[versions.indexOf(version)];
+  const release = stored.releasesWithBuilds[versions.indexOf(version)];
   if (release === undefined) {
     throw new Error(`${version} is neither a built checkout nor a stored release (${versions.join(', ')})`);
   }

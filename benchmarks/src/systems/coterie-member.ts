@@ -33,8 +33,7 @@ const peer = await openPeer({
   dataDir,
   leaseReads,
   autoCompact,
-  // Releases before 0.6.0, which `--against` can run, refuse the name even without a value.
-  ...(memoryBytes === undefined ? {} : { memoryBytes }),
+  memoryBytes,
   listen: { port, host: '127.0.0.1', tls },
   cluster: { id: 'bench', peers, ...(tls === undefined ? {} : { secret: 'of the benchmarks alone' }) },
 });

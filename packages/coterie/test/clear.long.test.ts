@@ -1,18 +1,13 @@
-import fs from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { clear, openPeer, type Kv, type Peer, type Range, type RangeOptions } from '../src/index.js';
-import { installRelease, releases } from './released/released-build.mjs';
 
 vi.setConfig({ testTimeout: 240_000 });
 
 const name = (n: number): string => String(n).padStart(6, '0');
 const keysOf = async (kv: Kv): Promise<string[]> => (await kv.range({ all: true })).entries.map(({ key }) => key);
 
-async function solo(open = openPeer): Promise<Peer> {
-  const peer = await open({ name: 'a', dataDir: ':memory:', cluster: { id: 'test', solo: true } });
+async function solo(): Promise<Peer> {
+  const peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'test', solo: true } });
   onTestFinished(() => peer.close());
   await peer.ready();
   return peer;
@@ -132,16 +127,4 @@ test('bad input deletes nothing', async () => {
   for (const args of calls)
     await expect(clear(...(args as [never, never]))).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' });
   expect(await keysOf(peer)).toEqual(['k']);
-});
-
-test.each(releases)('it works on a member of release %s', async (release) => {
-  const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-clear-'));
-  onTestFinished(() => fs.rmSync(folder, { recursive: true, force: true }));
-  installRelease(release, folder);
-  const entry = path.join(folder, 'entry.mjs');
-  fs.writeFileSync(entry, "export { openPeer } from 'coterie';");
-  const peer = await solo(((await import(pathToFileURL(entry).href)) as { openPeer: typeof openPeer }).openPeer);
-  await fill(peer, 'k/', 10_001);
-  expect(await clear(peer, { all: true })).toMatchObject({ deleted: 10_001 });
-  expect(await keysOf(peer)).toEqual([]);
 });

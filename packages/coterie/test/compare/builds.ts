@@ -3,14 +3,14 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import ts from 'typescript';
-import { checkout, fixture, installRelease, releases } from '../released/released-build.mjs';
+import { checkout, fixture, installRelease, releasesWithBuilds } from '../released/released-build.mjs';
 import type { Recorded } from './program/recording.js';
 
 /** What each cell has recorded on one build. */
 export type Cells = Readonly<Record<string, Recorded>>;
 
-/** The stored releases, oldest first. */
-export const versions: readonly string[] = releases.map(
+/** The releases whose builds are stored, oldest first. */
+export const versions: readonly string[] = releasesWithBuilds.map(
   (release) => JSON.parse(fs.readFileSync(fixture(release, 'manifest.json'), 'utf8')).version,
 );
 
@@ -40,7 +40,7 @@ export async function record(version: string | undefined, pattern: string, root:
   fs.symlinkSync(path.join(checkout, 'node_modules'), path.join(root, 'node_modules'), 'junction');
   if (version !== undefined) {
     if (!versions.includes(version)) throw new Error(`${version} is not one of ${versions.join(', ')}`);
-    installRelease(releases[versions.indexOf(version)]!, folder);
+    installRelease(releasesWithBuilds[versions.indexOf(version)]!, folder);
   }
   compileProgram(folder);
   const args = [

@@ -12,13 +12,11 @@ import { loadRecording, saveRecording } from './recordings.js';
 // The program uses every recipe and adapter with 1 and 100 callers: without a fault, in an outage, across a compacted
 // gap, and while one or all handles close, with and without a quorum. Tours without faults cover further methods.
 // See "The same scenario on two releases" in docs/internals/testing.md.
-const { COTERIE_COMPARE_SUBJECT: subjectVersion, COTERIE_COMPARE_CELLS: pattern = '' } = process.env;
+const pattern = process.env['COTERIE_COMPARE_CELLS'] ?? '';
 const shouldRecord = process.env['COTERIE_COMPARE_RECORD'] === '1';
-const isComplete = subjectVersion === undefined && pattern === '';
+const isComplete = pattern === '';
 /** Every so many cells run on the release although they are stored. A prime, so that they have different faults. */
 const sampleStep = 97;
-/** Older releases run only to confirm a failure, so they cost a passing run no time. */
-const sampledReleases = 2;
 
 const newPath = temporaryPaths();
 const exactly = (names: string[]) => `^(${names.map((name) => name.replace(/[^\w ]/g, '\\$&')).join('|')})$`;
@@ -27,7 +25,7 @@ const broken = (cells: Cells) =>
 
 let subject: Cells;
 beforeAll(async () => {
-  subject = await record(subjectVersion, pattern, newPath());
+  subject = await record(undefined, pattern, newPath());
 }, recordMsMax);
 
 test('every scenario runs to completion on the current build', () => {
@@ -35,7 +33,7 @@ test('every scenario runs to completion on the current build', () => {
   expect(broken(subject)).toEqual([]);
 });
 
-describe.each(baselines.filter((version) => version !== subjectVersion))('compared with %s', (version) => {
+describe.each(baselines)('compared with %s', (version) => {
   const entries = intended.filter(({ releases }) => releases.includes(version));
   let released = loadRecording(version);
   const unexplained = () =>
@@ -59,13 +57,16 @@ describe.each(baselines.filter((version) => version !== subjectVersion))('compar
     expect(entries.filter((entry) => !found.some((difference) => explains(entry, difference)))).toEqual([]);
   });
 
-  const isSampled = isComplete && baselines.slice(-sampledReleases).includes(version);
-  test.runIf(isSampled)('that release reproduces a sample of its own recording', { timeout: recordMsMax }, async () => {
-    const names = Object.keys(subject).filter((_, at) => at % sampleStep === 0);
-    const again = await record(version, exactly(names), newPath());
-    expect(Object.keys(again)).toEqual(names);
-    expect([...differences(released, again), ...differences(again, released)].map(describeDifference)).toEqual([]);
-  });
+  test.runIf(isComplete)(
+    'that release reproduces a sample of its own recording',
+    { timeout: recordMsMax },
+    async () => {
+      const names = Object.keys(subject).filter((_, at) => at % sampleStep === 0);
+      const again = await record(version, exactly(names), newPath());
+      expect(Object.keys(again)).toEqual(names);
+      expect([...differences(released, again), ...differences(again, released)].map(describeDifference)).toEqual([]);
+    },
+  );
 });
 
 test('the last release is a baseline, and intended differences refer only to baselines', () => {
@@ -92,7 +93,7 @@ test.runIf(isComplete)('every exported recipe and adapter has a scenario', () =>
   const output = execFileSync(process.execPath, ['--input-type=module', '-e', script], { cwd: import.meta.dirname });
   const exported = JSON.parse(output.toString()) as string[];
   const covered = Object.keys(subject).flatMap((name) => /^\w+(?=.* \/ outage )/.exec(name) ?? []);
-  // The program must also run on the releases, which lack these.
+  // A default export is another name of an adapter. The channel adapter has no scenario, but tests of its own.
   const exempt = ['default', 'createChannelAdapter'];
   expect(exported.filter((name) => !exempt.includes(name) && !covered.includes(name))).toEqual([]);
 });

@@ -2,24 +2,22 @@ import { newestFeatureLevel } from '@coterie/kv/commands';
 import { createLocks, type connect } from 'coterie';
 import fs from 'node:fs';
 import path from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { afterEach, expect, test } from 'vitest';
 import { childFile, endProcesses } from '../../../peer/test/e2e/processes/peer-process.js';
 import { until } from '@coterie/test-support/until';
-import { run } from '../../../cli/test/command.js';
-import { installRelease } from '../released/released-build.mjs';
+import { importRelease } from '../released/import-release.js';
+import { lastRelease } from '../released/released-build.mjs';
 import { ChangingCluster } from './changing-cluster.js';
 import { SteadyWriter } from './steady-writer.js';
 
 afterEach(async () => expect(await endProcesses()).toEqual([]));
 
-/** Installs release 0.2.0. @returns the command for its peers, and its `connect` */
+/** Installs the last release. @returns the command for its peers, and its `connect` */
 async function released({ folder }: ChangingCluster): Promise<{ command: string[]; connect: typeof connect }> {
   const root = path.join(folder, 'released');
-  installRelease('3e28487', root);
+  const build = await importRelease(lastRelease, root);
   const program = path.join(root, path.basename(childFile));
   fs.copyFileSync(childFile, program);
-  const build = await import(pathToFileURL(path.join(root, 'node_modules/coterie/dist/index.js')).href);
   return { command: [program, 'coterie'], connect: build.connect };
 }
 
@@ -31,7 +29,7 @@ async function newestLevel(cluster: ChangingCluster, name: string): Promise<void
 }
 
 test(
-  'a cluster of release 0.2.0 is upgraded and grown, under an old and a new client',
+  'a cluster of the last release is upgraded and grown, under an old and a new client',
   { timeout: 240_000 },
   async () => {
     const founders = ['a', 'b', 'c'];
@@ -41,17 +39,11 @@ test(
     expect(await cluster.at('a').call('build')).toContain(path.basename(cluster.folder));
     await using client = await cluster.connect('a');
     await using oldClient = await cluster.connect('b', old);
-    await oldClient.put('from', '0.2.0');
+    await oldClient.put('from', 'the release');
     const lock = await createLocks(client).mutex('throughout').acquire();
     using writer = new SteadyWriter(client, 100);
 
-    // Against old members, the list works and changes are refused.
-    const listed = await run(cluster.environment('a'), ['members']);
-    expect(listed.out.match(/^[abc]\t(leader|voter)\t(healthy|silent)\twss:\S+\t-$/gm)).toHaveLength(3);
-    const tooEarly = { code: 'ERR_FEATURE_LEVEL', outcome: 'not-applied' };
-    await expect(client.transferLeadership()).rejects.toMatchObject(tooEarly);
     for (const name of founders) {
-      await expect(client.members.add('d', cluster.url('d'), { timeoutMs: 5_000 })).rejects.toMatchObject(tooEarly);
       await cluster.stop(name);
       await cluster.start([name], { peers: founders });
       await writer.progress(30);
@@ -70,18 +62,18 @@ test(
     await writer.progress(30);
     await writer.verify();
     expect(lock.held).toBe(true);
-    expect(await cluster.at('d').call('get', 'from')).toMatchObject({ value: '0.2.0' });
+    expect(await cluster.at('d').call('get', 'from')).toMatchObject({ value: 'the release' });
     await oldClient.put('from', 'the old client');
     expect((await client.get('from'))?.value).toBe('the old client');
   },
 );
 
-test('a single member of release 0.2.0 is upgraded and grown', { timeout: 120_000 }, async () => {
+test('a single member of the last release is upgraded and grown', { timeout: 120_000 }, async () => {
   await using cluster = await ChangingCluster.of(['a', 'b', 'c']);
   await cluster.start(['a'], { peers: ['a'] }, (await released(cluster)).command);
   await cluster.at('a').call('putMany', 'k', 500, 16);
   await cluster.stop('a');
-  await cluster.start(['a'], { peers: ['a'] });
+  await cluster.start(['a'], { join: ['a'] });
   await cluster.start(['b', 'c'], { join: ['a'] });
   await cluster.expectVoters(['a', 'b', 'c']);
   await cluster.kill('a');

@@ -1,4 +1,4 @@
-import { freePorts } from '@coterie/examples/free-ports';
+import { freePort, freePorts } from '@coterie/examples/free-ports';
 import { MvccStateMachine, openStore, restoreStore, type KvStore } from '@coterie/mvcc';
 import { openLevelStore } from '@coterie/store';
 import { execFile } from 'node:child_process';
@@ -8,12 +8,12 @@ import os from 'node:os';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { openPeer, restoreBackup, type Peer } from '../../src/index.js';
+import { openPeer, recoverCluster, restoreBackup, type Peer } from '../../src/index.js';
 import { unpack } from '@coterie/test-support/archive';
-import { describe as read, goOn } from './content.mjs';
+import { describe as read, describeTtlKeys, goOn, putTtlKeys } from './content.mjs';
 import { expectPast } from './past-reads.js';
 import { transferredBytes } from './transferred-bytes.js';
-import { fixture, installRelease, releases } from './released-build.mjs';
+import { fixture, installRelease, lastRelease, releases } from './released-build.mjs';
 
 // The tests read every retained revision.
 vi.setConfig({ testTimeout: 240_000 });
@@ -23,11 +23,21 @@ type State = Awaited<ReturnType<typeof read>>;
 let root: string;
 beforeAll(() => {
   root = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-released-'));
+  installRelease(lastRelease, root);
+  for (const program of ['content.mjs', 'read-data.mjs'])
+    fs.copyFileSync(new URL(program, import.meta.url), path.join(root, program));
 });
 afterAll(() => fs.rmSync(root, { recursive: true, force: true }));
 
 const solo = (name: string, dataDir: string, featureLevelMax?: number): Promise<Peer> =>
   openPeer({ name, dataDir, cluster: { id: 'released', solo: true }, featureLevelMax });
+
+/** What the last release reads, in a process of its own. */
+async function readByRelease(...args: string[]): Promise<State> {
+  const program = path.join(root, 'read-data.mjs');
+  const { stdout } = await promisify(execFile)(process.execPath, [program, ...args], { maxBuffer: 1 << 26 });
+  return JSON.parse(stdout) as State;
+}
 
 /** A backup fails unless the keys match the content sum, which the release has stored. */
 async function expectBackup(kv: Peer | KvStore, { revision }: Pick<State, 'revision'>): Promise<void> {
@@ -56,22 +66,9 @@ describe.each(releases)('data of %s', (release) => {
   const at = (name: string): string => path.join(root, release, 'data', name);
   const was = (name: string) => JSON.parse(fs.readFileSync(at(`${name}.json`), 'utf8')) as State;
 
-  /** What the released build reads, in a process of its own. */
-  async function readByRelease(...args: string[]): Promise<State> {
-    const program = path.join(root, release, 'read-data.mjs');
-    const { stdout } = await promisify(execFile)(process.execPath, [program, ...args], { maxBuffer: 1 << 26 });
-    return JSON.parse(stdout) as State;
-  }
+  beforeAll(() => unpack(fixture(release, 'data.br'), at('')));
 
-  beforeAll(() => {
-    const folder = path.join(root, release);
-    installRelease(release, folder);
-    unpack(fixture(release, 'data.br'), path.join(folder, 'data'));
-    for (const program of ['content.mjs', 'read-data.mjs'])
-      fs.copyFileSync(new URL(program, import.meta.url), path.join(folder, program));
-  });
-
-  test('a store opens with all its data, accepts writes, and can be downgraded under featureLevelMax', async () => {
+  test('a store opens with all its data, accepts writes, and can be rolled back to the last release', async () => {
     const open = (): Promise<KvStore> => openStore({ dir: at('store'), featureLevelMax: newestFeatureLevel });
     const store = await open();
     expect(await read(store)).toEqual(was('store'));
@@ -80,7 +77,7 @@ describe.each(releases)('data of %s', (release) => {
     expect(await readByRelease('store', at('store'))).toEqual(after);
   });
 
-  test.each(['solo', 'killed'])('a solo peer (%s) keeps its data and quotas, and can be downgraded', async (name) => {
+  test.each(['solo', 'killed'])('a solo peer (%s) keeps its data and quotas, and can be rolled back', async (name) => {
     const { quotas, ...state } = was(name) as State & { quotas: unknown };
     const open = (): Promise<Peer> => solo(name, at(name), newestFeatureLevel);
     const peer = await open();
@@ -92,7 +89,19 @@ describe.each(releases)('data of %s', (release) => {
     expect(await readByRelease('solo', at(name), name)).toEqual(after);
   });
 
-  test('a cluster of three, of which two members were killed', async () => {
+  test('one member of the cluster is recovered by force, with its keys and leases', async () => {
+    const { entries, leases, content } = was('cluster');
+    const dataDir = at('survivor');
+    fs.cpSync(at('cluster/a'), dataDir, { recursive: true });
+    await recoverCluster({ dataDir });
+    await using peer = await solo('a', dataDir);
+    await peer.ready();
+    expect(await read(peer)).toMatchObject({ entries, leases, content });
+    await (await peer.attachLease(77)).revoke();
+    expect(await peer.get('leased/1')).toBeUndefined();
+  });
+
+  test('a cluster of three, of which two members were killed, continues and grows', async () => {
     const { quotas, ...state } = was('cluster') as State & { quotas: unknown };
     const names = ['a', 'b', 'c'];
     const ports = await freePorts(names.length);
@@ -117,6 +126,15 @@ describe.each(releases)('data of %s', (release) => {
       const after = await read(open[0]!);
       expect(after.revision).toBe(state.revision + 21);
       expect(await read(open[2]!)).toEqual(after);
+
+      await using joiner = await openPeer({
+        name: 'd',
+        dataDir: at('cluster/d'),
+        listen: { port: await freePort(), host: '127.0.0.1' },
+        cluster: { id: 'released', join: Object.values(peers) },
+      });
+      await joiner.ready({ timeoutMs: 60_000 });
+      expect(await read(joiner)).toMatchObject({ entries: after.entries, leases: after.leases });
     } finally {
       await Promise.all(open.map((peer) => peer.close()));
     }
@@ -144,8 +162,8 @@ describe.each(releases)('data of %s', (release) => {
     await peer.close();
   });
 
-  test('that release restores a backup that the current build made under featureLevelMax', async () => {
-    const store = await openStore({ featureLevelMax: newestFeatureLevel });
+  test('the last release restores a backup that the current build made at that feature level', async () => {
+    const store = await openStore({ dir: ':memory:', featureLevelMax: newestFeatureLevel });
     await goOn(store, 'today/');
     const { revision, entries, content } = await read(store);
     const backup = at('today.backup');
@@ -156,49 +174,31 @@ describe.each(releases)('data of %s', (release) => {
   });
 });
 
-describe('many keys with a TTL, and 0.5.0', () => {
-  let load: NodeJS.Require;
-  beforeAll(() => {
-    installRelease('84e042c', path.join(root, 'unpaged'));
-    load = createRequire(path.join(root, 'unpaged', 'program.js'));
-  });
+// `unpaged.br` has a solo peer at level 8, with keys for several pages in its checkpoint, and later ones in its log.
+test('many keys with a TTL of 0.5.0 keep their leases at level 8, and when level 9 moves them into pages', async () => {
+  const folder = path.join(root, 'unpaged');
+  unpack(fixture('84e042c', 'unpaged.br'), folder);
+  let expected = JSON.parse(fs.readFileSync(path.join(folder, 'unpaged.json'), 'utf8'));
+  expect(expected).toHaveLength(2_100);
+  for (const [run, level] of [8, 8, 9, 9].entries()) {
+    await using peer = await solo('unpaged', path.join(folder, 'unpaged'), level);
+    await peer.ready();
+    await vi.waitFor(() => expect(peer.status().featureLevel).toBe(level), 30_000);
+    expect(await describeTtlKeys(peer)).toEqual(expected);
+    await putTtlKeys(peer, run + 2);
+    // This writes a checkpoint.
+    await peer.compact(peer.status().revision, { physical: true });
+    expected = await describeTtlKeys(peer);
+  }
+});
 
-  test('a downgrade works at level 8; at level 9, 0.5.0 refuses the directory without damaging it', async () => {
-    const options = { name: 'a', dataDir: path.join(root, 'ttl'), cluster: { id: 'released', solo: true as const } };
-    const old = (): Promise<Peer> => load('coterie').openPeer(options);
-    const held = (): Promise<Peer> => openPeer({ ...options, featureLevelMax: 8 });
-    const leasesOf = async (peer: Peer): Promise<string> => {
-      const { entries } = await peer.range({ all: true });
-      const leases = (await peer.leases()).map(({ id, ttlMs }) => [id, ttlMs]);
-      expect(leases).toHaveLength(entries.length);
-      return JSON.stringify([entries, leases]);
-    };
-    let [expected, runs] = ['[[],[]]', 0];
-    /** Finds what the last run left, and overwrites a part of it. */
-    async function run(open: () => Promise<Peer>, level: number): Promise<void> {
-      await using peer = await open();
-      await peer.ready();
-      await vi.waitFor(() => expect(peer.status().featureLevel).toBe(level), 30_000);
-      expect(await leasesOf(peer)).toBe(expected);
-      const stride = ++runs;
-      const keys = Array.from({ length: 2_000 / stride }, (_, at) => `session/${at * stride}/`.padEnd(100, 'x'));
-      await Promise.all(keys.map((key, at) => peer.put(key, 'x', { ttlMs: 3_600_000 + at })));
-      // This writes a checkpoint.
-      await peer.compact(peer.status().revision, { physical: true });
-      expected = await leasesOf(peer);
-    }
-    for (const open of [old, held, old]) await run(open, 8);
-    await run(() => openPeer(options), 9);
-    await expect(old()).rejects.toMatchObject({ code: 'ERR_FEATURE_LEVEL' });
-    await run(() => openPeer(options), 9);
-  });
-
-  test('snapshots and backups have the same bytes at level 8', async () => {
-    const released = await transferredBytes(
-      load('@coterie/store').openLevelStore,
-      load('@coterie/mvcc').MvccStateMachine,
-    );
-    expect(await transferredBytes(openLevelStore, MvccStateMachine)).toEqual(released);
-    expect(released.backup.length).toBeGreaterThan(1_000_000);
-  });
+test.each([8, 9])('snapshots and backups at level %i have the bytes of the last release', async (level) => {
+  const load = createRequire(path.join(root, 'program.js'));
+  const released = await transferredBytes(
+    load('@coterie/store').openLevelStore,
+    load('@coterie/mvcc').MvccStateMachine,
+    level,
+  );
+  expect(await transferredBytes(openLevelStore, MvccStateMachine, level)).toEqual(released);
+  expect(released.backup.length).toBeGreaterThan(1_000_000);
 });

@@ -2,15 +2,13 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { pathToFileURL } from 'node:url';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { PeerCluster, type Build } from '../../../peer/test/e2e/processes/peer-cluster.js';
 import { childFile, endProcesses } from '../../../peer/test/e2e/processes/peer-process.js';
 import * as current from '../../src/index.js';
-import { installRelease } from './released-build.mjs';
+import { importRelease } from './import-release.js';
+import { lastRelease } from './released-build.mjs';
 
-/** 0.8.0 */
-const release = 'ca60615';
 const ttlMs = 3_600_000;
 
 const eventually = (check: () => unknown): Promise<unknown> => vi.waitFor(check, { timeout: 60_000, interval: 50 });
@@ -40,14 +38,12 @@ class Counter {
   }
 }
 
-test('an upgrade from 0.8.0 and its rollback lose nothing under expire calls', { timeout: 240_000 }, async () => {
+test('an upgrade and its rollback lose nothing under expire calls', { timeout: 240_000 }, async () => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-expire-upgrade-'));
   onTestFinished(() => fs.rmSync(folder, { recursive: true, force: true }));
-  installRelease(release, folder);
+  const released = await importRelease(lastRelease, folder);
   const member = path.join(folder, path.basename(childFile));
   fs.copyFileSync(childFile, member);
-  const entry = pathToFileURL(path.join(folder, 'node_modules/coterie/dist/index.js')).href;
-  const released = (await import(/* @vite-ignore */ entry)) as typeof current;
   const was: Build = { command: [member, 'coterie'] };
 
   await using cluster = await PeerCluster.of(['a', 'b', 'c']);

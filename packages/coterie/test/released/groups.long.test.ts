@@ -1,23 +1,21 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { freePorts } from '@coterie/examples/free-ports';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import * as current from '../../src/index.js';
-import { installRelease, releasesWithJoins } from './released-build.mjs';
+import { importRelease } from './import-release.js';
+import { releasesWithBuilds } from './released-build.mjs';
 
 const cluster = { id: 'released', secret: 'the secret of this test' };
 const next = async (subscription: current.TopicSubscription<number>) =>
   (await subscription.next()).value as current.TopicMessage<number>;
 
-describe.each(releasesWithJoins)('a consumer group that is shared with %s', (release) => {
+describe.each(releasesWithBuilds)('a consumer group that is shared with %s', (release) => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-groups-'));
   const builds = { current, released: current };
   beforeAll(async () => {
-    installRelease(release, folder);
-    const main = pathToFileURL(path.join(folder, 'node_modules/coterie/dist/index.js'));
-    builds.released = await import(/* @vite-ignore */ main.href);
+    builds.released = await importRelease(release, folder);
   });
   afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
 
@@ -28,7 +26,12 @@ describe.each(releasesWithJoins)('a consumer group that is shared with %s', (rel
       const [port] = await freePorts(1);
       const url = `ws://127.0.0.1:${port!}`;
       const listen = { port: port! };
-      const peer = await builds[member].openPeer({ name: 'a', listen, cluster: { ...cluster, peers: { a: url } } });
+      const peer = await builds[member].openPeer({
+        name: 'a',
+        dataDir: ':memory:',
+        listen,
+        cluster: { ...cluster, peers: { a: url } },
+      });
       opened.push(peer);
       await peer.ready();
       for (const name of ['current', 'released'] as const) {

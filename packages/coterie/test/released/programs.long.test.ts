@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { filesBelow } from '@coterie/test-support/archive';
 import { compileFaults, programFaults } from './compile-programs.js';
 import { exportedNames, goneNames, type ExportedNames } from '@coterie/test-support/exported-names';
-import { checkout, installRelease, releases, releasesWithClients, releasesWithPages } from './released-build.mjs';
+import { checkout, installRelease, releasesWithBuilds } from './released-build.mjs';
 
 const today = path.join(checkout, 'node_modules');
 
@@ -20,12 +20,29 @@ export const read = (engine: PeerEngine) =>
   engine.fresh('a get', { consistency: 'lease' }, {}, engine.fresh('a get', { consistency: 'serializable' }, {}));
 `;
 
-describe.each(releases)('programs written for %s', (release) => {
+/** The upgrade steps of the changelog, as edits of a release's declarations. A program that has taken them compiles. */
+const upgradeSteps = [
+  // The directory is required.
+  [/^( +)dataDir\?: string \| undefined;/gm, '$1dataDir: string;'],
+  [/\bdir\?: string \| undefined;/g, 'dir: string;'],
+  [/(function openStore\w*\(options)\?/g, '$1'],
+] as const;
+
+function takeUpgradeSteps(modules: string): void {
+  for (const [file, content] of filesBelow(modules)) {
+    if (!/^(coterie|@coterie)\/.*\.d\.ts$/.test(file)) continue;
+    const edited = upgradeSteps.reduce((text, [was, now]) => text.replace(was, now), String(content));
+    fs.writeFileSync(path.join(modules, file), edited);
+  }
+}
+
+describe.each(releasesWithBuilds)('programs written for %s', (release) => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-programs-'));
   const released = path.join(folder, 'node_modules');
   let was: ExportedNames;
   beforeAll(() => {
     installRelease(release, folder);
+    takeUpgradeSteps(released);
     fs.symlinkSync(path.join(today, '@types'), path.join(released, '@types'), 'junction');
     was = exportedNames(released);
   });
@@ -48,17 +65,15 @@ describe.each(releases)('programs written for %s', (release) => {
     for (const modules of [today, released]) expect(programFaults(program, modules)).toEqual([]);
   });
 
-  test.runIf(releasesWithClients.includes(release))('compile: an application that reads its TLS options', () => {
+  test('compile: an application that reads its TLS options', () => {
     const program = fs.readFileSync(new URL('tls-program.ts', import.meta.url), 'utf8');
     for (const modules of [today, released]) expect(programFaults(program, modules)).toEqual([]);
   });
 
   test('compile: every function, class and option still accepts the types that it accepted', () => {
-    // These take a `PeerEngine` or a `Replica`, which have private fields: a program can only pass one of the same
-    // build.
-    const takeOwnClasses = ['ClientDesk new()', 'ClientHandler new()', 'PeerEngine fresh()'];
-    // So does a `RecipeMeter`, in its histograms.
-    if (releasesWithPages.includes(release)) takeOwnClasses.push('HostedMember new()');
+    // These take a `PeerEngine`, a `Replica` or a `RecipeMeter`, which have private fields: a program can only pass one
+    // of the same build.
+    const takeOwnClasses = ['ClientDesk new()', 'ClientHandler new()', 'PeerEngine fresh()', 'HostedMember new()'];
     expect(programFaults(sameBuildProgram, today)).toEqual([]);
     const entry = '@coterie/peer/parts';
     const parts = Object.entries(was[entry] ?? {}).map(

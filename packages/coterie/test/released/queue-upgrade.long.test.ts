@@ -1,18 +1,17 @@
-import { newestFeatureLevel } from '@coterie/kv/commands';
+import { featureLevels, newestFeatureLevel } from '@coterie/kv/commands';
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { pathToFileURL } from 'node:url';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { PeerCluster } from '../../../peer/test/e2e/processes/peer-cluster.js';
 import { childFile, endProcesses } from '../../../peer/test/e2e/processes/peer-process.js';
 import type * as current from '../../src/index.js';
-import { fixture, installRelease, releasesWithQueues } from './released-build.mjs';
+import { importRelease, type Build } from './import-release.js';
+import { lastRelease } from './released-build.mjs';
 
-type Build = typeof current;
 type AddOptions = Parameters<ReturnType<Build['createQueue']>['add']>[1];
 
 /** The delays and leases that must outlast the last restart and the rise of the level. */
@@ -139,16 +138,14 @@ async function suspects(producer: Producer, newWorker: () => WorkerProcess): Pro
   }
 }
 
-async function install(release: string): Promise<{ folder: string; build: Build; member: string; level: number }> {
+async function install(): Promise<{ folder: string; build: Build; member: string }> {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-queue-upgrade-'));
   onTestFinished(() => fs.rmSync(folder, { recursive: true, force: true }));
-  installRelease(release, folder);
+  const build = await importRelease(lastRelease, folder);
   const member = path.join(folder, path.basename(childFile));
   fs.copyFileSync(childFile, member);
   fs.copyFileSync(new URL('queue-worker.mjs', import.meta.url), path.join(folder, 'queue-worker.mjs'));
-  const entry = pathToFileURL(path.join(folder, 'node_modules/coterie/dist/index.js')).href;
-  const { newestFeatureLevel: level } = JSON.parse(fs.readFileSync(fixture(release, 'manifest.json'), 'utf8'));
-  return { folder, member, level, build: (await import(/* @vite-ignore */ entry)) as Build };
+  return { folder, member, build };
 }
 
 async function expectLevel(cluster: PeerCluster, level: number): Promise<void> {
@@ -166,13 +163,15 @@ async function upgrade(cluster: PeerCluster, name: string, producer: Producer): 
   await eventually(() => expect(producer.added.length).toBeGreaterThan(enough));
 }
 
-test.each(releasesWithQueues)(
-  'a rolling upgrade from %s loses no job of its clients',
+// The rise from the lower level changes how apply recognizes a job.
+test.each([featureLevels.jobRecords - 1, newestFeatureLevel])(
+  'a rolling upgrade from the last release at level %i loses no job of its clients',
   { timeout: 300_000 },
-  async (release) => {
-    const { folder, build, member, level } = await install(release);
+  async (level) => {
+    const { folder, build, member } = await install();
+    const was = { command: [member, 'coterie'], options: { featureLevelMax: level } };
     await using cluster = await PeerCluster.of(['a', 'b', 'c']);
-    await Promise.all(cluster.names.map((name) => cluster.start(name, { command: [member, 'coterie'] })));
+    await Promise.all(cluster.names.map((name) => cluster.start(name, was)));
     await cluster.ready();
     expect(await cluster.at('a').call('build')).toContain(folder);
     await expectLevel(cluster, level);

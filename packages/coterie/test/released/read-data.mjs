@@ -7,7 +7,7 @@ import fs from 'node:fs';
 import { describe } from './content.mjs';
 
 const [kind, dir = '', name = ''] = process.argv.slice(2);
-// From 0.4.0 on, the default jump depends on the backup's age.
+// The default jump depends on the time.
 if (kind === 'restore') await restoreStore(fs.createReadStream(name), { dir, bumpRevisions: 1_000_000_000 });
 const kv =
   kind === 'solo'

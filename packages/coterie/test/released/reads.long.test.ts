@@ -2,10 +2,10 @@ import { MemoryNetwork } from '@coterie/raft';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { openPeer, type Peer } from '../../src/index.js';
-import { installRelease, releases } from './released-build.mjs';
+import { importRelease } from './import-release.js';
+import { lastRelease } from './released-build.mjs';
 
 const peers = { a: 'memory://a', b: 'memory://b', c: 'memory://c' };
 const names = Object.keys(peers);
@@ -14,9 +14,7 @@ let root: string;
 let openReleased: typeof openPeer;
 beforeAll(async () => {
   root = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-reads-'));
-  installRelease(releases.at(-1)!, root);
-  const entry = pathToFileURL(path.join(root, 'node_modules/coterie/dist/index.js'));
-  openReleased = ((await import(entry.href)) as { openPeer: typeof openPeer }).openPeer;
+  openReleased = (await importRelease(lastRelease, root)).openPeer;
 }, 60_000);
 afterAll(() => fs.rmSync(root, { recursive: true, force: true }));
 
@@ -27,7 +25,12 @@ test.each([1, 2])(
     const network = new MemoryNetwork();
     const members = await Promise.all(
       names.map((name, i) =>
-        (i < old ? openReleased : openPeer)({ name, cluster: { id: 'reads', peers }, transport: network.transport() }),
+        (i < old ? openReleased : openPeer)({
+          name,
+          dataDir: ':memory:',
+          cluster: { id: 'reads', peers },
+          transport: network.transport(),
+        }),
       ),
     );
     onTestFinished(async () => {

@@ -1,52 +1,53 @@
 import fs from 'node:fs';
-import os from 'node:os';
 import path from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { freePorts } from '@coterie/examples/free-ports';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { beforeAll, describe, expect, test } from 'vitest';
 import * as current from '../../src/index.js';
 import { unpack } from '@coterie/test-support/archive';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { holdRecipes, seeRecipes } from './recipe-state.mjs';
-import { fixture, installRelease, releasesWithClients, releasesWithJoins } from './released-build.mjs';
+import { importRelease, type Build } from './import-release.js';
+import { fixture, releasesWithBuilds, releasesWithClients } from './released-build.mjs';
 
 const held = {
   ...{ mutex: false, read: true, write: false, permit: false },
   ...{ leader: 'the first leader', ports: [8080], latch: 1, users: 41 },
 };
 const secret = 'the secret of this test';
+const newPath = temporaryPaths();
 
-describe.each(releasesWithClients)('recipes and remote clients of %s', (release) => {
-  const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-recipes-'));
-  const builds = { current, released: current };
-  beforeAll(async () => {
-    installRelease(release, folder);
-    unpack(fixture(release, 'data.br'), path.join(folder, 'data'));
-    const main = pathToFileURL(path.join(folder, 'node_modules/coterie/dist/index.js'));
-    builds.released = await import(/* @vite-ignore */ main.href);
+async function serve(build: Build, dataDir = ':memory:') {
+  const [port] = await freePorts(1);
+  const url = `ws://127.0.0.1:${port!}`;
+  const cluster = { id: 'released', secret };
+  const peer = await build.openPeer({
+    ...{ name: 'a', dataDir, listen: { port: port! } },
+    cluster: { ...cluster, peers: { a: url } },
   });
-  afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
+  await peer.ready();
+  return { peer, client: { urls: [url], cluster } };
+}
 
-  async function serve(build: typeof current, dataDir?: string) {
-    const [port] = await freePorts(1);
-    const url = `ws://127.0.0.1:${port!}`;
-    const cluster = { id: 'released', secret };
-    const peer = await build.openPeer({
-      ...{ name: 'a', dataDir, listen: { port: port! } },
-      cluster: { ...cluster, peers: { a: url } },
-    });
-    await peer.ready();
-    return { peer, client: { urls: [url], cluster } };
-  }
-
-  test('the locks and other recipe state of a killed client remain until its leases end', async () => {
-    const { token, runId } = JSON.parse(fs.readFileSync(path.join(folder, 'data/recipes.json'), 'utf8'));
-    await using peer = (await serve(current, path.join(folder, 'data/recipes'))).peer;
+test.each(releasesWithClients)(
+  'the recipe state of a killed client of %s remains until its leases end',
+  async (release) => {
+    const folder = newPath();
+    unpack(fixture(release, 'data.br'), folder);
+    const { token, runId } = JSON.parse(fs.readFileSync(path.join(folder, 'recipes.json'), 'utf8'));
+    await using peer = (await serve(current, path.join(folder, 'recipes'))).peer;
     const leases = await peer.leases();
     expect(await seeRecipes(current, peer)).toEqual({ ...held, runId });
 
     for (const { id } of leases) await (await peer.attachLease(id)).revoke();
     const lock = await current.createLocks(peer).mutex('orders/42').acquire({ timeoutMs: 10_000 });
     expect(lock.token).toBeGreaterThan(token);
+  },
+);
+
+describe.each(releasesWithBuilds)('recipes and remote clients of %s', (release) => {
+  const builds = { current, released: current };
+  beforeAll(async () => {
+    builds.released = await importRelease(release, newPath());
   });
 
   test.each([
@@ -64,7 +65,7 @@ describe.each(releasesWithClients)('recipes and remote clients of %s', (release)
     expect(await builds[member].createCounters(peer).counter('users').get()).toBe(held.users);
   });
 
-  test.runIf(releasesWithJoins.includes(release)).each(['current', 'released'] as const)(
+  test.each(['current', 'released'] as const)(
     "with a full quota on a %s member, a released client notices an invalidation and its lock's release",
     async (member) => {
       const served = await serve(builds[member]);

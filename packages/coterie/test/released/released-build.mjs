@@ -7,14 +7,15 @@ const here = fileURLToPath(new URL('.', import.meta.url));
 /** The checkout, whose third-party packages every build runs on. */
 export const checkout = path.resolve(here, '../../../..');
 
-/**
- * The builds that were released, oldest first: each has a folder beside this file, made by `scripts/released/make.mjs`.
- */
+/** The releases, oldest first. Each has a folder of data beside this file, made by `scripts/released/make.mjs`. */
 export const releases = fs
   .readdirSync(here, { withFileTypes: true })
   .filter((entry) => entry.isDirectory())
   .map((entry) => entry.name)
   .sort((a, b) => madeAt(a) - madeAt(b));
+
+/** The releases that this build must run beside: 0.9.0 and later. Of the others, only the data is stored. */
+export const releasesWithBuilds = releases.filter((release) => fs.existsSync(fixture(release, 'build.br')));
 
 /** The release that runs beside this build in a rolling upgrade and after a rollback. */
 export const lastRelease = /** @type {string} */ (releases.at(-1));
@@ -36,9 +37,6 @@ export const releasesWithPages = releases.slice(5);
 
 /** The releases that store the results and the progress of jobs: 0.7.0 and later. */
 export const releasesWithResults = releases.slice(6);
-
-/** 0.8.0. */
-export const lastReleaseWithoutChannels = 'ca60615';
 
 /** @param {string} release */
 function madeAt(release) {

@@ -1,32 +1,19 @@
-import fs from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
-import { pathToFileURL } from 'node:url';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
+import { beforeAll, describe, expect, test } from 'vitest';
 import { clientOf, collect, eventually, gatedMember } from '../../../client/test/proxied-cluster.js';
-import { openPeer as openCurrent } from '../../src/index.js';
-import type * as current from '../../src/index.js';
-import { installRelease, releasesWithClients, releasesWithJoins, releasesWithQueues } from './released-build.mjs';
+import { importRelease, type Build } from './import-release.js';
+import { releasesWithBuilds } from './released-build.mjs';
 
-type Build = typeof current;
+const newPath = temporaryPaths();
 
-let root: string;
-const builds = new Map<string, Build>();
+describe.each(releasesWithBuilds)('release %s', (release) => {
+  let released: Build;
+  beforeAll(async () => {
+    released = await importRelease(release, newPath());
+  });
 
-beforeAll(async () => {
-  root = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-streams-'));
-  for (const release of releasesWithClients) {
-    const folder = path.join(root, release);
-    installRelease(release, folder);
-    const entry = pathToFileURL(path.join(folder, 'node_modules/coterie/dist/index.js')).href;
-    builds.set(release, (await import(/* @vite-ignore */ entry)) as Build);
-  }
-});
-afterAll(() => fs.rmSync(root, { recursive: true, force: true }));
-
-describe.each(releasesWithClients)('release %s', (release) => {
   test.each([false, true])('as a member loses no write after a watch (initial: %s)', async (initial) => {
-    const a = await gatedMember(undefined, builds.get(release)!.openPeer);
+    const a = await gatedMember(undefined, released.openPeer);
     const client = await clientOf([a]);
     for await (const { key } of client.iterate({ prefix: 'k' })) expect.unreachable(key);
     await client.put('k', 'before');
@@ -43,28 +30,9 @@ describe.each(releasesWithClients)('release %s', (release) => {
     await eventually(() => expect([seen, undisturbed]).toEqual([expected, expected]));
   });
 
-  const withoutHistory = test.skipIf(releasesWithQueues.includes(release));
-  withoutHistory('as a member is named as too old for history, which works after its upgrade', async () => {
-    let open = builds.get(release)!.openPeer;
-    const a = await gatedMember(undefined, (options) => open(options));
-    const client = await clientOf([a]);
-    await client.put('a', '1');
-    await client.put('b', '2');
-    await client.put('a', '3');
-    const message = expect.stringContaining('needs release 0.4.0') as string;
-    await expect(client.history('a').next()).rejects.toMatchObject({ code: 'ERR_FEATURE_LEVEL', message });
-    expect(await client.getMany(['b', 'none', 'a'])).toMatchObject([{ value: '2' }, undefined, { value: '3' }]);
-    await a.peer.close();
-    open = openCurrent;
-    await a.reopen();
-    const events: unknown[] = [];
-    for await (const { entry } of client.history('a')) events.push(entry);
-    expect(events).toMatchObject([{ value: '3' }, { value: '1' }]);
-  });
-
   test('as a client keeps its watch through a compaction and a lost connection, and iterates', async () => {
     const a = await gatedMember();
-    const client = await clientOf([a], builds.get(release)!.connect);
+    const client = await clientOf([a], released.connect);
     const seen = collect(client.watch('k', { initial: true }));
     await client.put('k', '1');
     await eventually(() => expect(seen).toContain('1'));
@@ -80,35 +48,35 @@ describe.each(releasesWithClients)('release %s', (release) => {
     for await (const { key } of client.iterate({ all: true })) keys.push(key);
     expect(keys).toEqual(['k', 'other']);
   });
-});
 
-test.each(releasesWithJoins)('a client of %s reads several keys from a member with capabilities', async (release) => {
-  const client = await clientOf([await gatedMember()], builds.get(release)!.connect);
-  await Promise.all([client.put('a', '1'), client.put('b', '2')]);
-  expect(await client.getMany(['b', 'none', 'a'])).toMatchObject([{ value: '2' }, undefined, { value: '1' }]);
-});
+  test('as a client reads several keys', async () => {
+    const client = await clientOf([await gatedMember()], released.connect);
+    await Promise.all([client.put('a', '1'), client.put('b', '2')]);
+    expect(await client.getMany(['b', 'none', 'a'])).toMatchObject([{ value: '2' }, undefined, { value: '1' }]);
+  });
 
-test.each(releasesWithJoins)('watches and weak reads are safe on a lagging member of %s', async (release) => {
-  const { openPeer } = builds.get(release)!;
-  const a = await gatedMember(undefined, openPeer);
-  const b = await gatedMember(a, openPeer);
-  await a.peer.put('k', 'old');
-  await b.peer.get('k');
-  for (const gate of [a.advertised, b.advertised, b.front]) gate.cut();
-  const client = await clientOf([a, b]);
-  const watch = client.watch('k');
-  await watch.ready;
-  const resumed = collect(watch);
-  await a.peer.put('k', '1');
-  await eventually(() => expect(resumed).toEqual(['1']));
-  a.front.cut();
-  b.front.heal();
-  await eventually(async () => expect((await client.status()).name).toBe('b'));
-  const [opened, initial] = [collect(client.watch('k')), collect(client.watch('k', { initial: true }))];
-  // This outlasts the member's own timeout.
-  const read = client.get('k', { consistency: 'serializable', timeoutMs: 7_000 });
-  await expect(read).rejects.toMatchObject({ retryable: true });
-  for (const gate of [a.advertised, b.advertised]) gate.heal();
-  await client.put('k', '2');
-  await eventually(() => expect([resumed, opened, initial]).toEqual([['1', '2'], ['2'], ['1', 'synced', '2']]));
+  test('as a lagging member serves watches and weak reads safely', async () => {
+    const { openPeer } = released;
+    const a = await gatedMember(undefined, openPeer);
+    const b = await gatedMember(a, openPeer);
+    await a.peer.put('k', 'old');
+    await b.peer.get('k');
+    for (const gate of [a.advertised, b.advertised, b.front]) gate.cut();
+    const client = await clientOf([a, b]);
+    const watch = client.watch('k');
+    await watch.ready;
+    const resumed = collect(watch);
+    await a.peer.put('k', '1');
+    await eventually(() => expect(resumed).toEqual(['1']));
+    a.front.cut();
+    b.front.heal();
+    await eventually(async () => expect((await client.status()).name).toBe('b'));
+    const [opened, initial] = [collect(client.watch('k')), collect(client.watch('k', { initial: true }))];
+    // This outlasts the member's own timeout.
+    const read = client.get('k', { consistency: 'serializable', timeoutMs: 7_000 });
+    await expect(read).rejects.toMatchObject({ retryable: true });
+    for (const gate of [a.advertised, b.advertised]) gate.heal();
+    await client.put('k', '2');
+    await eventually(() => expect([resumed, opened, initial]).toEqual([['1', '2'], ['2'], ['1', 'synced', '2']]));
+  });
 });

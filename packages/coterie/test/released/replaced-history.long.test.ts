@@ -1,13 +1,12 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { freePort } from '@coterie/examples/free-ports';
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
 import * as current from '../../src/index.js';
-import { installRelease } from './released-build.mjs';
+import { importRelease, type Build } from './import-release.js';
+import { lastRelease } from './released-build.mjs';
 
-type Build = typeof current;
 const patience = { timeout: 15_000, interval: 20 };
 const cluster = { id: 'replaced' };
 
@@ -17,8 +16,7 @@ const opened: { close(): unknown }[] = [];
 
 beforeAll(async () => {
   root = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-replaced-'));
-  installRelease('3e28487', root);
-  released = (await import(pathToFileURL(path.join(root, 'node_modules/coterie/dist/index.js')).href)) as Build;
+  released = await importRelease(lastRelease, root);
 });
 afterEach(async () => {
   for (const each of opened.splice(0).reverse()) await each.close();
@@ -125,7 +123,7 @@ describe.each(ways)('after a %s', (how) => {
     if (how !== 'bootstrap') expect(next.token).toBeGreaterThan(lock.token);
   });
 
-  test("a client of release 0.2.0 cannot renew or revoke any of the new history's leases", async () => {
+  test("a client of the last release cannot renew or revoke any of the new history's leases", async () => {
     const site = await Site.open();
     const old = await site.connect(released);
     const grant = (kv: current.Kv) => kv.lease({ ttlMs: 600_000, keepAlive: false });
@@ -227,13 +225,12 @@ test('writes that wait during a restore fail if they refer to the old history, a
   expect(await writes).toMatchObject([refused, refused, { status: 'fulfilled', value: { value: 1 } }]);
 });
 
-test('a peer of release 0.2.0 that joins a recovered member gets the same state', async () => {
+test('a peer of the last release that joins a recovered member gets the same state', async () => {
   const ports = { a: await freePort(), b: await freePort() };
   const peers = { a: `ws://127.0.0.1:${ports.a}`, b: `ws://127.0.0.1:${ports.b}` };
   const open = async (build: Build, name: 'a' | 'b', dir: string): Promise<current.Peer> => {
     const where = { dataDir: path.join(root, dir), listen: { port: ports[name] } };
-    // The recovered member is alone, and would otherwise rise to a level that the release does not know.
-    const peer = await build.openPeer({ name, ...where, cluster: { ...cluster, peers }, featureLevelMax: 4 });
+    const peer = await build.openPeer({ name, ...where, cluster: { ...cluster, peers } });
     opened.push(peer);
     return peer;
   };

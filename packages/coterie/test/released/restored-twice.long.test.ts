@@ -1,14 +1,14 @@
 import fs from 'node:fs';
-import { pathToFileURL } from 'node:url';
 import { expect, test } from 'vitest';
 import { GrowingCluster } from '../../../peer/test/membership/growing-cluster.js';
 import * as current from '../../src/index.js';
-import { installRelease } from './released-build.mjs';
+import { importRelease } from './import-release.js';
+import { lastRelease } from './released-build.mjs';
 
 /** Restores one backup on two members, and returns the first once it refuses writes. */
 async function restoreTwice(cluster: GrowingCluster): Promise<current.Peer> {
   const [peers, backup] = [await cluster.list(['a', 'b']), cluster.dir('backup')];
-  await using solo = await current.openPeer({ name: 'a', cluster: { id: 'twice', solo: true } });
+  await using solo = await current.openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'twice', solo: true } });
   await solo.backup(fs.createWriteStream(backup));
   for (const name of ['a', 'b']) {
     const options = { id: 'twice', peers };
@@ -29,13 +29,10 @@ test('members that were each restored are not reported as diverged', async () =>
   });
 }, 60_000);
 
-test('a client of 0.3.0 gets the remedy from one of them, and writes once the other has stopped', async () => {
+test('a client of the last release gets the remedy from one of them, and writes once the other has stopped', async () => {
   await using cluster = new GrowingCluster();
   const peer = await restoreTwice(cluster);
-  const home = cluster.dir('release');
-  installRelease('7276f51', home);
-  const entry = pathToFileURL(`${home}/node_modules/coterie/dist/index.js`).href;
-  const released = (await import(/* @vite-ignore */ entry)) as typeof current;
+  const released = await importRelease(lastRelease, cluster.dir('release'));
   await using client = await released.connect({ urls: [await cluster.url('a')], cluster: { id: 'twice' } });
   await expect(client.put('refused', 'v')).rejects.toMatchObject({
     code: 'ERR_CORRUPT',

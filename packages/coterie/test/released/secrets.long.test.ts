@@ -1,18 +1,16 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { freePorts } from '@coterie/examples/free-ports';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import * as current from '../../src/index.js';
-import { installRelease } from './released-build.mjs';
+import { importRelease } from './import-release.js';
+import { lastRelease } from './released-build.mjs';
 
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-secrets-'));
-/** The release that used secrets exactly as they were given. */
 let released: typeof current;
 beforeAll(async () => {
-  installRelease('3e28487', folder);
-  released = await import(/* @vite-ignore */ pathToFileURL(`${folder}/node_modules/coterie/dist/index.js`).href);
+  released = await importRelease(lastRelease, folder);
 });
 afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
 
@@ -31,11 +29,13 @@ test.each<[string, string | string[]]>([
   const cluster = { id: 'secrets', peers };
   await using old = await released.openPeer({
     name: 'a',
+    dataDir: ':memory:',
     listen: { port: a },
     cluster: { ...cluster, secret: ofReleased },
   });
   await using now = await current.openPeer({
     name: 'b',
+    dataDir: ':memory:',
     listen: { port: b },
     cluster: { ...cluster, secret: ofCurrent },
   });
@@ -55,7 +55,9 @@ test.each<[string, string | string[]]>([
 test("a named client's secret is refused if it is the cluster secret plus a newline", async () => {
   const cluster = { id: 'secrets', secret, peers: { a: 'ws://127.0.0.1:1' } };
   const clients = { billing: { secret: `${secret}\n`, roles: { 'billing/': 'write' } } } as const;
-  await expect(current.openPeer({ name: 'a', listen: { port: 0 }, cluster, clients })).rejects.toMatchObject({
+  await expect(
+    current.openPeer({ name: 'a', dataDir: ':memory:', listen: { port: 0 }, cluster, clients }),
+  ).rejects.toMatchObject({
     code: 'ERR_INVALID_ARGUMENT',
     argument: 'clients.billing.secret',
   });

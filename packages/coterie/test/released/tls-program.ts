@@ -1,4 +1,4 @@
-// Like user-program.ts, for the releases that have TLS: their TLS options are objects.
+// Like user-program.ts, for a program whose TLS options are objects.
 import type { ClientOptions, connect, ListenOptions, openPeer, PeerOptions } from 'coterie';
 
 export const authority = (options: PeerOptions): unknown => options.listen?.tls?.ca;

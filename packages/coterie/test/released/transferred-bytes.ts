@@ -14,9 +14,9 @@ const digest = (bytes: Uint8Array) => ({
 });
 
 /** Its leases fill many pages, and more than one slice of a record. */
-function leasedLog(): LogWriter {
+function leasedLog(level: number): LogWriter {
   const writer = new LogWriter();
-  writer.write({ kind: 'raiseLevel', level: 8, members: [] }, { kind: 'grantLease', id: 7, ttlMs: 60_000 });
+  writer.write({ kind: 'raiseLevel', level, members: [] }, { kind: 'grantLease', id: 7, ttlMs: 60_000 });
   for (let at = 0; at < 4_000; at++) {
     const key = String((at * 7) % 3_001).padEnd(200, 'x');
     const leased = at % 50 === 0 ? { lease: 7 } : { ttlMs: 60_000 + at };
@@ -25,12 +25,12 @@ function leasedLog(): LogWriter {
   return writer;
 }
 
-/** The snapshot and the backup that a build makes of a fixed log. */
-export async function transferredBytes(open: typeof openLevelStore, Machine: typeof MvccStateMachine) {
+/** The snapshot and the backup that a build makes of a fixed log, at a feature level. */
+export async function transferredBytes(open: typeof openLevelStore, Machine: typeof MvccStateMachine, level: number) {
   const defer = (run: () => void): void => void setImmediate(run);
   const { files, background } = new MemoryDisk({ random: new SeededRandom(1), schedule: (_, run) => defer(run) });
   const store = await open({ directory: '/store', files, background, ordered: new ModelOrderedStores(defer), defer });
-  const writer = leasedLog();
+  const writer = leasedLog(level);
   const machine = new Machine({ store, clock: new VirtualClock(), scheduler: { defer } });
   machine.attach({ checkpointed: () => undefined, failed: () => undefined });
   for (const entry of writer.log) await applyEntry(machine, entry, (ready) => ready);

@@ -1,24 +1,3 @@
-// What processes of old releases still do in a mixed cluster, and newer code must expect.
-//
-// Up to 0.3.0:
-// - Abandoned writes are resent. Clients hold back fewer writes, and their default timeout does not restart.
-// - Members report a quiet watch's progress only every 1,000 revisions, and need a quorum to continue an iteration or
-//   an `initial` state. Just after a restart, they may open a watch later than the client's next write.
-// - Clients recognize an old build's restores only from revision 1,000,000,000, and do not recognize its voters as
-//   diskless.
-// - Caches lack the key that lets `invalidate` work with a full quota.
-// - The console gets no versions, sizes, lock ages or health reasons. Instances have no maintenance button, and undo a
-//   deregistration.
-//
-// In 0.2.0:
-// - A watch whose request is lost starts after the last revision that the client has seen, however old.
-// - A client cannot renew or revoke a lease of a replaced cluster's new history, unless that has an explicit `id` and
-//   the cluster restarted without data.
-// - Secrets include surrounding white space. Newer builds tolerate a final line break or a byte order mark.
-// - Cron neither restores a deleted schedule nor switches back to its own. Its schedule is replaced only when a run is
-//   overdue by `ttlMs`. It runs a list or range of hours twice in a repeated daylight saving hour.
-// - Traces stop at its processes.
-
 import { firstFeatureLevel, newestFeatureLevel } from '@coterie/kv/commands';
 import type { Entry, PeerDiagnostics } from 'coterie';
 import fs from 'node:fs';
@@ -30,7 +9,7 @@ import { PeerCluster, type Build } from '../../../peer/test/e2e/processes/peer-c
 import { childFile, endProcesses, ProcessEnded, RemoteError } from '../../../peer/test/e2e/processes/peer-process.js';
 import { until } from '@coterie/test-support/until';
 import { WriteLedger, type Shown } from '../../../peer/test/e2e/processes/write-ledger.js';
-import { fixture, installRelease, lastReleaseWithoutChannels, releases } from './released-build.mjs';
+import { fixture, installRelease, lastRelease, releasesWithBuilds } from './released-build.mjs';
 
 /** Written between two restarts at least. */
 const writesBetween = 40;
@@ -116,7 +95,7 @@ class Upgrade {
   }
 }
 
-test.each(releases)(
+test.each(releasesWithBuilds)(
   'a cluster of %s is upgraded under load, downgraded and upgraded again',
   { timeout: 240_000 },
   async (release) => {
@@ -179,9 +158,9 @@ test.each(releases)(
   },
 );
 
-test('a rolling upgrade from 0.8.0 loses no write while the upgraded members use channels', async () => {
+test('a rolling upgrade loses no write, and channels reach the members of both builds', async () => {
   const folder = path.join(root, 'channels');
-  installRelease(lastReleaseWithoutChannels, folder);
+  installRelease(lastRelease, folder);
   const program = path.join(folder, path.basename(childFile));
   fs.copyFileSync(childFile, program);
   await using cluster = await PeerCluster.of(['a', 'b', 'c']);
@@ -197,12 +176,17 @@ test('a rolling upgrade from 0.8.0 loses no write while the upgraded members use
     while (!stop.signal.aborted) await cluster.at('a').call('publish', 'c', sent[sent.push(`${sent.length}`) - 1]);
   };
 
+  for (const name of cluster.names) await cluster.at(name).call('subscribe', 'c');
   let publishing: Promise<void> | undefined;
   for (const name of cluster.names) {
     await upgrade.restart(name, {});
     await cluster.at(name).call('subscribe', 'c');
     publishing ??= publish();
-    await until(`a message at ${name}`, async () => (await heardAt(name)).find((each) => typeof each === 'string'));
+    for (const member of cluster.names) {
+      const earlier = sent.length;
+      const isNew = (each: string | boolean) => typeof each === 'string' && Number(each) >= earlier;
+      await until(`a new message at ${member}`, async () => (await heardAt(member)).find(isNew));
+    }
   }
   await upgrade.check(newestFeatureLevel);
   stop.abort();
@@ -214,8 +198,6 @@ test('a rolling upgrade from 0.8.0 loses no write while the upgraded members use
     const values = (await heardAt(name)).filter((each) => typeof each === 'string');
     expect(values, name).toEqual(name === 'a' ? sent : sent.slice(-values.length));
   }
-  // One gap for both old members, and its end when each has been upgraded.
-  expect((await heardAt('a')).filter((each) => typeof each === 'boolean').slice(0, 2)).toEqual([false, true]);
   await cluster.equalIndex();
   const { revision } = (await cluster.at('a').call<PeerDiagnostics>('diagnostics')).stateHash;
   for (const name of cluster.names) {

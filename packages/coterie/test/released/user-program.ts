@@ -1,5 +1,5 @@
 // What an application does with the released packages, with the types that it names. It is compiled only, against the
-// declarations of each build: nothing in it may have to change.
+// declarations of each build: only an upgrade step of the changelog may change it.
 import {
   closeOnSignals,
   cmp,
@@ -44,9 +44,9 @@ export async function peers(): Promise<Peer> {
   const times = { heartbeatMs: 100, electionTimeoutMs: 1000, requestTimeoutMs: 10_000, closeTimeoutMs: 5000 };
   const leases = { leaseReads: true, leaseDriftPercent: 10, leaderPriority: 1 };
   const options: PeerOptions = { name: 'a', dataDir: './data/a', listen, cluster, logger, ...times, ...leases };
-  await openPeer({ ...options, dataDir: undefined, limits: { historyRevisions: 10 }, advertise: 'ws://a:1' });
+  await openPeer({ ...options, dataDir: './data/b', limits: { historyRevisions: 10 }, advertise: 'ws://a:1' });
   await openPeer({ ...options, listen: { server: createServer(), path: '/coterie' } });
-  const peer: Peer = await openPeer({ name: 'one', cluster: { id: 'alone', solo: true } });
+  const peer: Peer = await openPeer({ name: 'one', dataDir: './data/one', cluster: { id: 'alone', solo: true } });
   await peer.ready({ timeoutMs: 1000, signal: AbortSignal.timeout(1000) });
   const { state, role, leader, term, members }: PeerStatus = peer.status();
   const healthy: readonly MemberInfo[] = members.filter((member) => member.healthy && member.voter);

@@ -4,12 +4,12 @@ import assert from 'node:assert';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { openPeer, type Peer, type PeerOptions } from '../../src/index.js';
 import { until } from '@coterie/test-support/until';
 import { describe as read } from './content.mjs';
-import { fixture, installRelease, releases } from './released-build.mjs';
+import { importInstalled, importRelease } from './import-release.js';
+import { fixture, releasesWithBuilds } from './released-build.mjs';
 
 let root: string;
 beforeAll(() => {
@@ -77,7 +77,7 @@ async function everythingSaid(openA: Open, openOthers: Open): Promise<Said> {
   const running = new Map<Name, Peer>();
   const start = async (name: Name): Promise<Peer> => {
     await running.get(name)?.close();
-    const common = { name, cluster: { id: 'wire', peers }, electionTimeoutMs: 500, limits };
+    const common = { name, dataDir: ':memory:', cluster: { id: 'wire', peers }, electionTimeoutMs: 500, limits };
     const transport = network.transport();
     const peer =
       name === 'a'
@@ -123,26 +123,15 @@ async function everythingSaid(openA: Open, openOthers: Open): Promise<Said> {
   return said;
 }
 
-describe.each(releases)('to peers of %s', (release) => {
+describe.each(releasesWithBuilds)('to peers of %s', (release) => {
   test('the current build sends the same Raft frames and control message fields', { timeout: 180_000 }, async () => {
     const folder = path.join(root, release);
-    installRelease(release, folder);
-    const load = (name: string) =>
-      import(/* @vite-ignore */ pathToFileURL(path.join(folder, 'node_modules', name, 'dist/index.js')).href);
-    const released: { openPeer: Open } = await load('coterie');
+    const released = await importRelease(release, folder);
     const codec: { encodeMessages: typeof encodeMessages; decodeMessages: typeof decodeMessages } =
-      await load('@coterie/transport-ws');
+      await importInstalled(folder, '@coterie/transport-ws');
 
     const { newestFeatureLevel } = JSON.parse(fs.readFileSync(fixture(release, 'manifest.json'), 'utf8'));
-    const expected = [
-      'who',
-      'iam',
-      'promise',
-      'join',
-      'joined',
-      'hashes',
-      ...(newestFeatureLevel >= 3 ? ['standing'] : []),
-    ];
+    const expected = ['who', 'iam', 'promise', 'join', 'joined', 'hashes', 'standing'];
 
     const was = await everythingSaid(released.openPeer, released.openPeer);
     const now = await everythingSaid(

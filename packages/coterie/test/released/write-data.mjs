@@ -134,7 +134,12 @@ const kinds = {
   },
   /** A peer and a store, killed with one queue in a checkpoint and one only in the log. The backup has both. */
   async queues() {
-    const source = await openPeer({ name: 'source', cluster: { id: 'released', solo: true } });
+    // Outside the folder, so that it is not stored.
+    const source = await openPeer({
+      name: 'source',
+      dataDir: `${folder}-source`,
+      cluster: { id: 'released', solo: true },
+    });
     await Promise.all(
       [source, await solo('queues'), await openStore({ dir: at('queues-store') })].map(async (kv) => {
         await leaveJobs(coterie, kv, 'checkpointed');

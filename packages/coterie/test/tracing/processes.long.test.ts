@@ -5,10 +5,9 @@ import { afterEach, expect, test } from 'vitest';
 import { PeerCluster } from '../../../peer/test/e2e/processes/peer-cluster.js';
 import { endProcesses, PeerProcess } from '../../../peer/test/e2e/processes/peer-process.js';
 import { until } from '@coterie/test-support/until';
-import { installRelease } from '../released/released-build.mjs';
+import { installRelease, lastRelease } from '../released/released-build.mjs';
 
 const child = fileURLToPath(new URL('./tracing-child.mjs', import.meta.url));
-const release = '3e28487';
 
 interface Span {
   readonly name: string;
@@ -33,14 +32,14 @@ class Deployment implements AsyncDisposable {
   static async start(old: readonly string[] = []): Promise<Deployment> {
     const cluster = await PeerCluster.of(['a', 'b', 'c'], { electionTimeoutMs: 2_000 });
     const all = new Deployment(cluster, old);
-    if (old.length > 0) installRelease(release, path.join(cluster.folder, release));
+    if (old.length > 0) installRelease(lastRelease, path.join(cluster.folder, lastRelease));
     await Promise.all(cluster.names.map((name) => all.#spawn(name).call('open', cluster.options(name))));
     await Promise.all(cluster.names.map((name) => all.at(name).call('ready')));
     return all;
   }
 
   #spawn(name: string): PeerProcess {
-    const build = this.#old.includes(name) ? path.join(this.#cluster.folder, release) : path.dirname(child);
+    const build = this.#old.includes(name) ? path.join(this.#cluster.folder, lastRelease) : path.dirname(child);
     this.#processes.set(name, new PeerProcess([child, build]));
     return this.at(name);
   }
@@ -134,31 +133,21 @@ test('puts and singleton calls are one trace across processes, and no trace id i
   for (const id of traceIds) expect(stored.includes(id) || stored.includes(Buffer.from(id, 'hex')), id).toBe(false);
 });
 
-test(`with a member and a client of ${release}, calls succeed and the caller's span closes`, async () => {
+test('traces continue through a member and a client of the last release', async () => {
   await using all = await Deployment.start(['c', 'old client']);
   await all.lead('c');
   await all.connect('client', 'c');
   await all.connect('old client', 'a');
-  for (const from of ['a', 'client']) await all.expectPut(from, undefined);
-
-  await all.at('c').call('serve', 'old');
-  await all.at('a').call('serve', 'new');
-  await all.at('client').call('serve', 'remote');
-  for (const [from, service] of [
-    ['a', 'old'],
-    ['b', 'remote'],
-    ['client', 'new'],
-  ] as const) {
-    const paths = await all.paths(await all.at(from).call('call', service));
-    expect(paths).toContain(`request@${from} > coterie.singleton.call@${from}`);
-  }
-  await all.at('old client').call('call', 'new');
-  expect(await all.at('b').call('get', 'sum')).toBe('4');
-
+  for (const from of ['a', 'client']) await all.expectPut(from, 'c');
   await all.lead('a');
-  await all.expectPut('b', 'a');
-  for (const from of ['c', 'old client']) {
-    expect(await all.paths(await all.at(from).call('put', from, 'old'))).toEqual([`request@${from}`]);
-    expect(await all.at('b').call('get', from)).toBe('old');
+  for (const from of ['c', 'old client']) await all.expectPut(from, 'a');
+
+  for (const server of ['a', 'c']) await all.at(server).call('serve', server);
+  for (const [from, server] of [
+    ['client', 'c'],
+    ['old client', 'a'],
+  ] as const) {
+    const paths = await all.paths(await all.at(from).call('call', server));
+    expect(paths).toContain(`request@${from} > coterie.singleton.call@${from} > coterie.singleton.serve@${server}`);
   }
 });

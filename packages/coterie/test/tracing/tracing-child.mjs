@@ -10,8 +10,7 @@ const coterie = await import(pathToFileURL(resolve('coterie')).href);
 
 const exporter = new InMemorySpanExporter();
 new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
-// Releases up to 0.2.0 have no adapter.
-const tracing = coterie.traceWithOpenTelemetry?.(api);
+const tracing = coterie.traceWithOpenTelemetry(api);
 
 /** @type {any} */
 let kv;

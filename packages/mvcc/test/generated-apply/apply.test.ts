@@ -2,8 +2,9 @@
 //
 // - After each command, outcomes, keys, leases and job marks equal those of a naive model, and counts and quotas equal
 //   a recount. A refused command changes nothing.
-// - After each entry, a warm replica agrees with released builds, and with a replica that starts from the encoded state
-//   and has only what it prefetched. Some logs are also replayed on the real store, with checkpoints and restarts.
+// - After each entry, a warm replica agrees with the last release, and with a replica that starts from the encoded
+//   state and has only what it prefetched. Some logs are also replayed on the real store, with checkpoints and
+//   restarts.
 // - The run fails if a limit was never reached, which means that relaxing it changed no entry's result.
 import './small-limits.js';
 import { setImmediate } from 'node:timers/promises';
@@ -45,9 +46,6 @@ const required = [
   ...Array.from({ length: newestFeatureLevel }, (_, at) => `level ${at + 1}`),
   'rise to level 8',
   `rise to level ${newestFeatureLevel}`,
-  'equal to 0.4.0',
-  'stops 0.4.0',
-  'equal to 0.5.0',
   'leaseKeys and back',
   'ttlKeys and back',
   'a quota and back',
@@ -56,7 +54,7 @@ const required = [
   'a key with the name of a job ends',
 ];
 
-const released = { '0.4.0': loadReleasedMachine('34cc108'), '0.5.0': loadReleasedMachine('84e042c') };
+const released = loadReleasedMachine();
 const failureOf = (plan: Plan, coverage?: Coverage) =>
   runPlan(plan, released, coverage).then(
     () => undefined,

@@ -206,7 +206,7 @@ export class Oracle {
 const ownLeases = ({ all }: NaiveModel['leases']): number => sum(all, ({ own }) => Number(own));
 const leasedKeyBytes = (live: readonly RawEntry[]): number => sum(live, ({ key, lease }) => (lease ? key.length : 0));
 
-/** The model does not measure reads. The comparison with 0.4.0 shows that these limits refuse no more than they did. */
+/** The model does not measure reads. The comparison with the last release shows that these limits refuse no more. */
 function isReadLimit(reason: string, { level }: Context): boolean {
   const { txnRangeEntries, resultBytes, scanBytes, revisionBytes, scanKeys } = limits;
   const values = [txnRangeEntries, resultBytes];

@@ -15,7 +15,7 @@ import type {
   StoreState,
   Wanted,
 } from '@coterie/store';
-import { installRelease } from '../../../coterie/test/released/released-build.mjs';
+import { installRelease, lastRelease } from '../../../coterie/test/released/released-build.mjs';
 import { MvccStateMachine } from '../../src/machine.js';
 import { emptyImage } from '../machine/memory-store.js';
 import { ManualScheduler, VirtualClock } from '../machine/virtual-clock.js';
@@ -148,11 +148,11 @@ export function applyAfterRestart(
   return { saved: store.save(), reports };
 }
 
-/** The state machine of a release, with the same small limits. */
-export function loadReleasedMachine(release: string): typeof MvccStateMachine {
+/** The state machine of the last release, with the same small limits. */
+export function loadReleasedMachine(): typeof MvccStateMachine {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-apply-'));
   try {
-    installRelease(release, folder);
+    installRelease(lastRelease, folder);
     const load = createRequire(path.join(folder, 'program.js'));
     Object.assign(load('@coterie/kv/commands').replicatedLimits, smallLimits);
     return load('@coterie/mvcc').MvccStateMachine;

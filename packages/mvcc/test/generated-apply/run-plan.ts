@@ -1,5 +1,4 @@
-import { hasCode } from '@coterie/errors';
-import { featureLevels, type WriteRequest } from '@coterie/kv/commands';
+import type { WriteRequest } from '@coterie/kv/commands';
 import type { CommittedEntry } from '@coterie/raft';
 import { pageLimits } from '@coterie/store';
 import type { MvccStateMachine } from '../../src/machine.js';
@@ -51,10 +50,8 @@ function* entriesOf(plan: Plan, { state }: CheckedReplica): Generator<PlannedEnt
   for (const { id } of [...state.leases.all()]) yield* inSession(write({ kind: 'revokeLease', id, generation: 0 }));
 }
 
-type Releases = Readonly<Record<'0.4.0' | '0.5.0', typeof MvccStateMachine>>;
-
 /** Applies a plan to every kind of replica. Throws at the first broken rule. */
-export async function runPlan(plan: Plan, released: Releases, coverage?: Coverage): Promise<void> {
+export async function runPlan(plan: Plan, Released: typeof MvccStateMachine, coverage?: Coverage): Promise<void> {
   const note = coverage?.note ?? (() => undefined);
   Object.assign(pageLimits, smallPages(plan.seed));
   const warm = new CheckedReplica(note);
@@ -67,9 +64,10 @@ export async function runPlan(plan: Plan, released: Releases, coverage?: Coverag
     const applied = warm.apply(entry, requests);
     const cold = applyAfterRestart(saved, entry, 'cold');
     checkSame(cold, applied, 'a restarted, cold replica agrees with a warm one');
+    // The release starts from this build's checkpoint, as it does after a rollback.
+    const released = applyAfterRestart(saved, entry, 'warm', Released);
+    checkSame(applied, released, 'an entry has the outcome that it has in the last release');
     const level = warm.state.featureLevel;
-    if (level < featureLevels.jobRecords) note(compareWithRelease(saved, entry, applied, released['0.4.0']));
-    note(compareWithUnpacked(saved, entry, applied, released['0.5.0']));
     note(level > saved.state.featureLevel && entry.index > 2 ? `rise to level ${level}` : `level ${level}`);
     coverage?.probe(saved, entry, requests, applied);
     if (coverage) coverage.commands += commands.length;
@@ -77,35 +75,6 @@ export async function runPlan(plan: Plan, released: Releases, coverage?: Coverag
     saved = cold.saved;
   }
   if (plan.onDisk) await replayOnDisk(plan.seed, log);
-}
-
-/** The release starts from this build's checkpoint, as it does after a rollback. */
-function compareWithRelease(saved: Saved, entry: CommittedEntry, applied: Applied, Released: typeof MvccStateMachine) {
-  let released;
-  try {
-    released = applyAfterRestart(saved, entry, 'warm', Released);
-  } catch (error) {
-    if (String(error).includes('a lease has no more keys than a revision can delete')) return 'stops 0.4.0';
-    throw error;
-  }
-  checkSame(applied, released, 'an entry has the outcome that it has in 0.4.0');
-  return 'equal to 0.4.0';
-}
-
-/** 0.5.0 keeps every lease as an object. Apply is the same at levels 8 and 9, so it can judge all but that rise. */
-function compareWithUnpacked(saved: Saved, entry: CommittedEntry, applied: Applied, Released: typeof MvccStateMachine) {
-  const isPaged = ({ state }: Saved): boolean => state.featureLevel === featureLevels.leasePages;
-  const held = (each: Saved): Saved =>
-    isPaged(each) ? { ...each, state: { ...each.state, featureLevel: featureLevels.jobRecords } } : each;
-  let released;
-  try {
-    released = applyAfterRestart(held(saved), entry, 'warm', Released);
-  } catch (error) {
-    if (isPaged(applied.saved) && hasCode(error, 'ERR_FEATURE_LEVEL')) return 'asks 0.5.0 for level 9';
-    throw error;
-  }
-  checkSame({ ...applied, saved: held(applied.saved) }, released, 'an entry has the outcome that it has in 0.5.0');
-  return 'equal to 0.5.0';
 }
 
 /** The real store with next to no memory. As on a follower, entries arrive some time before they are applied. */

@@ -4,7 +4,7 @@ import { createRequire } from 'node:module';
 import os from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { installRelease } from '../../../coterie/test/released/released-build.mjs';
+import { installRelease, lastRelease } from '../../../coterie/test/released/released-build.mjs';
 import type { RaftCore } from '../../src/core/core.js';
 import { plantedDifferences } from './planted-differences.js';
 import { Difference } from './twin-core.js';
@@ -16,7 +16,7 @@ const firstSeed = Number(process.env['SIM_SEED'] ?? 1);
 let folder: string;
 beforeAll(() => {
   folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-core-'));
-  installRelease('203129f', folder);
+  installRelease(lastRelease, folder);
 });
 afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
 
@@ -35,12 +35,16 @@ function compare(Released: typeof RaftCore, seed: number, stepsMin: number): num
   return steps;
 }
 
-test(`the core behaves like release 0.6.0 for ${stepsWanted} random steps`, { timeout: 60_000 + stepsWanted }, () => {
-  expect(compare(releasedCore(), firstSeed, stepsWanted)).toBeGreaterThanOrEqual(stepsWanted);
-});
+test(
+  `the core behaves like the last release for ${stepsWanted} random steps`,
+  { timeout: 60_000 + stepsWanted },
+  () => {
+    expect(compare(releasedCore(), firstSeed, stepsWanted)).toBeGreaterThanOrEqual(stepsWanted);
+  },
+);
 
 test.each(plantedDifferences)(
-  'the comparison with the core of release 0.6.0 detects an injected change: %s',
+  'the comparison with the core of the last release detects an injected change: %s',
   { timeout: 300_000 },
   (_, text, replacement) => {
     const Changed = releasedCore((source) => source.replace(text, replacement));
