@@ -7,8 +7,9 @@ import type { Replica } from '../replica/replica.js';
 import type { Stage } from './stage.js';
 
 /** The result of `diagnostics()`. */
-export function diagnosticsOf({ machine, log, proposer }: Replica, scrubRounds: number): PeerDiagnostics {
+export function diagnosticsOf({ identity, machine, log, proposer }: Replica, scrubRounds: number): PeerDiagnostics {
   return {
+    incarnation: identity.incarnation,
     stateHash: machine.stateHash(),
     walSyncs: log.syncCount,
     walBacklogBytes: log.backlogBytes,
