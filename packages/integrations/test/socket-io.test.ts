@@ -1,13 +1,16 @@
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { once } from 'node:events';
+import fs from 'node:fs';
 import { createServer } from 'node:http';
 import { Server } from 'socket.io';
 import { Adapter } from 'socket.io-adapter';
-import { afterAll, describe, expect, test, vi } from 'vitest';
-import { openStore } from 'coterie/mvcc';
+import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { openStore, restoreStore } from 'coterie/mvcc';
 import { createAdapter } from 'coterie/socket.io';
 import { recovery, startClient, startServer } from './socket-servers.js';
 
-const root = await openStore({ dir: ':memory:' });
+const fresh = temporaryPaths();
+let root = await openStore({ dir: ':memory:' });
 afterAll(() => root.close());
 let views = 0;
 const view = () => root.namespace(`${views++}/`).withEncoding({ value: 'json' });
@@ -110,7 +113,17 @@ describe('requests', () => {
   });
 });
 
-describe('connection state recovery', () => {
+describe.each(['new', 'restored'])('connection state recovery on a %s store', (kind) => {
+  // A restored store's revisions have 15 digits.
+  beforeAll(async () => {
+    if (kind === 'new') return;
+    const [file, dir] = [fresh(), fresh()];
+    await root.backup(fs.createWriteStream(file));
+    await root.close();
+    await restoreStore(fs.createReadStream(file), { dir });
+    root = await openStore({ dir });
+  });
+
   test('restores a session on a server that started later, with each missed event once', async () => {
     const { kv, a, b, ann } = await twoServers(recovery);
     const socket = a.io.sockets.sockets.get(ann.id)!;

@@ -16,7 +16,7 @@ export interface Kept {
  * `position`, and the broadcasts of `sender` up to `sequence`.
  */
 export interface Offset {
-  readonly position: number;
+  readonly position: bigint;
   readonly sender: string;
   readonly sequence: number;
 }
@@ -24,16 +24,24 @@ export interface Offset {
 /** A client's rooms, each with the offset at which it joined. A session of 0.4.0 has no offsets. */
 export type Rooms = Map<string, Offset | undefined>;
 
-const isAfter = (offset: Offset | undefined, { sender, sequence }: Kept, position: number): boolean =>
+const isAfter = (offset: Offset | undefined, { sender, sequence }: Kept, position: bigint): boolean =>
   offset === undefined || (sender === offset.sender ? sequence > offset.sequence : position > offset.position);
 
+/**
+ * A position as it is stored, which `BigInt` reads back. After a restore it exceeds the safe integers. It is then
+ * hexadecimal, so that it differs from the rounded decimal of a server up to 0.9.0, which must not be accepted.
+ */
+export const storedPosition = (position: bigint): number | string =>
+  position <= Number.MAX_SAFE_INTEGER ? Number(position) : `0x${position.toString(16)}`;
+
 /** The form in which a client stores an offset. */
-export const offsetText = ({ position, sender, sequence }: Offset): string => `${position}-${sender}-${sequence}`;
+export const offsetText = ({ position, sender, sequence }: Offset): string =>
+  `${storedPosition(position)}-${sender}-${sequence}`;
 
 /** @param text comes from a client */
 export function parseOffset(text: string): Offset | undefined {
-  const [, position, sender, sequence] = /^(\d{1,16})-(\w{1,32})-(\d{1,16})$/.exec(text) ?? [];
-  return sender === undefined ? undefined : { position: Number(position), sender, sequence: Number(sequence) };
+  const [, position, sender, sequence] = /^(\d{1,16}|0x[\da-f]{14,16})-(\w{1,32})-(\d{1,16})$/.exec(text) ?? [];
+  return sender === undefined ? undefined : { position: BigInt(position!), sender, sequence: Number(sequence) };
 }
 
 /** The most memory of a backlog, in bytes. */
@@ -45,18 +53,18 @@ export class Backlog {
   /** This server's broadcasts that it has not yet seen in the log, by sequence. */
   readonly uncommitted = new Map<number, Kept>();
   readonly keepMs: number;
-  #entries: ({ readonly kept: Kept; readonly position: number; readonly atMs: number } | undefined)[] = [];
+  #entries: ({ readonly kept: Kept; readonly position: bigint; readonly atMs: number } | undefined)[] = [];
   #first = 0;
   #size = 0;
-  /** No broadcast after this position is missing. */
-  #completeAfter = Infinity;
+  /** No broadcast after this position is missing. Undefined before the first reset. */
+  #completeAfter: bigint | undefined;
 
   constructor(keepMs: number) {
     this.keepMs = keepMs;
   }
 
   /** Starts again, with the broadcasts after this position. */
-  reset(position: number): void {
+  reset(position: bigint): void {
     [this.#entries, this.#first, this.#size, this.#completeAfter] = [[], 0, 0, position];
   }
 
@@ -68,7 +76,7 @@ export class Backlog {
     }
   }
 
-  add(kept: Kept, position: number): void {
+  add(kept: Kept, position: bigint): void {
     const atMs = monotonicNow();
     this.#entries.push({ kept, position, atMs });
     this.#size += sizeOf(kept);
@@ -85,9 +93,9 @@ export class Backlog {
    *
    * @param position how far this server has read the log
    */
-  missed(offset: Offset, position: number, namespace: string, rooms: Rooms): [Kept, Offset][] | undefined {
-    if (offset.position < this.#completeAfter || offset.position > position) return undefined;
-    const isMissed = (kept: Kept, keptAt: number): boolean =>
+  missed(offset: Offset, position: bigint, namespace: string, rooms: Rooms): [Kept, Offset][] | undefined {
+    if (offset.position < (this.#completeAfter ?? Infinity) || offset.position > position) return undefined;
+    const isMissed = (kept: Kept, keptAt: bigint): boolean =>
       kept.namespace === namespace &&
       isAfter(offset, kept, keptAt) &&
       (kept.rooms.length === 0 ||
@@ -100,7 +108,8 @@ export class Backlog {
     }
     missed.reverse();
     for (const kept of this.uncommitted.values())
-      if (isMissed(kept, Infinity)) missed.push([kept, { position, sender: kept.sender, sequence: kept.sequence }]);
+      if (isMissed(kept, position + 1n))
+        missed.push([kept, { position, sender: kept.sender, sequence: kept.sequence }]);
     return missed;
   }
 }

@@ -158,7 +158,7 @@ export class Channel {
     clearTimeout(timer);
   }
 
-  async #receive(line: string, sender: string, position: number, live: boolean): Promise<void> {
+  async #receive(line: string, sender: string, position: bigint, live: boolean): Promise<void> {
     const tab = line.indexOf('\t');
     if (tab > 0 && line.slice(0, tab) !== this.id) return;
     const text = line.slice(tab + 1);

@@ -11,8 +11,11 @@ const serversPrefix = `${logPrefix}servers/`;
 /** The most frames that a new server loads. It receives nothing until it has them. */
 const loadedFramesMax = 20_000;
 
+const positionOf = (revision: number, index: number): bigint =>
+  BigInt(revision) * BigInt(batchMessages) + BigInt(index);
+
 /** The position after all messages of a revision. */
-const endOf = (revision: number): number => (revision + 1) * batchMessages - 1;
+const endOf = (revision: number): bigint => positionOf(revision, batchMessages - 1);
 
 /** What a {@link MessageLog} needs. */
 export interface MessageLogParts {
@@ -21,7 +24,7 @@ export interface MessageLogParts {
   readonly ttlMs: number;
   readonly backlog: Backlog | undefined;
   /** @param live false for a message from before this server followed the log */
-  readonly onMessage: (line: string, sender: string, position: number, live: boolean) => void;
+  readonly onMessage: (line: string, sender: string, position: bigint, live: boolean) => void;
   readonly onDeparture: (id: string) => void;
   readonly report: (what: string, error: unknown) => void;
 }
@@ -31,9 +34,9 @@ export class MessageLog {
   /** The other servers. Each receives every message after the current position, or departs. */
   readonly servers = new Set<string>();
   /** The position of the last message that was read, or 0. */
-  position = 0;
+  position = 0n;
   /** The position at which this server began to read. */
-  firstPosition = 0;
+  firstPosition = 0n;
   readonly outbox: Outbox;
   /** Until this server follows the log and is listed for the first time: resolves then. */
   starting: Promise<void> | undefined;
@@ -130,7 +133,7 @@ export class MessageLog {
     // The start of this batch is lost, so no recovery may pass it.
     if (lines.length === 0 && frame.index === frame.count - 1) this.#parts.backlog?.reset(endOf(entry.modRevision));
     for (const [index, line] of lines.entries()) {
-      const position = entry.modRevision * batchMessages + index;
+      const position = positionOf(entry.modRevision, index);
       if (live) this.position = position;
       this.#parts.onMessage(line, frame.sender, position, live);
     }

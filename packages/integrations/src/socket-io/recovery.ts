@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import type { EventEmitter } from 'node:events';
 import type { Session } from 'socket.io-adapter';
 import { storedTtlMs } from '../adapters/text-store.js';
-import { offsetText, parseOffset, type Offset, type Rooms } from './backlog.js';
+import { offsetText, parseOffset, storedPosition, type Offset, type Rooms } from './backlog.js';
 import type { Channel, Message } from './channel.js';
 import { sessionIdOf } from './internals.js';
 import { fromText, toText } from './message-text.js';
@@ -21,7 +21,7 @@ interface Stored extends SavedSession {
   /** What the client is known to have received. Its own offset is older if no recent event was for it. */
   readonly confirmed?: Offset | undefined;
   /** Where the server began to read the log. Offsets that it sent before that have the position 0. */
-  readonly start?: Offset;
+  readonly start?: Offset | undefined;
   /** For each of `rooms`, the offset at which the client joined it, or '' if that is not known. */
   readonly joined?: readonly string[];
 }
@@ -54,6 +54,19 @@ function listenForPongs(conn: RecoverableSocket['conn']): void {
 const roomsOf = ({ rooms, joined }: Stored): Rooms =>
   new Map(rooms.map((room, at) => [room, parseOffset(joined?.[at] ?? '')]));
 
+function sessionText({ confirmed, start, ...session }: Stored): string {
+  const inJson = (offset: Offset | undefined): object | undefined =>
+    offset && { ...offset, position: storedPosition(offset.position) };
+  return toText({ confirmed: inJson(confirmed), start: inJson(start), ...session });
+}
+
+function parseSession(text: string): Stored {
+  const session = fromText(text) as Stored;
+  const read = (offset: Offset | undefined): Offset | undefined =>
+    offset && { ...offset, position: BigInt(offset.position) };
+  return { ...session, confirmed: read(session.confirmed), start: read(session.start) };
+}
+
 /** Connection state recovery for one namespace. A session is either in the store, or on one server. */
 export class Recovery {
   readonly #channel: Channel;
@@ -79,7 +92,7 @@ export class Recovery {
     const write = async (): Promise<void> => {
       const { confirmed, rooms } = this.#connected.get(session.sid) ?? {};
       const joined = session.rooms.map((room) => rooms?.get(room)).map((offset) => (offset ? offsetText(offset) : ''));
-      const text = toText({ confirmed, start, joined, ...session });
+      const text = sessionText({ confirmed, start, joined, ...session });
       // After the broadcasts that the client has received, so that a restore finds them in the log and skips them.
       await channel.log.outbox.idle();
       await channel.parts.kv.put(key, text, { ttlMs: this.#ttlMs });
@@ -114,7 +127,7 @@ export class Recovery {
       throw error;
     });
     const { start, confirmed } = stored;
-    const position = given.position === 0 && start?.sender === given.sender ? start.position : given.position;
+    const position = given.position === 0n && start?.sender === given.sender ? start.position : given.position;
     const offset = confirmed !== undefined && confirmed.position > position ? confirmed : { ...given, position };
     const missed = this.#missed(offset, roomsOf(stored));
     if (missed === undefined) return undefined;
@@ -170,7 +183,7 @@ export class Recovery {
     const taking = kv.txn({ success: [kv.op.get(key), kv.op.delete(key)] });
     this.#channel.track(taking, 'cannot recover a session');
     const [entry] = (await taking).results;
-    return entry && (fromText(entry.value) as Stored);
+    return entry && parseSession(entry.value);
   }
 
   #missed(offset: Offset, rooms: Rooms): unknown[][] | undefined {
