@@ -87,7 +87,9 @@ function targetOf(url: string, originalUrl: string, prefix: string | undefined):
 
 function fail(response: ServerResponse, error: unknown, json: boolean, logger: Logger): void {
   const expected = httpErrorOf(error);
-  if (expected === undefined) logger.error({ error: String(error) }, 'a console request failed');
+  // After the headers, a client that is still connected sees only that its download breaks off.
+  const isInterrupted = response.headersSent && !response.destroyed;
+  if (expected === undefined || isInterrupted) logger.error({ error: String(error) }, 'a console request failed');
   const { status, message, headers } = expected ?? new HttpError(500, "the request failed: see the member's log");
   // An interrupted download must not look complete.
   if (response.headersSent) response.destroy();

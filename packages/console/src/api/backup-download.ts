@@ -24,6 +24,8 @@ export class BackupDownload {
     const headers = {
       ...securityHeaders,
       'content-type': 'application/octet-stream',
+      // nginx asks with HTTP/1.0. Node would then end the body by closing, so a failed download would look complete.
+      ...(response.req.httpVersion === '1.0' && { 'transfer-encoding': 'chunked' }),
       'content-disposition': `attachment; filename="${recorder.clusterId || 'coterie'}-${revision}.backup"`,
     };
     // The headers go out with the first bytes, so that an earlier failure is still reported as an error.
