@@ -4,6 +4,7 @@ import type { BackupStatus } from '@coterie/peer/parts';
 import { addAbortSignal, PassThrough, Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { expired, isAbandoned, listBackups, nameOf, parseName, type StoredBackup } from './catalog.js';
+import { noneIfMissing } from './destinations/directory.js';
 import type { DiskQueue } from './disk-queue.js';
 import type { BackupPlan } from './options.js';
 import { TemporaryFile } from './temporary-file.js';
@@ -15,6 +16,8 @@ export interface Run extends BackupPlan {
   readonly temporaryDisk: DiskQueue;
   /** The status when the run began. */
   readonly status: BackupStatus;
+  /** Whether this member's last successful run wrote to the same directory. */
+  readonly isKnownFolder: boolean;
   /** Changes these fields of the stored status. */
   readonly record: (fields: BackupStatus) => Promise<unknown>;
   /** Runs a step under the watchdog and the run's signal. */
@@ -29,7 +32,10 @@ export interface Run extends BackupPlan {
 export async function takeBackup(run: Run): Promise<StoredBackup> {
   const { step, destination } = run;
   // While the destination is down, a retry ends here, before it has read all data.
-  const listed = await step('listing the backups', ({ signal }) => listBackups(destination, signal).catch(noneYet));
+  const listed = await step('listing the backups', ({ signal }) =>
+    listBackups(destination, signal).catch(noneIfMissing),
+  );
+  if (listed.length === 0) await checkMounted(run);
   if (listed.length === 0 && run.status.lastMs !== undefined) {
     const message = `the earlier backups are missing from ${destination.prefix || 'the destination'}`;
     run.advise(message, 'Unless you have changed or emptied it, check that it is mounted and shared by all hosts');
@@ -38,12 +44,19 @@ export async function takeBackup(run: Run): Promise<StoredBackup> {
   const nameIn = await step('writing the backup to TMPDIR', (control) => write(run, file, control));
   const name = await claimName(run, nameIn, listed);
   const backup = { ...parseName(name)!, address: destination.prefix + name };
+  // Again, because reading the data can take minutes.
+  await checkMounted(run);
   // First, because they may have filled the destination.
   await step('deleting unfinished uploads', async ({ signal }) =>
     destination.clearUploads?.((other) => isAbandoned(other, backup), signal),
   ).catch(run.cleanupFailed);
   await upload(run, file, backup);
   return backup;
+}
+
+/** The upload would create the folder on the local disk, and the backup would count as a success. */
+async function checkMounted({ isKnownFolder, step, destination }: Run): Promise<void> {
+  if (isKnownFolder) await step('checking the folder', async ({ signal }) => destination.checkMounted?.(signal));
 }
 
 type NameIn = (branch: number | undefined) => string;
@@ -58,12 +71,6 @@ async function claimName({ status, record }: Run, nameIn: NameIn, listed: readon
   const branch = isRolledBack ? wallMs : status.branch;
   await record({ revision, branch });
   return nameIn(branch);
-}
-
-/** The first upload creates the directory. */
-function noneYet(error: unknown): StoredBackup[] {
-  if ((error as NodeJS.ErrnoException | undefined)?.code !== 'ENOENT') throw error;
-  return [];
 }
 
 /** @returns the backup's name in a branch. The rest of it comes from the verified bytes alone */

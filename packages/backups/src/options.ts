@@ -5,7 +5,7 @@ import { checkObject, optionsOf } from '@coterie/recipes/runtime';
 import { wallNow } from '@coterie/system';
 import type { Retention } from './catalog.js';
 import type { BackupDestination, Destination } from './destinations/destination.js';
-import { looksMistyped, openDestination } from './destinations/open-destination.js';
+import { openDestination, refuseMistyped } from './destinations/open-destination.js';
 import { encrypterOf, type Cipher } from './encryption.js';
 
 /** Options of {@link scheduleBackups}. Give all processes the same ones. */
@@ -28,7 +28,6 @@ export interface ScheduleBackupsOptions {
 /** Checked options. */
 export interface BackupPlan {
   readonly destination: Destination;
-  readonly looksMistyped?: boolean;
   readonly schedule: string;
   /** The first scheduled time after the given one. */
   readonly next: (afterMs: number) => number | undefined;
@@ -40,6 +39,7 @@ export interface BackupPlan {
 export async function planBackups(opts: ScheduleBackupsOptions): Promise<BackupPlan> {
   const known = optionsOf(opts, ['to', 'schedule', 'keep', 'encryptTo', 's3']);
   const { to, schedule = '0 * * * *', keep = {}, encryptTo, s3 } = known;
+  refuseMistyped(to);
   if (s3 !== undefined) checkObject(s3, 's3', ['send']);
   const times = await timesOf(schedule, undefined).catch((error: unknown) => {
     throw invalid('schedule', `is not valid: the ${(error as Error).message}`);
@@ -51,7 +51,6 @@ export async function planBackups(opts: ScheduleBackupsOptions): Promise<BackupP
     keep: retentionOf(keep),
     encrypt: encryptTo === undefined ? undefined : await encrypterOf(encryptTo),
     destination: await openDestination('to', to, s3),
-    looksMistyped: looksMistyped(to),
   };
 }
 

@@ -19,6 +19,7 @@ import { prune, takeBackup, type Run } from './backup-run.js';
 import type { StoredBackup } from './catalog.js';
 import { diskQueue } from './disk-queue.js';
 import { LastBackup } from './last-backup.js';
+import { folderOf, isKnown, remembered } from './member-folder.js';
 import { planBackups, type BackupPlan, type ScheduleBackupsOptions } from './options.js';
 import { Watchdog } from './watchdog.js';
 
@@ -32,7 +33,7 @@ export interface Backups extends Closable {
   run(opts?: CallOptions): Promise<StoredBackup>;
 }
 
-type Source = AnyKv & Pick<Peer, 'backup'>;
+type Source = AnyKv & Pick<Peer, 'backup' | 'diagnostics'>;
 
 /** The name of the cron job and of the mutex. */
 const recipeName = 'coterie-backups';
@@ -53,10 +54,10 @@ const schedules = (shared[Symbol.for('coterie.backups')] ??= new WeakMap<object,
  * @throws CoterieError ERR_INVALID_ARGUMENT, also for a missing library or another `to`; the errors of any write
  */
 export async function scheduleBackups(
-  peer: AnyKv & Pick<Peer, 'backup'>,
+  peer: AnyKv & Pick<Peer, 'backup' | 'diagnostics'>,
   opts: ScheduleBackupsOptions,
 ): Promise<Backups> {
-  checkObject(peer, 'peer', ['backup', 'withEncoding']);
+  checkObject(peer, 'peer', ['backup', 'diagnostics', 'withEncoding']);
   return startBackups(peer, await planBackups(opts));
 }
 
@@ -95,10 +96,6 @@ class Schedule implements Backups {
   }
 
   async start(): Promise<this> {
-    if (this.#plan.looksMistyped === true) {
-      const message = "the backups' destination has quotes, trailing white space, a variable or s3//, taken literally";
-      this.#advise(message, 'Write it as s3://BUCKET/FOLDER, or as the full path');
-    }
     // A host may boot before the others. If this failed then, its process would exit, and take its vote with it.
     const loop = { clock: systemClock, signal: this.#scope.signal, logger: undefined, what: 'scheduling the backups' };
     await retry({ ...loop, isFatal: (error) => !isOutage(error) }, () => this.#recordDueTime());
@@ -220,27 +217,27 @@ class Schedule implements Backups {
   }
 
   async #backUp(fenced: Kv<string, BackupStatus>, signal: AbortSignal): Promise<StoredBackup> {
+    const status = await this.#status();
+    const folder = await folderOf(this.#peer, this.#plan.destination, signal);
     const run: Run = {
       ...this.#plan,
       peer: this.#peer,
       temporaryDisk: this.#temporaryDisk,
-      status: await this.#status(),
-      record: (fields) => fenced.update(backupStatusKey, (status) => ({ ...status, ...fields }), { signal }),
+      status,
+      isKnownFolder: folder !== undefined && isKnown(folder, status),
+      record: (fields) => fenced.update(backupStatusKey, (stored) => ({ ...stored, ...fields }), { signal }),
       step: (what, step) => this.#watchdog.run(what, signal, step),
       cleanupFailed: (error) => this.#warn('old files remain at the destination of the backups', error, signal),
-      advise: (message, remedy) => this.#advise(message, remedy),
+      advise: (message, remedy) => loggerOf(this.#peer)?.warn({ warning: 'BACKUP', remedy }, message),
     };
     const backup = await takeBackup(run).catch(async (error: unknown) => {
       await run.record({ failedMs: wallNow() }).catch(() => undefined);
       throw error;
     });
-    await run.record({ lastMs: backup.wallMs, dueMs: this.#plan.next(backup.wallMs), failedMs: undefined });
+    const times = { lastMs: backup.wallMs, dueMs: this.#plan.next(backup.wallMs), failedMs: undefined };
+    await run.record({ ...times, ...(folder && remembered(folder, status)) });
     await prune(run, backup).catch(run.cleanupFailed);
     return backup;
-  }
-
-  #advise(message: string, remedy: string): void {
-    loggerOf(this.#peer)?.warn({ warning: 'BACKUP', remedy }, message);
   }
 
   #warn(message: string, error: unknown, signal: AbortSignal): void {

@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import fs from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { inspect } from 'node:util';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -25,46 +26,69 @@ async function setUp() {
   return { peer, warnings };
 }
 
-test.each(['missing', 'empty'])('a folder that is %s after a success gets a backup and a warning', async (state) => {
-  const { peer, warnings } = await setUp();
+test.each(['missing', 'empty'])('a run fails while the folder of its last success is %s', async (state) => {
+  const { peer } = await setUp();
   const to = fresh();
   const backups = await scheduleBackups(peer, { to, schedule: rarely });
   await backups.run();
-  await backups.run();
-  expect(warnings).toEqual([]);
   fs.rmSync(to, { recursive: true });
   if (state === 'empty') fs.mkdirSync(to);
+  const failure = { code: 'ERR_STORAGE', message: expect.stringMatching(/mount it.*put any file into it/) };
+  await expect(backups.run()).rejects.toMatchObject(failure);
+  expect(fs.existsSync(to) && fs.readdirSync(to)).toEqual(state === 'empty' && []);
+
+  fs.mkdirSync(to, { recursive: true });
+  fs.writeFileSync(join(to, '.keep'), '');
   expect(fs.existsSync((await backups.run()).address)).toBe(true);
+});
+
+test('a run fails if its folder goes away while the data is read', async () => {
+  const { peer } = await setUp();
+  const to = fresh();
+  const backups = await scheduleBackups(peer, { to, schedule: rarely });
+  await backups.run();
+  const backup = peer.backup.bind(peer);
+  vi.spyOn(peer, 'backup').mockImplementation((...args) => {
+    fs.rmSync(to, { recursive: true });
+    return backup(...args);
+  });
+  await expect(backups.run()).rejects.toMatchObject({ code: 'ERR_STORAGE' });
+  expect(fs.existsSync(to)).toBe(false);
+});
+
+test('a new destination gets its first backup, and a warning that the earlier ones are missing', async () => {
+  const { peer, warnings } = await setUp();
+  for (const to of [fresh(), fresh()]) {
+    expect(warnings).toEqual([]);
+    await using backups = await scheduleBackups(peer, { to, schedule: rarely });
+    await backups.run();
+    await backups.run();
+  }
   expect(warnings).toEqual([expect.stringContaining('mounted')]);
 });
 
-test('a destination that looks mistyped gets a warning, which does not quote it', async () => {
+test('a destination that looks mistyped is refused before any write, and is not quoted', async () => {
   const { peer, warnings } = await setUp();
-  const mistyped = [
-    '"/b"',
-    "'/b'",
-    '/b ',
-    '/b\r',
-    '$HOME/b',
-    '/b/${APP}',
-    '%APPDATA%\\b',
-    's3//ann:hunter2@b',
-    's3://b/f ',
-  ];
-  const ordinary = ['/my backups', "/srv/o'brien/b", '\\\\nas\\backup$\\shop', 's3/b', '/mnt/s3//b', 's3://b/f'];
-  for (const to of [...mistyped, ...ordinary]) {
-    const s3 = to.startsWith('s3:') ? { send: vi.fn() } : undefined;
-    await (await scheduleBackups(peer, { to, s3, schedule: rarely })).close();
-    expect(warnings.join()).not.toContain('hunter2');
-    expect(warnings.splice(0), to).toHaveLength(mistyped.includes(to) ? 1 : 0);
+  const schedule = (to: string) =>
+    scheduleBackups(peer, { to, s3: to.startsWith('s3:') ? { send: vi.fn() } : undefined, schedule: rarely });
+  const unexpanded = ['~', '~/b', '~ann/b', '$HOME/b', '/b/${APP}', '$(pwd)/b', '%APPDATA%\\b', 's3://b/$APP'];
+  for (const to of [...unexpanded, '"/b"', "'/b'", '/b ', '/b\r', 's3//ann:hunter2@b', 's3://b/f ']) {
+    const error = await schedule(to).catch((error: unknown) => error);
+    const refusal = { code: 'ERR_INVALID_ARGUMENT', argument: 'to', message: expect.stringContaining('full path') };
+    expect(error, to).toMatchObject(refusal);
+    expect(inspect(error)).not.toContain('hunter2');
   }
+  expect((await peer.range({ prefix: '~' })).entries).toEqual([]);
+  const ordinary = ['/my backups', "/srv/o'brien/b", '\\\\nas\\backup$\\shop', 'C:\\PROGRA~1\\b', 's3/b', '/mnt/s3//b'];
+  for (const to of [...ordinary, 's3://b/f']) await (await schedule(to)).close();
+  expect(warnings).toEqual([]);
 });
 
 test('no backup is written while the destination is down', async () => {
   const { peer } = await setUp();
-  const backup = vi.fn(peer.backup.bind(peer));
+  const backup = vi.spyOn(peer, 'backup');
   const to = { ...inMemory(), list: () => Promise.reject(new Error('no route')) };
-  const backups = await scheduleBackups(Object.assign(peer.withEncoding({}), { backup }), { to, schedule: rarely });
+  const backups = await scheduleBackups(peer, { to, schedule: rarely });
   await expect(backups.run()).rejects.toThrow('no route');
   expect(backup).not.toHaveBeenCalled();
 });

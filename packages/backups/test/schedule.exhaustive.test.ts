@@ -129,6 +129,7 @@ test.each(['schedule', 'peer', 'signal', 'lock'] as const)('a hanging run ends w
 test('a backup that arrives truncated is not stored', async () => {
   await using peer = await openPeer(member);
   const truncating = Object.assign(peer.withEncoding({}), {
+    diagnostics: () => peer.diagnostics(),
     async backup(sink: unknown) {
       const chunks: Uint8Array[] = [];
       const report = await peer.backup(new WritableStream({ write: (chunk: Uint8Array) => void chunks.push(chunk) }));

@@ -19,6 +19,8 @@ export interface Destination {
   readonly prefix: string;
   /** Set if `put` is not known to store every byte or fail. */
   readonly needsReadBack?: true;
+  /** Set for a directory. It rejects if that is missing or empty, as the path of an unmounted share is. */
+  readonly checkMounted?: (signal: AbortSignal) => Promise<void>;
   /** Deletes the unfinished uploads of the selected names. */
   readonly clearUploads?: (select: (name: string) => boolean, signal: AbortSignal) => Promise<void>;
 }

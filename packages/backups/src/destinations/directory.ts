@@ -18,8 +18,22 @@ export function directoryDestination(path: string): Destination {
       list: ({ signal }) => queue(() => fs.readdir(prefix), signal),
       delete: (name, { signal }) => queue(() => fs.rm(prefix + name, { force: true }), signal),
     },
+    checkMounted: (signal) => queue(() => checkMounted(prefix), signal),
     clearUploads: (select, signal) => queue(() => clearUploads(prefix, select), signal),
   };
+}
+
+async function checkMounted(prefix: string): Promise<void> {
+  const names = await fs.readdir(prefix).catch(noneIfMissing);
+  if (names.length > 0) return;
+  const remedy = 'mount it. If you have deleted its backups on purpose, put any file into it';
+  throw new Error(`${prefix} is missing or empty, although this member has stored a backup there: ${remedy}`);
+}
+
+/** Turns the error of listing a directory that does not exist into an empty list. */
+export function noneIfMissing(error: unknown): never[] {
+  if ((error as NodeJS.ErrnoException | undefined)?.code !== 'ENOENT') throw error;
+  return [];
 }
 
 async function clearUploads(prefix: string, select: (name: string) => boolean): Promise<void> {

@@ -20,11 +20,19 @@ export async function openDestination(argument: string, to: unknown, s3?: object
   }
   // A mistyped URL or an unexpanded ~ would become a local directory. One letter before a colon is a Windows drive.
   if (typeof to === 'string' && !/^\s|^$|^~|^[\w+.@-]{2,}:|:\/\/|\0/.test(to)) return directoryDestination(to);
-  throw invalid(argument, 'must be s3://BUCKET/FOLDER without credentials, or the path of a directory without ~');
+  throw invalid(argument, 'must be s3://BUCKET/FOLDER without credentials, or the full path of a directory without ~');
 }
 
-/** Whether a valid address has what only a shell would remove or expand, or lacks the colon of `s3://`. */
-export function looksMistyped(to: unknown): boolean {
+/**
+ * Refuses what only a shell would remove or expand, and `s3//` without its colon. Only for writing: backups that are
+ * already in such a folder stay readable.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
+export function refuseMistyped(to: unknown): void {
   // A hidden Windows share ends with $, and a name may contain an apostrophe.
-  return typeof to === 'string' && /^["']|["'\s]$|\$[{(a-z_]|%[a-z_]{3,}%|^s3\/\//i.test(to);
+  if (typeof to !== 'string' || !/^["']|["'\s]$|\$[{(a-z_]|%[a-z_]{3,}%|^s3\/\//i.test(to)) return;
+  const problem = 'must not have a variable such as $HOME, quotes, trailing white space or s3//';
+  const remedy = 'write s3://BUCKET/FOLDER or the full path. If a folder really has such a name, rename it';
+  throw invalid('to', `${problem}: ${remedy}`);
 }

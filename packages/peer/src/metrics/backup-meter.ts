@@ -17,6 +17,8 @@ export interface BackupStatus {
   readonly revision?: number;
   /** When a run last found that the store was rolled back. It is part of the names of the backups. */
   readonly branch?: number | undefined;
+  /** The directory of each member's last successful backup, newest last. Hosts may have a folder each. */
+  readonly folders?: readonly { readonly incarnation: string; readonly path: string }[];
 }
 
 /** If the store takes longer, a scrape gets the previous values. */
