@@ -67,7 +67,9 @@ test.each([
   const to = fresh();
   const share = layout === 'one share' ? fresh() : undefined;
   const hosts = Object.keys(peers).map((name) => new Host(name, peers, to, share ?? fresh()));
-  onTestFinished(async () => void (await Promise.all(hosts.map((host) => host.peer.close()))));
+  onTestFinished(async () => {
+    await Promise.all(hosts.map((host) => host.peer.close()));
+  });
   await Promise.all(hosts.map((host) => host.start()));
 
   for (const event of ['lead', 'restart', 'replace', 'lead', 'restart', 'replace', 'restart']) {

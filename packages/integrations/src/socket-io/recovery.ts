@@ -26,6 +26,8 @@ interface Stored extends SavedSession {
   readonly joined?: readonly string[];
 }
 
+type JsonOffset = Omit<Offset, 'position'> & { readonly position: number | string };
+
 interface Restored {
   readonly stored: Stored;
   /** What the client has missed up to `offset`. */
@@ -55,14 +57,14 @@ const roomsOf = ({ rooms, joined }: Stored): Rooms =>
   new Map(rooms.map((room, at) => [room, parseOffset(joined?.[at] ?? '')]));
 
 function sessionText({ confirmed, start, ...session }: Stored): string {
-  const inJson = (offset: Offset | undefined): object | undefined =>
+  const inJson = (offset: Offset | undefined): JsonOffset | undefined =>
     offset && { ...offset, position: storedPosition(offset.position) };
   return toText({ confirmed: inJson(confirmed), start: inJson(start), ...session });
 }
 
 function parseSession(text: string): Stored {
-  const session = fromText(text) as Stored;
-  const read = (offset: Offset | undefined): Offset | undefined =>
+  const session = fromText(text) as SavedSession & { confirmed?: JsonOffset; start?: JsonOffset };
+  const read = (offset: JsonOffset | undefined): Offset | undefined =>
     offset && { ...offset, position: BigInt(offset.position) };
   return { ...session, confirmed: read(session.confirmed), start: read(session.start) };
 }
