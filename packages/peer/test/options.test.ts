@@ -37,7 +37,7 @@ describe('openPeer refuses invalid options with ERR_INVALID_ARGUMENT, and writes
       'dataDir',
       'a URL object',
       { ...solo, dataDir: new URL('file:///x') },
-      'must be a non-empty string, not an object of URL',
+      'cannot be an object of URL: pass a directory',
     ],
     ['datadir', 'a misspelled option', { ...solo, datadir: 'x' }, 'is not an option: did you mean dataDir?'],
     [
