@@ -76,20 +76,19 @@ class ClientHandle extends KvHandle implements ClusterClient {
     this.#engine = engine;
     const { management } = engine;
     this.members = memberCalls({
-      logger: parts.logger,
       members: (request, control) => this.hold.duringRead(management.members(request, control)),
       changeMembers: (change, control) => this.hold.during(management.changeMembers(change, control)),
     });
   }
 
   async transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void> {
-    const [request, control] = [transferRequest(opts), callControl(opts, 'transferLeadership', placeOf(this).logger)];
+    const [request, control] = [transferRequest(opts), callControl(opts, 'transferLeadership')];
     await this.hold.during(this.#engine.management.transferLeadership(request, control));
   }
 
   // `async`, so that options which are wrong reject as in every call.
   async status(opts?: CallOptions): Promise<MemberStatus> {
-    const control = callControl(opts, 'a management call', placeOf(this).logger);
+    const control = callControl(opts);
     return this.hold.duringRead(this.#engine.status(control) as Promise<MemberStatus>);
   }
 }

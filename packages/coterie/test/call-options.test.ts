@@ -1,7 +1,7 @@
 import { Writable } from 'node:stream';
-import { beforeAll, describe, expect, it, vi } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { createLocks, op, openPeer } from '../src/index.js';
-import type { CoterieError, CoterieKv, Lease, Logger, Peer } from '../src/index.js';
+import type { CoterieError, CoterieKv, Lease, Peer } from '../src/index.js';
 
 /** A valid value for every option of any call. */
 const values: Readonly<Record<string, unknown>> = {
@@ -15,11 +15,9 @@ const key = 'rows/1';
 
 let peer: Peer;
 let fenced: CoterieKv;
-const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
-const warnings = (): string[] => emitWarning.mock.calls.map(([text]) => String(text));
 
-async function open(logger?: Logger | false): Promise<() => Promise<void>> {
-  peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'options', solo: true }, logger });
+async function open(): Promise<() => Promise<void>> {
+  peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'options', solo: true }, logger: false });
   fenced = (await createLocks(peer, { ttlMs: 600_000 }).mutex('m').acquire()).kv as CoterieKv;
   return () => peer.close();
 }
@@ -104,50 +102,24 @@ async function treatment(name: string, kv: CoterieKv, option: string): Promise<s
   const wrongType = await refusal(call, kv, { [option]: [] });
   const used = wrongType?.includes(`${option} must`) === true;
   const refused = !used && (await refusal(call, kv, { [option]: values[option] }))?.includes(option) === true;
-  const warned = warnings().filter((text) => text.startsWith(`${name} ignores the option ${option};`));
-  return [...(used ? ['used'] : []), ...(refused ? ['refused'] : []), ...warned.map(() => 'warned')].join();
+  return used ? 'used' : refused ? 'refused' : 'ignored';
 }
 
-const logged: unknown[] = [];
-const log = (_: object, message?: string) => void logged.push(message);
-
-// These come first, because a process warning is not repeated.
-describe.each([
-  ['logger: false', false as const],
-  ['a logger', { debug: log, info: log, warn: log, error: log }],
-])('with %s', (_, logger) => {
-  beforeAll(() => open(logger));
-
-  it.each(Object.keys(calls))('an option that %s ignores causes no process warning', async (name) => {
-    emitWarning.mockClear();
-    for (const kv of [fenced, peer]) await refusal(calls[name]!, kv, name === 'watch' ? { id: 7 } : { only: 'put' });
-    expect(warnings()).toEqual([]);
-    expect(logged.filter((text) => String(text).startsWith(`${name} ignores`))).toHaveLength(logger ? 1 : 0);
-  });
-});
-
-describe('without a logger', () => {
+describe('a peer and a fenced view', () => {
   beforeAll(() => open());
 
   describe.each(Object.keys(calls))('the options of %s', (name) => {
     it('may be undefined', async () => {
       const opts = Object.fromEntries(Object.keys(values).map((option) => [option, undefined]));
-      emitWarning.mockClear();
       for (const kv of [fenced, peer]) expect(await refusal(calls[name]!, kv, opts)).toBeUndefined();
-      expect(warnings()).toEqual([]);
     });
 
-    it('are used, refused or warned about once, and may be null where 0.4.0 ignored them', async () => {
+    it('are used or refused, and those of other calls may be null', async () => {
       const nulls: Record<string, null> = name === 'iterate' ? { limit: null } : {};
       for (const option of Object.keys(values)) {
-        emitWarning.mockClear();
-        const destructive =
-          option === 'ifRevision' ? name in writes : option === 'limit' && name.endsWith('of a range');
-        // The fenced view comes first, or the peer's warning would hide its silence.
         const found = await treatment(name, fenced, option);
-        expect.soft(['used', destructive ? 'refused' : 'warned'], option).toContain(found);
+        expect.soft(found, option).not.toBe('ignored');
         expect.soft(await treatment(name, peer, option), option).toBe(found);
-        expect.soft(warnings(), option).toHaveLength(found === 'warned' ? 1 : 0);
         if (found !== 'used') nulls[option] = null;
       }
       if (name === 'delete of a range') delete nulls['ifRevision'];

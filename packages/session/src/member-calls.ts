@@ -1,5 +1,5 @@
 import { invalid, invalidWrite } from '@coterie/errors';
-import { callControl, shown, type CallControl, type CallOptions, type Place } from '@coterie/kv';
+import { callControl, shown, type CallControl, type CallOptions } from '@coterie/kv';
 import type { MemberChange, MemberInfo, Members } from './members.js';
 
 /** The calls on the cluster itself, which a peer's engine and a remote client both offer. */
@@ -23,21 +23,18 @@ export function transferRequest(opts?: CallOptions & { to?: string | undefined }
 }
 
 /** The calls of {@link Members} over the engine's boundary. The engine checks the names and addresses. */
-export function memberCalls(
-  engine: Pick<ManagementEngine, 'members' | 'changeMembers'> & Pick<Place, 'logger'>,
-): Members {
-  const controlOf = (opts?: CallOptions): CallControl => callControl(opts, 'a management call', engine.logger);
+export function memberCalls(engine: Pick<ManagementEngine, 'members' | 'changeMembers'>): Members {
   const named =
     (kind: 'promote' | 'demote' | 'remove'): Members['promote'] =>
     async (name, opts) => {
-      await engine.changeMembers({ kind, name }, controlOf(opts));
+      await engine.changeMembers({ kind, name }, callControl(opts));
     };
   return {
-    list: async (opts) => engine.members(null, controlOf(opts)),
+    list: async (opts) => engine.members(null, callControl(opts)),
     add: async (name, url, opts) => {
       // Only this call has the option, and `callControl` refuses it.
       const { learner, ...common } = opts ?? {};
-      const control = controlOf(typeof opts === 'object' && opts !== null && 'learner' in opts ? common : opts);
+      const control = callControl(typeof opts === 'object' && opts !== null && 'learner' in opts ? common : opts);
       await engine.changeMembers({ kind: 'add', name, url, ...(learner === undefined ? {} : { learner }) }, control);
     },
     promote: named('promote'),
@@ -48,7 +45,7 @@ export function memberCalls(
         throw invalidWrite('changes', `must be an object such as { url }, not ${shown(changes)}`);
       const other = Object.keys(changes).find((key) => key !== 'url');
       if (other !== undefined) throw invalidWrite(`changes.${other}`, 'cannot be changed: only url can');
-      await engine.changeMembers({ kind: 'update', name, url: changes.url }, controlOf(opts));
+      await engine.changeMembers({ kind: 'update', name, url: changes.url }, callControl(opts));
     },
   };
 }

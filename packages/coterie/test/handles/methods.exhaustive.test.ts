@@ -155,24 +155,26 @@ describe.each(kinds)('%s', (kind) => {
     expect(warnings).toEqual([]);
   });
 
-  test('logger: false silences ignored options, and a refund that fails', async () => {
+  test('refuses the options of other calls, and logger: false silences a refund that fails', async () => {
     using warnings = collectWarnings();
     await using site = await Site.of(1);
     const kv = await site.open(kind, { logger: false });
-    // Each kind has its own option, because a process warning is not repeated.
-    const option = ['prev', 'only', 'min', 'max', 'id', 'limit', 'reverse', 'initial'][kinds.indexOf(kind)]!;
-    const opts: object = { [option]: 1 };
+    const opts: object = { prev: true };
     const calls = {
       ...{ ready: () => kv.ready(opts), get: () => kv.get('k', opts), members: () => kv.members.list(opts) },
       ...{ quotas: () => kv.quotas.list(opts), metrics: () => kv.metrics(opts) },
-      status: (): unknown => Reflect.apply(Reflect.get(kv, 'status'), kv, [opts]),
+      status: () => kv.status(opts),
       diagnostics: () => kv.diagnostics(opts),
       statusChanges: () => first(kv.statusChanges(opts)),
       transferLeadership: () => kv.transferLeadership({ ...opts, to: site.names[0] }),
       backup: () => kv.backup(new PassThrough().resume(), opts),
-      leave: () => expect(kv.leave(opts)).rejects.toThrow(),
+      leave: () => kv.leave(opts),
     };
-    for (const [name, call] of Object.entries(calls)) if (has(kind, name)) await call();
+    for (const [name, call] of Object.entries(calls)) {
+      // A peer's own status is synchronous, and has no options.
+      const hasOptions = name !== 'status' || (kind !== 'peer' && kind !== 'thread');
+      if (has(kind, name) && hasOptions) await expect(call(), name).rejects.toMatchObject({ argument: 'prev' });
+    }
     const limits = new CoterieRateLimitStore(kv);
     await kv.close();
     await limits.decrement('k');

@@ -1,6 +1,6 @@
 /* eslint-disable @typescript-eslint/no-extraneous-class -- Nest identifies a module by its class. */
 import { invalid } from '@coterie/errors';
-import { isPlainObject, type CoterieKv, type Logger } from '@coterie/kv';
+import { checkOptionNames, isPlainObject, type CoterieKv, type Logger } from '@coterie/kv';
 import { pause } from '@coterie/system';
 import { Inject, Logger as NestLogger, type DynamicModule, type FactoryProvider } from '@nestjs/common';
 import { DiscoveryModule, DiscoveryService, ModulesContainer } from '@nestjs/core';
@@ -119,6 +119,7 @@ export class CoterieModule {
   /** @throws CoterieError ERR_INVALID_ARGUMENT */
   static forRootAsync(options: CoterieModuleAsyncOptions): DynamicModule {
     if (typeof options?.useFactory !== 'function') throw invalid('useFactory', 'must be a function');
+    checkOptionNames('', options, { imports: true, inject: true, useFactory: true });
     const logger = nestLogger();
     const inject = options.inject ?? [];
     const optional = inject.map((token) => ({ token, ...(typeof token === 'object' && token), optional: true }));

@@ -23,7 +23,7 @@ export function putRequest(
 ): WriteRequest {
   const binary = codec.key(key, 'key');
   const bytes = codec.value(value, 'value');
-  const opts = options(given, 'put', codec.logger);
+  const opts = options(given, 'put');
   if (opts === undefined) return { kind: 'put', key: binary, value: bytes, prev: false };
   const lease = leaseChoice(opts);
   const prev = flag(opts.prev, 'prev');
@@ -34,8 +34,8 @@ export function putRequest(
 }
 
 /** The validated options of a new lease. */
-export function grantOf(codec: ViewCodec, given: NewLeaseOptions): { id: number; ttlMs: number; keepAlive: boolean } {
-  const opts = options(given, 'lease', codec.logger);
+export function grantOf(given: NewLeaseOptions): { id: number; ttlMs: number; keepAlive: boolean } {
+  const opts = options(given, 'lease');
   const ttlMs = integer(opts?.ttlMs, 'ttlMs', 1);
   const id = optionalInteger(opts?.id, 'id', 1) ?? 0;
   const keepAlive = opts?.keepAlive === undefined || flag(opts.keepAlive, 'keepAlive');
@@ -50,7 +50,7 @@ export function deleteRequest(
 ): WriteRequest {
   const ranged = isPlainObject(what);
   const range = codec.target(what, ranged ? 'range' : 'key');
-  const opts = options(given, ranged ? 'delete of a range' : 'delete', codec.logger);
+  const opts = options(given, ranged ? 'delete of a range' : 'delete');
   const prev = flag(opts?.prev, 'prev');
   const ifRevision = optionalInteger(opts?.ifRevision, 'ifRevision', 0);
   if (ifRevision === undefined) return { kind: 'delete', range, prev };
@@ -59,9 +59,9 @@ export function deleteRequest(
 
 type CompactOptions = { physical?: boolean | undefined };
 
-export function compactRequest(codec: ViewCodec, revision: number, given?: CompactOptions): WriteRequest {
+export function compactRequest(revision: number, given?: CompactOptions): WriteRequest {
   const checked = integer(revision, 'revision', 1);
-  const physical = flag(options(given, 'compact', codec.logger)?.physical, 'physical');
+  const physical = flag(options(given, 'compact')?.physical, 'physical');
   return physical ? { kind: 'compact', revision: checked, physical } : { kind: 'compact', revision: checked };
 }
 
@@ -86,7 +86,7 @@ export function getRequest(
   const binary = codec.key(key, 'key');
   if (given === undefined) return { consistency: 'linearizable', key: binary };
   // The spread comes last: V8 creates a new hidden class whenever a literal adds to a leading spread.
-  return { key: binary, ...readRequest(options(given, call, codec.logger)) };
+  return { key: binary, ...readRequest(options(given, call)) };
 }
 
 export function getManyRequest(
@@ -101,12 +101,12 @@ export function getManyRequest(
   const bytes = binary.reduce((sum, key) => sum + key.length, 0);
   const { commandBytes } = codec.limits;
   if (bytes > commandBytes) throw tooLarge(`keys has ${bytes} bytes`, 'commandBytes', commandBytes);
-  return { keys: binary, read: readRequest(options(given, 'getMany', codec.logger)) };
+  return { keys: binary, read: readRequest(options(given, 'getMany')) };
 }
 
 export function rangeRequest(codec: ViewCodec, range: unknown, given: RangeOptions | undefined): RangeRequest {
   const keys = codec.range(range, 'range');
-  const opts = options(given, 'range', codec.logger);
+  const opts = options(given, 'range');
   return {
     range: keys,
     ...readRequest(opts),
@@ -123,7 +123,7 @@ export function iterateRequest(
   given: { revision?: number | undefined; reverse?: boolean | undefined } | undefined,
 ): IterateRequest {
   const keys = codec.range(range, 'range');
-  const opts = options(given, 'iterate', codec.logger);
+  const opts = options(given, 'iterate');
   const reverse = flag(opts?.reverse, 'reverse');
   const revision = optionalInteger(opts?.revision, 'revision', 1);
   return revision === undefined ? { range: keys, reverse } : { range: keys, reverse, revision };
@@ -144,7 +144,7 @@ function watchTargets(codec: ViewCodec, what: unknown): WatchRequest['ranges'] {
 
 export function watchRequest(codec: ViewCodec, what: unknown, given: WatchOptions | undefined): WatchRequest {
   const ranges = watchTargets(codec, what);
-  const opts = options(given, 'watch', codec.logger);
+  const opts = options(given, 'watch');
   const from = optionalInteger(opts?.fromRevision, 'fromRevision', 0);
   const initial = flag(opts?.initial, 'initial');
   if (initial && from !== undefined)

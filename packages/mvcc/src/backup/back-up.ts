@@ -5,7 +5,6 @@ import {
   choice,
   type Consistency,
   type EngineStream,
-  type Logger,
 } from '@coterie/kv';
 import { withSink, writeAll, type ByteSink } from './byte-streams.js';
 import type { BackupChunk } from './write-backup.js';
@@ -36,10 +35,9 @@ export function backUp(
   open: (request: BackupRequest) => EngineStream<BackupChunk>,
   to: ByteSink,
   opts: BackupOptions | undefined,
-  logger?: Logger,
 ): Promise<BackupReport> {
   return withSink(to, async (writer) => {
-    const control: CallControl = callControl(opts, 'backup', logger);
+    const control: CallControl = callControl(opts, 'backup');
     const stream = open({
       consistency:
         choice(opts?.consistency, ['linearizable', 'serializable', 'lease'], 'consistency') ?? 'linearizable',

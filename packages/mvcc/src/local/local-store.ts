@@ -79,7 +79,7 @@ export class LocalStore extends KvHandle implements KvStore {
   }
 
   async diagnostics(opts?: CallOptions): Promise<LocalDiagnostics> {
-    return this.#parts.engine.diagnostics(null, callControl(opts, 'a management call', this.#parts.logger));
+    return this.#parts.engine.diagnostics(null, callControl(opts));
   }
 
   async backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport> {
@@ -87,6 +87,6 @@ export class LocalStore extends KvHandle implements KvStore {
       this.lifecycle.assertOpen();
       return this.#parts.engine.backup(request);
     };
-    return this.hold.during(backUp(open, to, opts, this.#parts.logger));
+    return this.hold.during(backUp(open, to, opts));
   }
 }

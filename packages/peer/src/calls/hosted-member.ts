@@ -1,5 +1,5 @@
 import { CoterieError, hasCode } from '@coterie/errors';
-import { callControl, connectEngine, onceAborted, options, ProcessHold, signalOf, type Logger } from '@coterie/kv';
+import { callControl, connectEngine, onceAborted, options, ProcessHold, signalOf } from '@coterie/kv';
 import type { CallControl, CallOptions, EndlessOptions, EngineConnection, EngineStream, Surface } from '@coterie/kv';
 import type { RecipeMeter } from '@coterie/kv';
 import { backUp, type BackupOptions, type BackupReport, type ByteSink } from '@coterie/mvcc';
@@ -22,7 +22,6 @@ export interface HostedMemberParts {
   readonly dataDir: string;
   readonly expected: ExpectedPeer;
   readonly requestTimeoutMs: number;
-  readonly logger?: Logger | undefined;
   /** This process's recipes, which are reported to the host. */
   readonly meter?: RecipeMeter | undefined;
   /** Why no process hosts the peer, if that is known. */
@@ -58,7 +57,6 @@ export class HostedMember {
     this.#dialler = new LocalDialler({ ...parts, keepAliveMs: timerMsMax });
     this.#hold.storeHolds(false);
     this.quotas = quotaCalls({
-      logger: parts.logger,
       quotas: (_, control) => this.#held('quotas', control, (host, left) => host.quotas(null, left)),
       write: (request, control) => {
         let sent = 0;
@@ -93,36 +91,32 @@ export class HostedMember {
     await (this.#connection ??= this.#dial()).then(({ engine }) => this.#reporter?.send(engine)).catch(String);
   }
 
-  #control(opts: CallOptions | undefined): CallControl {
-    return callControl(opts, 'a management call', this.#parts.logger);
-  }
-
   async ready(opts?: CallOptions): Promise<void> {
-    await this.#call('ready', { timeoutMs: 0, ...this.#control(opts) }, (host, left) => host.ready(null, left));
+    await this.#call('ready', { timeoutMs: 0, ...callControl(opts) }, (host, left) => host.ready(null, left));
   }
 
   async status(opts?: CallOptions): Promise<PeerStatus> {
-    return this.#held<object>('status', this.#control(opts), (host, left) =>
+    return this.#held<object>('status', callControl(opts), (host, left) =>
       host.status(null, left),
     ) as Promise<PeerStatus>;
   }
 
   async metrics(opts?: CallOptions): Promise<PeerMetrics> {
-    return this.#held('metrics', this.#control(opts), async (host, left) => {
+    return this.#held('metrics', callControl(opts), async (host, left) => {
       await this.#report();
       return host.metrics(null, left);
     });
   }
 
   async diagnostics(opts?: CallOptions): Promise<PeerDiagnostics> {
-    return this.#held('diagnostics', this.#control(opts), (host, left) => host.diagnostics(null, left));
+    return this.#held('diagnostics', callControl(opts), (host, left) => host.diagnostics(null, left));
   }
 
   /** A backup cannot continue on the next host, so it fails if it has begun. */
   backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport> {
     const open: HostEngine['backupChunks'] = (request) =>
       this.#stream('backup', {}, (host) => host.backupChunks(request));
-    return this.#hold.during(backUp(open, to, opts, this.#parts.logger)).catch((cause: unknown) => {
+    return this.#hold.during(backUp(open, to, opts)).catch((cause: unknown) => {
       if (!this.#isTakeover(cause)) throw cause;
       const message = 'the host of the shared peer stopped during the backup: start it again';
       throw new CoterieError('ERR_NO_LEADER', { message, cause });
@@ -130,7 +124,7 @@ export class HostedMember {
   }
 
   async *statusChanges(opts?: EndlessOptions): AsyncIterableIterator<PeerStatus> {
-    const signal = signalOf(options(opts, 'statusChanges', this.#parts.logger)?.signal);
+    const signal = signalOf(options(opts, 'statusChanges')?.signal);
     while (signal?.aborted !== true && !this.#closing.signal.aborted) {
       const stream = this.#stream('statusChanges', { timeoutMs: 0 }, (host) => host.statuses(null));
       const unlisten = signal && onceAborted(signal, () => stream.close());

@@ -81,12 +81,10 @@ export class PeerHandle extends KvHandle implements Peer {
       () => ({ reason: 'closed' as const }),
     );
     this.members = memberCalls({
-      logger: parts.kv?.logger,
       members: (request, control) => engine.members(request, control),
       changeMembers: (request, control) => this.hold.during(engine.changeMembers?.(request, control) ?? unsupported()),
     });
     this.quotas = quotaCalls({
-      logger: parts.kv?.logger,
       write: (request, control) => this.hold.during(engine.write(request, control)),
       quotas: (request, control) => this.hold.duringRead(engine.quotas(request, control)),
     });
@@ -96,7 +94,7 @@ export class PeerHandle extends KvHandle implements Peer {
 
   async ready(opts?: CallOptions): Promise<void> {
     // This waits for other peers, so it has no default timeout.
-    this.#status = await this.#parts.engine.ready(null, { timeoutMs: 0, ...this.#control(opts) });
+    this.#status = await this.#parts.engine.ready(null, { timeoutMs: 0, ...callControl(opts) });
   }
 
   status(): PeerStatus {
@@ -104,7 +102,7 @@ export class PeerHandle extends KvHandle implements Peer {
   }
 
   async *statusChanges(opts?: EndlessOptions): AsyncIterableIterator<PeerStatus> {
-    const signal = signalOf(options(opts, 'statusChanges', this.#parts.kv?.logger)?.signal);
+    const signal = signalOf(options(opts, 'statusChanges')?.signal);
     const stream = this.#parts.engine.statuses(null);
     const stop = (): void => stream.close();
     const unlisten = signal === undefined ? undefined : onceAborted(signal, stop);
@@ -122,12 +120,12 @@ export class PeerHandle extends KvHandle implements Peer {
 
   async transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void> {
     const request = transferRequest(opts);
-    const control = callControl(opts, 'transferLeadership', this.#parts.kv?.logger);
+    const control = callControl(opts, 'transferLeadership');
     await this.hold.during(this.#parts.engine.transferLeadership(request, control));
   }
 
   async leave(opts?: CallOptions): Promise<void> {
-    const control = this.#control(opts);
+    const control = callControl(opts);
     this.#leaving ??= this.hold.during(this.#leave(control));
     try {
       await this.#leaving;
@@ -142,11 +140,11 @@ export class PeerHandle extends KvHandle implements Peer {
       this.lifecycle.assertOpen();
       return this.#parts.engine.backup(request);
     };
-    return this.hold.during(backUp(open, to, opts, this.#parts.kv?.logger));
+    return this.hold.during(backUp(open, to, opts));
   }
 
   async metrics(opts?: CallOptions): Promise<PeerMetrics> {
-    const [control, meter] = [this.#control(opts), recipeMeterOf(placeOf(this).store)];
+    const [control, meter] = [callControl(opts), recipeMeterOf(placeOf(this).store)];
     const { flush } = meter;
     if (flush !== undefined) await flush();
     const collected = this.#parts.engine.metrics?.(null, control);
@@ -158,11 +156,7 @@ export class PeerHandle extends KvHandle implements Peer {
   }
 
   async diagnostics(opts?: CallOptions): Promise<PeerDiagnostics> {
-    return this.#parts.engine.diagnostics(null, this.#control(opts));
-  }
-
-  #control(opts: CallOptions | undefined): CallControl {
-    return callControl(opts, 'a management call', this.#parts.kv?.logger);
+    return this.#parts.engine.diagnostics(null, callControl(opts));
   }
 
   /** Only the demotion can be refused, so it comes before the hooks, which cannot be undone. */

@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { checkDirectory } from '@coterie/kv';
+import { checkDirectory, checkOptionNames } from '@coterie/kv';
 import { checkBump } from '@coterie/mvcc';
 import { diskStorage } from '../data-dir/port-storage.js';
 import type { PeerStorage } from '../data-dir/storage.js';
@@ -33,7 +33,7 @@ export interface RecoverOptions {
  * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_DATA_DIR_IN_USE, ERR_CORRUPT, ERR_STORAGE
  */
 export async function inspectDataDir(options: { readonly dataDir: string }): Promise<DataDirReport> {
-  return inspectStorage(diskStorage(checkedDir(options)));
+  return inspectStorage(diskStorage(checkedDir(options, { dataDir: true })));
 }
 
 /**
@@ -48,7 +48,7 @@ export async function inspectDataDir(options: { readonly dataDir: string }): Pro
  *   ERR_STORAGE
  */
 export async function recoverCluster(options: RecoverOptions): Promise<RecoveredCluster> {
-  const dataDir = checkedDir(options);
+  const dataDir = checkedDir(options, { dataDir: true, allowLearner: true, bumpRevisions: true });
   return recoverClusterAt(() => diskStorage(dataDir), systemPorts(), options);
 }
 
@@ -64,8 +64,9 @@ export async function recoverClusterAt(
   return recoverStorage(storage(), ports.random, { allowLearner, bumpRevisions }, ports);
 }
 
-function checkedDir(options: { readonly dataDir: string }): string {
+function checkedDir(options: { readonly dataDir: string }, known: object): string {
   const dataDir: unknown = (options as { readonly dataDir?: unknown } | undefined)?.dataDir;
   checkDirectory('dataDir', dataDir);
+  checkOptionNames('', options, known);
   return dataDir;
 }

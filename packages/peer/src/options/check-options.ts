@@ -13,7 +13,7 @@ import { checkBoolean, checkedSecrets, isObject, isWhole, numberHint, votersMax 
 import type { ClusterOptions, ListenOptions, PeerOptions } from './peer-options.js';
 
 /** Typed by the interfaces, so that a new option cannot be missing here. */
-const knownOptions: Readonly<Record<keyof PeerOptions, true>> = {
+export const knownOptions: Readonly<Record<keyof PeerOptions, true>> = {
   name: true,
   dataDir: true,
   listen: true,

@@ -1,6 +1,6 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import type { AddOp, AnyKv, CallOptions, GetOptions, Kv } from '@coterie/kv';
-import { checkKv, lenientOptions } from '../kernel/arguments.js';
+import { checkKv, optionsOf } from '../kernel/arguments.js';
 import { keyOf } from '../kernel/names.js';
 
 /** Bounds for the result of an addition, and for the counter's lifetime. */
@@ -78,7 +78,7 @@ class StoredCounter implements Counter {
   }
 
   async add(n: number | bigint, opts?: CallOptions & CounterBounds): Promise<number> {
-    const given = lenientOptions(opts);
+    const given = optionsOf(opts, ['signal', 'timeoutMs', 'min', 'max', 'ttlMs']);
     // A bound is always set, so that an overflow is a result instead of an error.
     const max = given.max ?? Number.MAX_SAFE_INTEGER;
     const { ok, value } = await this.#kv.add(this.#key, asNumber(n), { ...given, max });
@@ -124,7 +124,11 @@ export function createCounters(kv: AnyKv): Counters {
     counter: (name) => new StoredCounter(view, name, keyOf('counter', name)),
     sequence(name) {
       const numbers = new StoredCounter(view, name, keyOf('sequence', name));
-      return { name, next: (opts) => numbers.add(1, opts), nextOp: () => numbers.addOp(1) };
+      return {
+        name,
+        next: async (opts) => numbers.add(1, optionsOf(opts, ['signal', 'timeoutMs'])),
+        nextOp: () => numbers.addOp(1),
+      };
     },
   };
 }

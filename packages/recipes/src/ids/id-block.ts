@@ -1,7 +1,7 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
 import type { CallOptions, Closable, Kv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
-import { lenientOptions } from '../kernel/arguments.js';
+import { callOptions, optionsOf } from '../kernel/arguments.js';
 import { loggerOf } from '../kernel/background.js';
 import { countHandle, unclosedHandles } from '../kernel/handle-count.js';
 import { checkInteger } from '../kernel/numbers.js';
@@ -68,7 +68,7 @@ interface Settings {
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
 export function idBlockSettings(name: string, key: string, opts?: IdBlockOptions): Settings {
-  const { size = defaultSize, max = Number.MAX_SAFE_INTEGER } = lenientOptions(opts);
+  const { size = defaultSize, max = Number.MAX_SAFE_INTEGER } = optionsOf(opts, ['size', 'max']);
   checkInteger('size', size, 1, sizeMax);
   if (!Number.isSafeInteger(max) || max < 1) throw invalidWrite('max', 'must be a positive safe integer');
   return { name, key, size, max };
@@ -124,13 +124,13 @@ export class CounterIdBlock implements IdBlock {
   }
 
   async ready(opts?: CallOptions): Promise<void> {
-    const waiting = waitLimits(lenientOptions(opts));
+    const waiting = waitLimits(callOptions(opts));
     this.#assertOpen();
     if (this.#spans.length === 0) await within(this.#fetch(), waiting, this.#clock);
   }
 
   async take(opts?: CallOptions): Promise<number> {
-    const waiting = waitLimits(lenientOptions(opts));
+    const waiting = waitLimits(callOptions(opts));
     const until = waiting.timeoutMs === undefined ? undefined : this.#clock.now() + waiting.timeoutMs;
     for (;;) {
       this.#assertOpen();

@@ -17,16 +17,6 @@ export function optionsOf<T extends object>(opts: T | undefined, names: readonly
 }
 
 /**
- * For calls that exist since release 0.1.0. It ignored unknown options, so programs may pass them.
- *
- * @throws CoterieError ERR_INVALID_ARGUMENT
- */
-export function lenientOptions<T extends object>(opts: T | undefined): Partial<T> {
-  if (opts === null) throw invalidWrite('options', 'must be a plain object, not null');
-  return opts ?? {};
-}
-
-/**
  * Checks `signal` and `timeoutMs`, and allows the call's `own` options.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT

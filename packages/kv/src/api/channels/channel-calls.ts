@@ -41,7 +41,7 @@ export function publish(
       const message = `value has ${bytes.length} bytes; the limit messageBytes is ${limit}`;
       throw new CoterieError('ERR_TOO_LARGE', { message, limit });
     }
-    const control = callControl(opts, 'publish', codec.logger);
+    const control = callControl(opts, 'publish');
     const channels = context.channels();
     return channels.publish(new ChannelRecord(recordKinds.message, channels.revision, name, bytes), control);
   } catch (error) {
@@ -60,7 +60,7 @@ export async function subscribe(
   context.lifecycle.assertOpen();
   const interest = interestOf(codec, what);
   if (typeof listener !== 'function') throw invalid('listener', `must be a function, not ${kindOf(listener)}`);
-  const control = callControl(opts, 'subscribe', codec.logger);
+  const control = callControl(opts, 'subscribe');
   const onGap = opts?.onGap;
   if (onGap !== undefined && typeof onGap !== 'function')
     throw invalid('onGap', `must be a function, not ${kindOf(onGap)}`);
@@ -75,7 +75,7 @@ export async function subscribers(
 ): Promise<ChannelCount<unknown>[]> {
   lifecycle.assertOpen();
   const { kind, name } = interestOf(codec, what);
-  const control = callControl(opts, 'subscribers', codec.logger);
+  const control = callControl(opts, 'subscribers');
   if (engine.subscribers === undefined) throw unsupportedChannels();
   const request = { name, prefix: kind === recordKinds.prefix, limit: codec.limits.rangeEntries };
   const counts = (await engine.subscribers(request, control)).filter((each) => each.name !== codec.namespace);

@@ -7,7 +7,6 @@ import { keyToBytes, type KeyCodec, type ValueCodec } from './codecs.js';
 import type { Entry, KeyEntry } from '../entry.js';
 import { parseRange } from './key-range.js';
 import type { KvLimits } from '../limits.js';
-import type { Logger } from '../logger.js';
 
 /** A view's namespace and encodings. It converts the application's keys and values to the engine's and back. */
 export class ViewCodec {
@@ -18,8 +17,6 @@ export class ViewCodec {
     readonly namespace: BinaryKey,
     readonly keys: KeyCodec,
     readonly values: ValueCodec,
-    /** Gets the warnings about arguments. */
-    readonly logger?: Logger,
   ) {}
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT, ERR_TOO_LARGE */
@@ -54,12 +51,12 @@ export class ViewCodec {
 
   /** The same namespace with another key encoding. */
   withKeys(keys: KeyCodec): ViewCodec {
-    return new ViewCodec(this.store, this.limits, this.namespace, keys, this.values, this.logger);
+    return new ViewCodec(this.store, this.limits, this.namespace, keys, this.values);
   }
 
   /** A nested namespace with the same encodings. */
   within(prefix: unknown): ViewCodec {
-    return new ViewCodec(this.store, this.limits, this.key(prefix, 'prefix'), this.keys, this.values, this.logger);
+    return new ViewCodec(this.store, this.limits, this.key(prefix, 'prefix'), this.keys, this.values);
   }
 
   /** @throws CoterieError ERR_DECODING */

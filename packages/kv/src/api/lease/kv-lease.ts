@@ -133,7 +133,7 @@ export class KvLease implements Lease {
   }
 
   async renew(opts?: CallOptions): Promise<void> {
-    const control = callControl(opts, 'lease.renew', this.#codec.logger);
+    const control = callControl(opts, 'lease.renew');
     if (!this.held) throw notFound(this.id, 'it has ended, or may have expired');
     // A handle that only observes its lease may lack the permission, which only a command of its own reports.
     const shares = this.#closeRevokes && control.signal === undefined && control.timeoutMs === undefined;
@@ -142,7 +142,7 @@ export class KvLease implements Lease {
   }
 
   async keys(opts?: CallOptions): Promise<readonly string[]> {
-    const lease = await this.#keeper.engine.lease({ id: this.id }, callControl(opts, 'lease.keys', this.#codec.logger));
+    const lease = await this.#keeper.engine.lease({ id: this.id }, callControl(opts, 'lease.keys'));
     if (lease?.generation !== this.generation || this.#invalid) {
       this.lose('it expired, was revoked or never existed');
       throw notFound(this.id, 'it expired, was revoked or never existed');
@@ -153,7 +153,7 @@ export class KvLease implements Lease {
   }
 
   async revoke(opts?: CallOptions): Promise<void> {
-    await this.#revoke(callControl(opts, 'lease.revoke', this.#codec.logger));
+    await this.#revoke(callControl(opts, 'lease.revoke'));
   }
 
   async close(): Promise<void> {

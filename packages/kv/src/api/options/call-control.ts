@@ -1,6 +1,5 @@
 import { CoterieError, invalid } from '@coterie/errors';
 import type { CallControl } from '../../engine/engine.js';
-import type { Logger } from '../logger.js';
 import { isSignal, kindOf } from './arguments.js';
 import { options, type CallName } from './option-table.js';
 import type { CallOptions } from './call-options.js';
@@ -28,8 +27,8 @@ export function signalOf(signal: AbortSignal | undefined): AbortSignal | undefin
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT, ERR_ABORTED or ERR_TIMEOUT; the call must not be sent then
  */
-export function callControl(given: CallOptions | undefined, call?: CallName, logger?: Logger): CallControl {
-  return controlOf(options(given, call ?? 'a management call', logger));
+export function callControl(given: CallOptions | undefined, call: CallName = 'a management call'): CallControl {
+  return controlOf(options(given, call));
 }
 
 /** Like `callControl`, for options whose names are already validated. */
