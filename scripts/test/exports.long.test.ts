@@ -10,7 +10,14 @@ import { checkout, installRelease, lastRelease } from '../../packages/coterie/te
  * The public names that the next release adds, as `import path: name`. Each is a promise, so add only what users need.
  * Empty the list when that release is stored.
  */
-const additions: string[] = [];
+const additions: string[] = [
+  '@coterie/mvcc: LeaseExpiry',
+  '@coterie/mvcc: TimeAnchor',
+  '@coterie/mvcc: chargeRestored',
+  'coterie/mvcc: LeaseExpiry',
+  'coterie/mvcc: TimeAnchor',
+  'coterie/mvcc: chargeRestored',
+];
 
 /** The names in the packages that users install. */
 function publicNames(all: ExportedNames): string[] {

@@ -7,7 +7,7 @@ import { Site } from './handles.js';
 
 const gone = /was deleted or replaced/;
 
-// A step of the system clock makes a shared peer write its file ANCHOR.
+// A step of the system clock makes a peer write its file ANCHOR.
 const clock = vi.hoisted(() => ({ aheadMs: 0 }));
 vi.mock(import('@coterie/system'), async (original) => {
   const system = await original();

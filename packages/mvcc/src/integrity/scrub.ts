@@ -11,6 +11,7 @@ import {
   type Store,
 } from '@coterie/store';
 import type { BinaryKey } from '@coterie/kv/commands';
+import type { ReplicatedState } from '../apply/state/replicated-state.js';
 
 /** What a scrub reads: the store, and what the replicated state expects it to contain. */
 export interface ScrubSource {
@@ -44,6 +45,16 @@ interface Slice {
   /** Changes at or after the cursor. Whether they are within the slice is known only after the read. */
   readonly late: KeyEvent[];
   tooMany: boolean;
+}
+
+/** The scrub of a state machine's store. */
+export function scrubOf(store: Store, state: ReplicatedState): Scrub {
+  return new Scrub({
+    store,
+    content: () => state.content,
+    revision: () => state.revision,
+    compactRevision: () => state.compactRevision,
+  });
 }
 
 /**

@@ -46,7 +46,7 @@ export interface LocalLogParts {
   readonly durability: Durability;
   /** After this call, nothing is accepted or applied. */
   readonly failed: (error: unknown) => void;
-  /** The log time that the previous process saved. */
+  /** The log time at the start, if it is later than the last entry's. */
   readonly notedMs?: number | undefined;
 }
 
@@ -91,8 +91,8 @@ export class LocalLog {
   }
 
   /**
-   * The next entry's timestamp: the log time at the start, plus the monotonic time since. It pauses while the store is
-   * closed, so nothing expires meanwhile, and it never goes back, even if the clock does.
+   * The next entry's timestamp: the log time at the start, plus the monotonic time since. It never goes back, even if
+   * the clock does.
    */
   logTimeMs(): number {
     this.#logTimeMs = Math.max(this.#logTimeMs, Math.floor(this.#baseMs + (this.#parts.clock.now() - this.#sinceMs)));

@@ -1,6 +1,8 @@
 import { CoterieError } from '@coterie/errors';
 import type { Clock, CommittedEntry, Entry, LoadedLog, Random, TurnScheduler } from '@coterie/raft';
+import { chargeRestored } from '../backup/charge-restored.js';
 import type { DataDir } from '../data-dir/data-dir.js';
+import type { TimeAnchor } from '../data-dir/time-anchor.js';
 import type { MvccLimits } from '@coterie/kv/commands';
 import { MvccStateMachine } from '../machine.js';
 import type { Store } from '@coterie/store';
@@ -17,6 +19,7 @@ export interface LocalReplica {
   readonly wal: Wal;
   readonly machine: MvccStateMachine;
   readonly lastIndex: number;
+  readonly anchor: TimeAnchor | undefined;
   /** Connects the engine's failure handler and log time to the state machine. */
   attach(failed: (error: Error) => void, logTimeMs: () => number): void;
   /**
@@ -62,7 +65,10 @@ export async function openReplica(
     const loaded = wal.loadToReplay();
     if (identity.ready !== true) dir.saveIdentity({ ...identity, ready: true });
     store = await dir.openStore(loaded.start.index);
-    return { identity, ...(await replayed(options, wal, loaded, store)) };
+    const replica = await replayed(options, wal, loaded, store);
+    const anchor = dir.anchor(identity.store, replica.machine.time);
+    await chargeRestored(replica.machine, anchor, replica.lastIndex);
+    return { identity, anchor, ...replica };
   } catch (error) {
     await store?.close();
     await wal.close();
@@ -93,7 +99,7 @@ async function replayed(
   wal: Wal,
   loaded: LogToReplay,
   store: Store,
-): Promise<Omit<LocalReplica, 'identity'>> {
+): Promise<Omit<LocalReplica, 'identity' | 'anchor'>> {
   const { clock, turns, limits } = options;
   const { appliedIndex, appliedTerm } = store.recovered();
   const { lastIndex } = loaded;
@@ -118,6 +124,10 @@ async function replayed(
     },
     logTimeMs: () => logTimeMs(),
   });
+  // The replay skips the last entry if the checkpoint includes it.
+  if (appliedIndex === lastIndex && lastIndex > loaded.start.index) {
+    for (const entry of loaded.behind(lastIndex - 1)) machine.time.applied(decodeLocalEntry(entry));
+  }
   await replayLog(loaded, store, { machine, clock, turns });
   if (fault !== undefined) throw fault;
   const attach = (listener: (error: Error) => void, time: () => number): void => {

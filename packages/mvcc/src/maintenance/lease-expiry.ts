@@ -1,3 +1,4 @@
+import type { CallControl } from '@coterie/kv';
 import { encodeExpireLeases, featureLevels, type LeaseHandle, replicatedLimits } from '@coterie/kv/commands';
 import type { SubmitResult } from '@coterie/raft';
 import type { Proposer } from '@coterie/session';
@@ -5,9 +6,12 @@ import type { MvccStateMachine } from '../machine.js';
 
 const { expiriesPerEntry: leasesPerCommand, leaseDeletesPerEntry } = replicatedLimits;
 
+/** How long a start waits for one slice, before it leaves the rest to the periodic check. */
+const sliceTimeoutMs = 30_000;
+
 /** What expiry reads and proposes through. */
 export interface ExpiryHost {
-  readonly machine: Pick<MvccStateMachine, 'takeDueLeases'> & Partial<Pick<MvccStateMachine, 'featureLevel'>>;
+  readonly machine: Pick<MvccStateMachine, 'takeDueLeases'> & Partial<Pick<MvccStateMachine, 'featureLevel' | 'time'>>;
   readonly proposer: Pick<Proposer, 'write'>;
   /** The timestamp of the next entry, or undefined if this process is not the leader. */
   logTimeMs(): number | undefined;
@@ -29,18 +33,50 @@ export class LeaseExpiry {
   /** @param logTimeMs the timestamp of the leader's next entry */
   propose(logTimeMs: number): void {
     if (this.#waiting) return;
-    const { machine } = this.#host;
-    const large = (machine.featureLevel ?? 0) >= featureLevels.expiry;
-    const due = machine.takeDueLeases(logTimeMs, large ? leaseDeletesPerEntry : leasesPerCommand);
+    const due = this.#takeSlice(logTimeMs);
     if (due.length === 0) return;
     if (this.#host.submit(commandsOf(due)).ok && due.length > leasesPerCommand) void this.#continue();
+  }
+
+  /**
+   * Ends every lease that is overdue, before a store or a leader serves its first call. No TTL begins meanwhile, so the
+   * number of leases bounds the rounds.
+   *
+   * It gives up if it cannot write: a store on a full disk must still open. Never rejects.
+   */
+  async catchUp(isDiskFull: () => boolean): Promise<void> {
+    const host = this.#host;
+    const isOverdue = (ms: number | undefined): boolean => ms !== undefined && host.machine.time!.hasOverdue(ms);
+    this.#waiting = true;
+    try {
+      // A round checks its own start. With a key due every millisecond, a later time would always find another one.
+      for (let roundMs = host.logTimeMs(); isOverdue(roundMs) && !isDiskFull();) {
+        roundMs = host.logTimeMs();
+        if (roundMs !== undefined) host.submit(commandsOf(this.#takeSlice(roundMs)));
+        await this.#barrier({ timeoutMs: sliceTimeoutMs });
+      }
+    } catch {
+      // The store has failed, or its disk does not respond. Calls report that.
+    } finally {
+      this.#waiting = false;
+    }
+  }
+
+  #takeSlice(logTimeMs: number): readonly LeaseHandle[] {
+    const { machine } = this.#host;
+    const large = (machine.featureLevel ?? 0) >= featureLevels.expiry;
+    return machine.takeDueLeases(logTimeMs, large ? leaseDeletesPerEntry : leasesPerCommand);
+  }
+
+  /** A write that changes nothing, and is applied after the slice. */
+  #barrier(control: CallControl = {}): Promise<unknown> {
+    return this.#host.proposer.write({ kind: 'renewLeases', leases: [] }, control);
   }
 
   async #continue(): Promise<void> {
     this.#waiting = true;
     try {
-      // A barrier: this write changes nothing, and is applied after the slice.
-      await this.#host.proposer.write({ kind: 'renewLeases', leases: [] }, {});
+      await this.#barrier();
       this.#waiting = false;
       const logTimeMs = this.#host.logTimeMs();
       if (logTimeMs !== undefined) this.propose(logTimeMs);

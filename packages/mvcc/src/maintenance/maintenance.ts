@@ -18,7 +18,7 @@ type Used = 'takeDueLeases' | 'expiredSessions' | 'quotaCounts' | 'historyFrom' 
 /** What maintenance reads and proposes through: a cluster member or a single-process store. */
 export interface MaintenanceHost extends ExpiryHost {
   readonly machine: Pick<MvccStateMachine, Used> &
-    Partial<Pick<MvccStateMachine, 'look' | 'featureLevel' | 'counts'>> &
+    Partial<Pick<MvccStateMachine, 'look' | 'featureLevel' | 'counts' | 'time'>> &
     History;
   /** Called several times a second on a follower, to keep up with the leader's log time. */
   follow?(): void;
@@ -65,6 +65,11 @@ export class Maintenance {
       return;
     }
     this.#expiry.propose(logTimeMs);
+  }
+
+  /** @see LeaseExpiry.catchUp */
+  endOverdueLeases(isDiskFull: () => boolean): Promise<void> {
+    return this.#expiry.catchUp(isDiskFull);
   }
 
   /** Runs the tasks of each second. Only the leader proposes anything. */

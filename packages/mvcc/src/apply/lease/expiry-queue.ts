@@ -32,6 +32,13 @@ export class ExpiryQueue {
     return Math.min(endOf(this.#granted), endOf(this.#own), endOf(this.#proposed), this.#pages.dueMs);
   }
 
+  /** Whether `take` has anything to examine. Leases that it has returned, and that have not ended, count again. */
+  hasOverdue(nowMs: number): boolean {
+    this.#requeue(Infinity);
+    const positionOf = ({ first }: DeadlineHeap<LeaseRecord>): number => first?.heapMs ?? Infinity;
+    return Math.min(positionOf(this.#granted), positionOf(this.#own), this.#pages.dueMs) <= nowMs;
+  }
+
   add(lease: LeaseRecord): void {
     lease.heapMs = lease.deadlineMs;
     (lease.own ? this.#own : this.#granted).add(lease);

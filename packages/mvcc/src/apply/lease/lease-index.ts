@@ -106,6 +106,11 @@ export class LeaseIndex {
     }
   }
 
+  /** The leases that are not a key's own, without a scan of those that are. */
+  granted(): readonly LeaseRecord[] {
+    return [...this.#otherIds.keys()].map((id) => this.get(id)!).filter(({ own }) => !own);
+  }
+
   /** Records that no existing key is a job, whatever its name. */
   forgetJobs(): void {
     this.marks.byName = false;

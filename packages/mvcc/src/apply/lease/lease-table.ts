@@ -40,6 +40,7 @@ export class LeaseTable implements LeaseView {
   #generation = pickedIdsAbove;
   #ownCount = 0;
   #keyBytes = 0;
+  #lastDeadlineMs = 0;
 
   /** @throws CoterieError ERR_CORRUPT */
   static decode(bytes: Uint8Array): LeaseTable {
@@ -120,6 +121,11 @@ export class LeaseTable implements LeaseView {
     return this.#queue.nextEndMs;
   }
 
+  /** No lease has a later deadline. It does not fall when a lease ends. */
+  get lastDeadlineMs(): number {
+    return this.#lastDeadlineMs;
+  }
+
   get ownCount(): number {
     return this.#ownCount;
   }
@@ -165,6 +171,15 @@ export class LeaseTable implements LeaseView {
     }
   }
 
+  /** The leases that are not a key's own. */
+  granted(): readonly LeaseStatus[] {
+    return this.#leases.granted();
+  }
+
+  postponeGranted(ms: number): void {
+    for (const { id, deadlineMs } of this.granted()) this.#extend(this.#leases.get(id)!, deadlineMs + ms);
+  }
+
   // ------------------------------------------------------------------------------------------------------------- apply
 
   /**
@@ -189,9 +204,7 @@ export class LeaseTable implements LeaseView {
   renew(id: number, nowMs: number): void {
     const lease = this.#leases.get(id);
     invariant(lease !== undefined, 'a lease that is renewed is there', { id });
-    this.#leases.change(lease, () => {
-      lease.deadlineMs = Math.max(lease.deadlineMs, nowMs + lease.ttlMs);
-    });
+    this.#extend(lease, nowMs + lease.ttlMs);
   }
 
   /** Whether a proposed expiry is valid: the generation matches, and the deadline has passed. */
@@ -239,7 +252,20 @@ export class LeaseTable implements LeaseView {
     return this.#queue.take(nowMs, max, keysMax).map(({ id, generation }) => ({ id, generation }));
   }
 
+  /** False only if no lease is past its deadline. Call it while no proposed end is in flight: those are due again. */
+  hasOverdue(nowMs: number): boolean {
+    return this.#queue.hasOverdue(nowMs);
+  }
+
+  #extend(lease: LeaseRecord, deadlineMs: number): void {
+    this.#leases.change(lease, () => {
+      lease.deadlineMs = Math.max(lease.deadlineMs, deadlineMs);
+    });
+    this.#lastDeadlineMs = Math.max(this.#lastDeadlineMs, deadlineMs);
+  }
+
   #add(lease: LeaseRecord, stored?: StoredAt): void {
+    this.#lastDeadlineMs = Math.max(this.#lastDeadlineMs, lease.deadlineMs);
     this.#leases.add(lease, stored);
     if (lease.own) this.#ownCount++;
     else this.#queue.add(lease);

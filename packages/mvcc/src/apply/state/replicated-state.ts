@@ -184,6 +184,15 @@ export class ReplicatedState implements TxnState {
     this.#leases = leases;
   }
 
+  /**
+   * Advances log time for keys' own TTLs, while all other leases keep their remaining time. No entry records this, so
+   * it is only for a restored state that has no copy and no entry yet.
+   */
+  skipTo(logTimeMs: number): void {
+    this.#leases.postponeGranted(logTimeMs - this.#logTimeMs);
+    this.#logTimeMs = logTimeMs;
+  }
+
   /** Freezes the state for a checkpoint or a backup. The leases are encoded while apply continues. */
   freezeSliced(): FrozenState {
     return { ...this.#numbers(), leases: this.#leases.freeze() };
