@@ -94,7 +94,9 @@ describe.each(releases)('data of %s', (release) => {
     const dataDir = at('survivor');
     fs.cpSync(at('cluster/a'), dataDir, { recursive: true });
     await recoverCluster({ dataDir });
-    await using peer = await solo('a', dataDir);
+    const port = await freePort();
+    const cluster = { id: 'released', join: [`ws://127.0.0.1:${port}`] };
+    await using peer = await openPeer({ name: 'a', dataDir, listen: { port, host: '127.0.0.1' }, cluster });
     await peer.ready();
     expect(await read(peer)).toMatchObject({ entries, leases, content });
     await (await peer.attachLease(77)).revoke();
