@@ -1,3 +1,4 @@
+import { connect } from 'coterie';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { describe, expect, it } from 'vitest';
@@ -10,9 +11,10 @@ import { ReaderFolder } from './getting-started/reader.js';
 // No engine for containers is needed: what they are told is told to processes, each on a loopback address of its own.
 const { files } = await readGuides('guides/http-service', 'operations/containers');
 const image = files.get('Dockerfile') ?? '';
+const secret = '0123456789abcdef'.repeat(4);
 
 function composed(): Environment[] {
-  const { services } = parse(files.get('compose.yaml') ?? '', { merge: true });
+  const { services } = parse((files.get('compose.yaml') ?? '').replaceAll('${SECRET:?}', secret), { merge: true });
   return Object.values<{ environment: Environment }>(services).map(({ environment }) => environment);
 }
 
@@ -23,7 +25,7 @@ function orchestrated(): Environment[] {
   const service = documents.find(({ kind }) => kind === 'Service');
   expect(set.spec.serviceName).toBe(service.metadata.name);
   expect(set.spec.template.metadata.labels).toEqual(service.spec.selector);
-  return podsOf(set);
+  return podsOf(set, { secret });
 }
 
 /** The words of an instruction of the Dockerfile, for these variables. */
@@ -44,7 +46,7 @@ describe.skipIf(lacks('loopbackAddresses', 'symlinks'))('what the guide tells co
   it.each([
     ['compose.yaml', composed],
     ['theatre.yaml', orchestrated],
-  ])('%s makes a cluster of the image', async (_, membersOf) => {
+  ])('%s makes a cluster of the image, which only a client with the secret can use', async (_, membersOf) => {
     const members = membersOf();
     expect(members).toHaveLength(3);
     const fixed = Object.fromEntries(instruction('ENV').map((pair) => pair.split('=')));
@@ -77,6 +79,10 @@ describe.skipIf(lacks('loopbackAddresses', 'symlinks'))('what the guide tells co
         await expect.poll(ready, { timeout: 40_000 }).toBe(200);
         expect(await health(i)).toEqual([0, null]);
       }
+      const open = (given: string) =>
+        connect({ urls: ['wss://127.0.0.2:7000'], cluster: { id: 'theatre', secret: given }, tls: 'secret' });
+      await (await open(secret)).close();
+      await expect(open(`not ${secret}`)).rejects.toMatchObject({ code: 'ERR_UNAUTHENTICATED' });
     } finally {
       for (const peer of peers) peer.kill('SIGKILL');
       await Promise.all(ended);

@@ -57,7 +57,7 @@ async function share(applications: Readonly<Record<string, Application>>): Promi
       name,
       dataDir: ':memory:',
       listen: { server, path: '/peers' },
-      cluster: { id: 'shared', peers },
+      cluster: { id: 'shared', peers, secret: 'the secret of this test' },
     });
   };
   const opened = await Promise.all(Object.entries(applications).map(open));

@@ -31,9 +31,8 @@ describe.skipIf(lacks('bash', 'openssl', 'symlinks'))('the commands of the secur
 
   it.skipIf(lacks('loopbackAddresses')).each(['the secret', 'certificates'])('Kubernetes with %s', async (mode) => {
     const certificate = parse(files.get('certificate.yaml') ?? '');
-    const patch = parse(files.get('secure.yaml') ?? '');
-    const { spec } = parse(files.get('mount.yaml') ?? '').spec.template;
-    if (mode === 'certificates') patch.spec.template.spec.containers[0].env.push(...spec.containers[0].env);
+    const patch = parse(files.get('mount.yaml') ?? '');
+    const { spec } = patch.spec.template;
     expect(spec.volumes[0].secret.secretName).toBe(certificate.spec.secretName);
 
     // What cert-manager leaves in the secret, signed by the authority of an earlier section.
@@ -44,7 +43,7 @@ describe.skipIf(lacks('bash', 'openssl', 'symlinks'))('the commands of the secur
     // Each pod is a process with a loopback address of its own, to which its host name leads.
     const documents = parseAllDocuments((await readGuides('operations/containers')).files.get('theatre.yaml') ?? '');
     const set: StatefulSet = documents.map((each) => each.toJS()).find(({ kind }) => kind === 'StatefulSet');
-    const pods = podsOf(set, { secret: '0123456789abcdef'.repeat(4) }, patch);
+    const pods = podsOf(set, { secret: '0123456789abcdef'.repeat(4) }, mode === 'certificates' ? patch : undefined);
     const hosts = Object.fromEntries(pods.map(({ NAME }, i) => [`${NAME}.theatre-peers`, `127.0.0.${i + 2}`]));
     fs.writeFileSync(path.join(folder.path, 'hosts.cjs'), hostsFile(hosts));
     expect(spec.containers[0].env[0].value).toBe(spec.containers[0].volumeMounts[0].mountPath);

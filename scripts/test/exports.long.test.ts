@@ -17,6 +17,8 @@ const additions: string[] = [
   'coterie/mvcc: LeaseExpiry',
   'coterie/mvcc: TimeAnchor',
   'coterie/mvcc: chargeRestored',
+  '@coterie/transport-ws: checkTlsOptions',
+  'coterie/transport-ws: checkTlsOptions',
 ];
 
 /** The names in the packages that users install. */

@@ -20,7 +20,7 @@ const peer = await openPeer({
   dataDir: DATA,
   listen: { server, path: '/peers' },
   advertise: peers[NAME],
-  cluster: { id: 'chat', peers },
+  cluster: { id: 'chat', peers, secret: process.env['CLUSTER_SECRET'] },
 });
 const rooms = peer.namespace('rooms/').withEncoding<ChatMessage>({ value: 'json' });
 const streams = new Set<ServerResponse>();

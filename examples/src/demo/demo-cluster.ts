@@ -1,4 +1,5 @@
 import { spawn, type ChildProcess } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -29,6 +30,7 @@ export class DemoCluster {
   static readonly names = ['a', 'b', 'c'] as const;
   readonly members: readonly Member[];
   readonly #failed = new AbortController();
+  readonly #secret = randomBytes(32).toString('hex');
   #stopping = false;
 
   /** @param connectionsMax of the demo to each service */
@@ -59,6 +61,7 @@ export class DemoCluster {
     const log = fs.openSync(member.logFile, 'a');
     const child = spawn(process.execPath, [serviceFile, JSON.stringify(member.options)], {
       detached: true,
+      env: { ...process.env, CLUSTER_SECRET: this.#secret },
       stdio: ['ignore', log, log, 'ipc'],
     });
     fs.closeSync(log);

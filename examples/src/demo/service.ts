@@ -13,7 +13,7 @@ const peer = await openPeer({
   dataDir,
   listen: { server, path: peerPath },
   advertise: peers[name],
-  cluster: { id: cluster, peers },
+  cluster: { id: cluster, peers, secret: process.env['CLUSTER_SECRET'] },
 });
 const stopping = new AbortController();
 server.on('request', (req, res) => void answer(peer, req, res, stopping.signal));

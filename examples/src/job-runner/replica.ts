@@ -15,7 +15,7 @@ const peer = await openPeer({
   dataDir: DATA,
   listen: { server, path: '/peers' },
   advertise: peers[NAME],
-  cluster: { id: 'jobs', peers },
+  cluster: { id: 'jobs', peers, secret: process.env['CLUSTER_SECRET'] },
 });
 
 /** What the job does. It ends early when it is told to stop. */

@@ -1,4 +1,5 @@
 import { spawn, type ChildProcess } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import path from 'node:path';
 import { createInterface } from 'node:readline';
@@ -12,6 +13,8 @@ const closeMsMax = 8_000;
 /** Processes of one service, each with its name, port and data, which stay when a process is started anew. */
 export class Replicas {
   readonly names: readonly string[];
+  /** The cluster's secret, which the replicas get as CLUSTER_SECRET. */
+  readonly secret: string = randomBytes(32).toString('hex');
   readonly #program: string;
   readonly #ports: readonly number[];
   readonly #environment: Readonly<Record<string, string>>;
@@ -34,7 +37,7 @@ export class Replicas {
     this.#folder = folder;
     this.#onLine = onLine;
     const peers = names.map((name, i) => `${name}=ws://127.0.0.1:${ports[i]!}/peers`);
-    this.#environment = { PEERS: peers.join(','), ...environment };
+    this.#environment = { PEERS: peers.join(','), CLUSTER_SECRET: this.secret, ...environment };
   }
 
   url(name: string): string {

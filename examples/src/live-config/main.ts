@@ -64,7 +64,7 @@ async function run(): Promise<void> {
   for (const name of names) replicas.start(name);
   for (const name of names) await pageOf(name, () => true);
   const urls = names.map((name) => `${replicas.url(name).replace('http', 'ws')}peers`);
-  const client = await connect({ urls, cluster: { id: 'checkout' } });
+  const client = await connect({ urls, cluster: { id: 'checkout', secret: replicas.secret } });
   try {
     const namespace = settingsIn(client);
     await rollOut(namespace, { reached: (step) => reached(namespace, step), killLeader });

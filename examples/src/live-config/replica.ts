@@ -14,7 +14,7 @@ const peer = await openPeer({
   dataDir: DATA,
   listen: { server, path: '/peers' },
   advertise: peers[NAME],
-  cluster: { id: 'checkout', peers },
+  cluster: { id: 'checkout', peers, secret: process.env['CLUSTER_SECRET'] },
 });
 server.listen(Number(PORT), '127.0.0.1');
 await once(server, 'listening');

@@ -25,7 +25,7 @@ const peer = await openPeer({
   dataDir: DATA,
   listen: { server, path: '/peers' },
   advertise: peers[NAME],
-  cluster: { id: 'shop', peers },
+  cluster: { id: 'shop', peers, secret: process.env['CLUSTER_SECRET'] },
 });
 
 // Simulates the shop's database.

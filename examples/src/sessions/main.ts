@@ -15,6 +15,7 @@ const address = (name: string): string => `127.0.0.1:${ports[names.indexOf(name)
 const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-sessions-'));
 const shared = {
   PEERS: names.map((name) => `${name}=ws://${address(name)}/peers`).join(),
+  CLUSTER_SECRET: randomBytes(32).toString('hex'),
   SESSION_SECRET: randomBytes(32).toString('hex'),
 };
 const replicas = new Map<string, ChildProcess>();

@@ -29,7 +29,14 @@ export async function readInputFile(argument: string, path: string, limit: Input
 
 /** @throws CoterieError as `readInputFile` */
 export async function readSecretFile(argument: string, path: string): Promise<string> {
-  return secretText(argument, await readInputFile(argument, path, { bytes: 2 ** 20, of: 'a secret file' }));
+  try {
+    return secretText(argument, await readInputFile(argument, path, { bytes: 2 ** 20, of: 'a secret file' }));
+  } catch (error) {
+    // A path that leads nowhere is not shown, because it may be the secret itself.
+    const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;
+    if (code !== 'ENOENT' && code !== 'ENAMETOOLONG') throw error;
+    throw invalid(argument, `cannot be read: ${code}. It must be the path of a file that contains the secret`);
+  }
 }
 
 async function readLimited(

@@ -13,7 +13,7 @@ const peers = { a: 'ws://127.0.0.1:7001', b: 'ws://127.0.0.1:7002' };
 const member = `--name a --peers a=${peers.a},b=${peers.b}`;
 
 /** A plan is only data: no address in these tests is dialed. Quote a path, which may contain spaces. */
-async function plan(line: string, variables: Record<string, string> = {}) {
+async function plan(line: string, variables: Record<string, string | undefined> = {}) {
   const warnings: string[] = [];
   const warn = (_: object, message = ''): void => void warnings.push(message);
   const words = line.match(/"[^"]*"|\S+/g)?.map((word) => word.replace(/^"(.*)"$/, '$1')) ?? [];
@@ -105,9 +105,9 @@ describe('flags, variables and files', () => {
   });
 
   test('a misspelled variable is reported, and unrelated ones are not', async () => {
-    const variables = { COTERIE_DATADIR: 'd', COTERIE_URLS: 'x', COTERIE_SERVICE_HOST: 'x', COTERIE_PORT: 'x' };
+    const variables = { COTERIE_LOGLEVEL: 'd', COTERIE_URLS: 'x', COTERIE_SERVICE_HOST: 'x', COTERIE_PORT: 'x' };
     expect((await plan(member, variables)).warnings).toEqual([
-      'COTERIE_DATADIR is ignored: did you mean COTERIE_DATA_DIR?',
+      'COTERIE_LOGLEVEL is ignored: did you mean COTERIE_LOG_LEVEL?',
     ]);
   });
 
@@ -248,8 +248,8 @@ peer-transport-security:\n  cert-file:\n  auto-tls: false\nlog-outputs: [stderr]
   ])('the gateway on %s with "%s": open is %s', async (host, given, outcome) => {
     const config = file('c.json', JSON.stringify({ clients: { r: { secret, roles: { '': 'read' } } } }));
     const planned = plan(`${local} --listen-client-urls http://${host}:2379`, {
-      COTERIE_SECRET: given.includes('secret') ? secret : '',
-      COTERIE_CONFIG: given.includes('clients') ? config : '',
+      COTERIE_SECRET: given.includes('secret') ? secret : undefined,
+      COTERIE_CONFIG: given.includes('clients') ? config : undefined,
       COTERIE_INSECURE: String(given.includes('insecure')),
     });
     if (typeof outcome === 'string') await expect(planned).rejects.toThrow(outcome);

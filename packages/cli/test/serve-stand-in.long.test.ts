@@ -87,7 +87,8 @@ const kinds: Record<string, Kind> = {
   "on the application's server": {
     size: 3,
     url: (port) => `ws://127.0.0.1:${port}/coterie`,
-    options: (place) => ({ ...listed(place), path: '/coterie' }),
+    options: ({ port, peers }) => ({ listen: { port }, cluster: { peers, secret }, path: '/coterie' }),
+    credentials: () => ({ COTERIE_SECRET: secret }),
   },
   joined: { size: 3, options: joined },
   'joined, with a learner': { size: 3, voters: 2, options: (at) => ({ ...joined(at), learner: at.index === 2 }) },

@@ -116,7 +116,9 @@ describe('serve takes the member from its directory', () => {
 
   test('and explains that it cannot use the transport of the application', async () => {
     await expect(plan(await overOwnTransport('memory'))).rejects.toThrow(/memory:\/\/a.*custom transport/);
-    expect((await plan(await overOwnTransport('ws'), '--insecure')).logged.join()).toContain('listen.streams');
+    expect((await plan(await overOwnTransport('ws'), '--insecure --listen 7001')).logged.join()).toContain(
+      'listen.streams',
+    );
   });
 });
 

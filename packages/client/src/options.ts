@@ -1,6 +1,6 @@
 import { invalid } from '@coterie/errors';
 import { checkMethods, checkName, checkOptionNames, type Logger } from '@coterie/kv';
-import type { CertificateFiles, Streams } from '@coterie/transport-ws';
+import { checkTlsOptions, type CertificateFiles, type Streams } from '@coterie/transport-ws';
 import type { SecureContextOptions } from 'node:tls';
 
 /** Options of {@link connect}. `undefined` selects the default. `ClientOptions<'secret'>` also allows that `tls`. */
@@ -63,8 +63,9 @@ export function checkClientOptions(options: ClientOptions<'secret'>): Readonly<R
   if (!isObject(cluster)) throw invalid('cluster', "must be an object such as { id: 'orders' }");
   checkOptionNames('cluster.', cluster, knownOfCluster satisfies Record<keyof ClientOptions['cluster'], unknown>);
   checkName('cluster.id', cluster['id']);
-  if (cluster['secret'] !== undefined && (typeof cluster['secret'] !== 'string' || cluster['secret'].length < 16))
-    throw invalid('cluster.secret', "must be a string of 16 characters or more (32 with tls: 'secret')");
+  const { secret } = cluster;
+  if (secret !== undefined && (typeof secret !== 'string' || secret.length < 16 || secret.trim() === ''))
+    throw invalid('cluster.secret', "must be a string of 16 characters or more (32 with tls: 'secret'), and not blank");
   if (name !== undefined && (typeof name !== 'string' || name === ''))
     throw invalid('name', "must be a name in the members' clients option");
   if (typeof (options.lazy ?? false) !== 'boolean') throw invalid('lazy', 'must be true or false');
@@ -81,12 +82,10 @@ export function checkClientOptions(options: ClientOptions<'secret'>): Readonly<R
 }
 
 function checkTls(tls: unknown, urls: readonly string[]): void {
+  checkTlsOptions('tls', tls);
   if (tls === 'secret') {
     const plain = urls.findIndex((url) => /^\s*ws:/i.test(url));
     if (plain >= 0) throw invalid(`urls[${plain}]`, "is not encrypted: with tls 'secret', write wss://");
-  } else if (typeof tls === 'string' && tls !== '') {
-    // The value is not shown, because it may be the secret itself.
-    throw invalid('tls', "must be the word 'secret', or an object such as { caFile: 'ca.crt' }");
   } else if (isObject(tls) && tls['servername'] !== undefined && typeof tls['servername'] !== 'string') {
     throw invalid('tls.servername', 'must be a host name');
   }

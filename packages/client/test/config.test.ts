@@ -28,7 +28,7 @@ const url = (): string => `ws://127.0.0.1:${port}`;
 const identity = (data: string) => ({
   name: 'a',
   dataDir: join(directory, data),
-  cluster: { id: 'c', peers: { a: url() } },
+  cluster: { id: 'c', secret: secretOf('cluster'), peers: { a: url() } },
 });
 
 async function startPeer(data: string): Promise<void> {

@@ -24,7 +24,7 @@ beforeAll(async () => {
     name: 'a',
     dataDir: ':memory:',
     listen: { port },
-    cluster: { id: 'r', peers: { a: url } },
+    cluster: { id: 'r', secret: secretOf('cluster'), peers: { a: url } },
     clients: accounts,
   });
   await peer.ready();
@@ -92,7 +92,7 @@ it('an allow hook that excludes some keys permits leases, and refuses ranges tha
     name: 'a',
     dataDir: ':memory:',
     listen: { port },
-    cluster: { id: 'h', peers: { a: url } },
+    cluster: { id: 'h', secret: secretOf('cluster'), peers: { a: url } },
     clients: { shop: { secret: secretOf('shop'), allow } },
   });
   await solo.ready();

@@ -20,10 +20,10 @@ type HostOptions = PeerOptions | ReplicaOptions;
  */
 export async function prepareSharedPeer(given: PeerOptions | ReplicaOptions): Promise<PreparedPeer> {
   checkDirectory('dataDir', given.dataDir);
-  const prepared = await preparePeer(given);
-  const { dataDir, listen, transport } = prepared.options;
-  if (listen?.server !== undefined)
+  if (given.listen?.server !== undefined)
     throw invalid('listen.server', 'cannot be shared, because the peer moves between processes: use listen.port');
+  const prepared = await preparePeer(given);
+  const { dataDir, transport } = prepared.options;
   if (transport !== undefined)
     throw invalid('transport', 'cannot be shared, because the peer moves between processes: use listen');
   // Now, so that a takeover does not have to wait for it.

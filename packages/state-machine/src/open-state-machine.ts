@@ -28,7 +28,7 @@ export async function openStateMachine<R>(options: StateMachineOptions<R>): Prom
     tls,
     checkNames: true,
     insecure: cluster.insecure === true,
-    secrets: cluster.secret === undefined ? [] : [cluster.secret].flat(),
+    secrets: cluster.secret === undefined ? undefined : [cluster.secret].flat(),
     logger,
   });
   for (const address of Object.values(cluster.peers)) transport.checkAddress(address);

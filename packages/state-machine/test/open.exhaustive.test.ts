@@ -73,7 +73,7 @@ test('locks its directory, and can reopen it at another address', async () => {
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
   await expect(open({ ...options, listen: { port } })).rejects.toMatchObject({ code: 'ERR_LISTEN' });
-  const moved = { id: 'test', peers: { a: `ws://127.0.0.1:${port}/raft` } };
+  const moved = { id: 'test', peers: { a: `ws://127.0.0.1:${port}/raft` }, secret: secured.secret };
   const second = await open({ ...options, cluster: moved, listen: { server, path: '/raft' } });
   expect(await second.propose('2')).toBe('12');
 });

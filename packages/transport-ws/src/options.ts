@@ -3,13 +3,14 @@ import type { Server as HttpsServer, ServerOptions as TlsServerOptions } from 'n
 import type { LookupFunction } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { ConnectionOptions as TlsClientOptions } from 'node:tls';
-import { CoterieError, invalid } from '@coterie/errors';
+import { invalid } from '@coterie/errors';
 import type { Random, TransportPeer } from '@coterie/raft';
 import { isLoopback } from './address.js';
 import type { ClientService } from './clients/client-gate.js';
 import type { CertificateFiles } from './auth/credentials.js';
 import { secretCharactersMin, secretsMax } from './auth/cluster-secret.js';
 import { checkSecretTls, secretDialling } from './auth/secret-tls.js';
+import { checkTlsOptions } from './auth/tls-options.js';
 import { silentLogger, type Logger } from './logger.js';
 import { maxIncarnationBytes } from './wire/hello.js';
 
@@ -59,7 +60,7 @@ export interface ListenOnStreams extends Partial<Record<'port' | 'host' | 'path'
 
 /**
  * Shares the application's server. Only the transport receives upgrades on `path`, and only the application's listeners
- * receive the others.
+ * receive the others. A proxy can make any visitor look local, so this requires `secrets`, mutual TLS or `insecure`.
  */
 export interface AttachToServer {
   readonly server: HttpServer | HttpsServer;
@@ -207,12 +208,16 @@ export function completeOptions(options: GivenOptions): CompleteOptions {
   const incarnation = options.incarnation ?? new Uint8Array();
   if (incarnation.length > maxIncarnationBytes)
     throw invalid('incarnation', `has ${incarnation.length} bytes, more than ${maxIncarnationBytes}`);
+  checkSecrets(options.secrets);
   const secrets = options.secrets ?? [];
-  checkSecrets(secrets);
   checkListen(options.listen);
-  checkOptionNames('', options, known.split(' '), options.logger);
-  checkOptionNames('listen.', options.listen, ['port', 'host', 'path', 'tls', 'server', 'streams'], options.logger);
-  checkOptionNames('limits.', options.limits ?? {}, Object.keys(defaultLimits), options.logger);
+  checkOptionNames('', options, known.split(' '));
+  checkOptionNames('listen.', options.listen, ['port', 'host', 'path', 'tls', 'server', 'streams']);
+  checkOptionNames('limits.', options.limits ?? {}, Object.keys(defaultLimits));
+  for (const name of ['insecure', 'lenient', 'checkNames'] as const)
+    if (options[name] !== undefined && typeof options[name] !== 'boolean') throw invalid(name, 'must be true or false');
+  if ('tls' in options.listen) checkTlsOptions('listen.tls', options.listen.tls);
+  checkTlsOptions('tls', options.tls);
   if (options.tls === 'secret') checkSecretTls('tls', 'secrets', secrets);
   if ('tls' in options.listen && options.listen.tls === 'secret') checkSecretTls('listen.tls', 'secrets', secrets);
   const lenient = options.lenient ?? false;
@@ -244,24 +249,22 @@ const known =
   'listen tls secrets lenient checkNames insecure origins incarnation admit ' +
   'clients lookup serviceName random logger limits';
 
-/** Released builds ignored unknown options, so only those are refused that would leave the transport exposed. */
-function checkOptionNames(prefix: string, given: object, names: readonly string[], logger: Logger | undefined): void {
-  for (const [name, value] of Object.entries(given)) {
-    if (value === undefined || names.includes(name)) continue;
-    const [option, text] = [prefix + name, `WsTransport ignores the unknown option ${prefix}${name}`];
-    if (/^secrets?$/i.test(name)) throw invalid(option, 'is not an option: write secrets: [secret] beside listen');
-    if (name === 'streams') throw invalid(option, 'is not an option: write listen: { streams }');
-    if (logger) logger.warn({ option }, text);
-    else process.emitWarning(text, 'CoterieWarning', 'COTERIE_IGNORED_OPTION');
-  }
+function checkOptionNames(prefix: string, given: object, names: readonly string[]): void {
+  const name = Object.keys(given).find((each) => !names.includes(each));
+  if (name === undefined) return;
+  const option = prefix + name;
+  if (/^secrets?$/i.test(name)) throw invalid(option, 'is not an option: write secrets: [secret] beside listen');
+  if (name === 'streams') throw invalid(option, 'is not an option: write listen: { streams }');
+  throw invalid(option, `is not an option: the options are ${names.join(', ')}`);
 }
 
-function checkSecrets(secrets: readonly string[]): void {
-  if (secrets.length > secretsMax) throw invalid('secrets', `must have at most ${secretsMax} entries, for rotation`);
-  const message = `each secret must have ${secretCharactersMin} characters or more`;
+function checkSecrets(secrets: unknown): void {
+  if (secrets === undefined) return;
+  if (!Array.isArray(secrets) || secrets.length < 1 || secrets.length > secretsMax)
+    throw invalid('secrets', `must be a list of one secret, or of ${secretsMax} during a rotation`);
   for (const secret of secrets)
-    if (typeof secret !== 'string' || secret.length < secretCharactersMin)
-      throw new CoterieError('ERR_INVALID_ARGUMENT', { message, argument: 'secrets' });
+    if (typeof secret !== 'string' || secret.length < secretCharactersMin || secret.trim() === '')
+      throw invalid('secrets', `must each have ${secretCharactersMin} characters or more, and not be blank`);
 }
 
 /** Whether callers have to show a certificate that names them. */
@@ -328,7 +331,13 @@ export function checkStreams(listen: object): void {
 }
 
 function checkReach(listen: GivenOptions['listen'], insecure: boolean, proves: boolean): void {
-  if ('server' in listen || insecure || (!listen.streams && isLoopback(listen.host ?? '127.0.0.1'))) return;
+  if (insecure) return;
+  if ('server' in listen) {
+    if (proves) return;
+    const remedies = 'set a secret (run `coterie secret`) or mutual TLS, or set insecure to allow it';
+    throw invalid('listen.server', `would accept every visitor of that server as a peer: ${remedies}`);
+  }
+  if (!listen.streams && isLoopback(listen.host ?? '127.0.0.1')) return;
   if (listen.tls !== undefined && proves) return;
   const missing = listen.tls === undefined ? 'listen.tls is not set' : 'peers are not authenticated';
   if (listen.streams) throw invalid('listen.streams', `are not loopback and ${missing}: set insecure to allow it`);

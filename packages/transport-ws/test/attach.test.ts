@@ -5,7 +5,9 @@ import { PassThrough } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
-import { listen, open, pause, quick, until, type End } from './ends.js';
+import { listen, open as openEnd, pause, quick, until, type End } from './ends.js';
+
+const open: typeof openEnd = (id, options) => openEnd(id, { secrets: ['the secret of this test'], ...options });
 
 async function application(): Promise<{ server: Server; port: number }> {
   const server = createServer((_request, response) => response.end('hello from the application'));
@@ -158,12 +160,12 @@ describe('a transport attached to the application’s server', () => {
   });
 
   it.each([
-    ['10.0.0.9', {}, 'only loopback is served'],
-    [undefined, {}, 'only loopback is served'],
+    ['10.0.0.9', {}, 'only loopback is served without TLS'],
+    [undefined, {}, 'only loopback is served without TLS'],
     ['10.0.0.9', { insecure: true }, 'Sec-WebSocket-Key'],
     ['127.0.0.1', {}, 'Sec-WebSocket-Key'],
   ])(
-    "without authentication, accepts only loopback callers unless insecure: caller %s, options %j, response '%s'",
+    "without TLS, accepts only loopback callers unless insecure: caller %s, options %j, response '%s'",
     async (remoteAddress, options, answer) => {
       const { server } = await application();
       await open(1, { listen: { server, path: '/coterie' }, ...options });

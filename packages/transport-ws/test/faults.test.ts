@@ -184,7 +184,7 @@ it('a link fault is passed to a registered handler once per change, instead of b
 it("a transport reports the fault 'not-listening' until the application's server listens", async () => {
   const server = createHttpServer();
   const told: string[] = [];
-  await open(1, { limits, listen: { server, path: '/raft' } }, (id, fault) => {
+  await open(1, { limits, listen: { server, path: '/raft' }, insecure: true }, (id, fault) => {
     told.push(`${id} ${fault?.reason ?? 'in order'}`);
   });
   await until('told', () => told.length === 1);

@@ -141,8 +141,8 @@ describe("tls: 'secret'", () => {
     expect(b.beats).toEqual([7]);
   });
 
-  test.each([[[]], [['x'.repeat(31)]], [[secret, 'x'.repeat(31)]], [['x'.repeat(31) + '\r\n']]])(
-    'refuses a secrets list that is empty or has a secret under 32 characters: %j',
+  test.each([[undefined], [['x'.repeat(31)]], [[secret, 'x'.repeat(31)]], [['x'.repeat(31) + '\r\n']]])(
+    'refuses a secrets list that is missing or has a secret under 32 characters: %j',
     (secrets) => {
       for (const options of [{ listen: bySecret.listen }, { listen: { port: 0 }, tls: bySecret.tls }])
         expect(() => new WsTransport({ ...options, secrets, lenient: true })).toThrow(/^secrets .*32 characters/);

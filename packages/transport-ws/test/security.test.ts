@@ -215,7 +215,7 @@ describe('certificates', () => {
   });
 
   it.each([
-    ['no certificate', ''],
+    ['no certificate', 'some text'],
     ['a truncated certificate', text('ca.crt').slice(0, 300)],
   ])('are refused at startup if the CA option has %s', (_, ca) => {
     const tls = { cert: text('n1.crt'), key: text('n1.key'), ca };
@@ -241,8 +241,11 @@ describe("on the application's HTTPS server", () => {
     return { end: await open(1, { ...options, ...more }), server };
   }
 
+  it('is refused without a secret, unless the server asks for certificates', async () => {
+    await expect(attached({})).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT', argument: 'listen.server' });
+  });
+
   it.each([
-    ['only loopback is served', {}, {}],
     ['Sec-WebSocket-Key', {}, { secrets: [secret] }],
     ['Sec-WebSocket-Key', { requestCert: true }, {}],
   ])(

@@ -39,8 +39,9 @@ describe('over TLS', () => {
   it('the transport can attach to an application’s https server', async () => {
     const server = createServer({ key, cert });
     await listen(server);
-    const a = await open(1, { ...secure, listen: { server, path: '/coterie' } });
-    const b = await open(2, secure);
+    const secrets = ['the secret of this test'];
+    const a = await open(1, { ...secure, secrets, listen: { server, path: '/coterie' } });
+    const b = await open(2, { ...secure, secrets });
     a.transport.setPeers([b.peer]);
     b.transport.setPeers([a.peer]);
     b.beat(a, 1);

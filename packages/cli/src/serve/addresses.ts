@@ -1,6 +1,8 @@
 import { invalid } from '@coterie/errors';
 import { isLoopback } from '@coterie/transport-ws';
+import dns from 'node:dns/promises';
 import { isIPv6 } from 'node:net';
+import os from 'node:os';
 import { parseUrl } from '@coterie/system';
 
 /** Where a server listens. An IPv6 host has no brackets. */
@@ -51,7 +53,25 @@ export function memberUrl(origin: string, text: string): string {
   return text.replace(/^http/i, 'ws');
 }
 
-/** Where to listen so that this address reaches the member. A public name may not belong to a local interface. */
-export function listenAddressFor({ host, port }: Address): Address {
-  return { host: isLoopback(host) ? host : isIPv6(host) ? '::' : allInterfaces, port };
+/**
+ * Where to listen so that this address reaches the member. A public name may not belong to a local interface, so a
+ * member that authenticates its callers listens on all. Any other member is protected only by its interface.
+ *
+ * @param flag the flag that overrides the result
+ * @throws CoterieError ERR_INVALID_ARGUMENT if that interface is unknown
+ */
+export async function listenAddressFor(
+  { host, port }: Address,
+  authenticates: boolean,
+  flag: string,
+): Promise<Address> {
+  if (isLoopback(host)) return { host, port };
+  if (authenticates) return { host: isIPv6(host) ? '::' : allInterfaces, port };
+  const resolved = await dns.lookup(host, { all: true }).catch(() => []);
+  const own = Object.values(os.networkInterfaces()).flatMap((each = []) => each.map(({ address }) => address));
+  // Debian resolves the machine's own name to 127.0.1.1, where other members would not reach it.
+  const found = resolved.find(({ address }) => own.includes(address) && !isLoopback(address));
+  if (found !== undefined) return { host: found.address, port };
+  const why = `${host} is not an address of this machine, and the member has neither a secret nor a CA`;
+  throw invalid(flag, `is required, because ${why}: pass the private address to listen on`);
 }

@@ -3,9 +3,9 @@ import { isPlainObject } from '@coterie/kv';
 import { configFileLimits, parseConfig, type ParsedConfig } from '@coterie/recipes';
 import { closest } from '../argument-errors.js';
 import { readInputFile } from '../input.js';
-import { etcdFlags, unsupported } from './etcd-flags.js';
+import { etcdFlags, sharedFlags, unsupported } from './etcd-flags.js';
 import { camelCase, fileSettings, secretSettings, serveFlags } from './flags.js';
-import type { Setting, Source } from './settings.js';
+import { noValue, type Setting, type Source } from './settings.js';
 
 /** Maps the keys of an object in the file to settings. */
 type Keys = ReadonlyMap<string, string>;
@@ -41,12 +41,6 @@ const sections: Readonly<Record<string, Keys>> = {
 };
 const listenKeys = keys(['host', 'port', 'tls', 'origins']);
 
-/** What an empty value costs. It is not refused, because members already run with such files. */
-const losses = new Map([
-  ['backup-to', 'no backups are taken'],
-  ['backup-encrypt-to', 'backups are not encrypted'],
-]);
-
 /**
  * Reads a JSON or YAML file. A key is a flag's name, as `dataDir` or as `data-dir`.
  *
@@ -56,13 +50,18 @@ export async function readConfigFile(argument: string, path: string, warn: (mess
   const { items, warnings } = await parse(argument, path);
   for (const { line, message } of warnings) warn(`${path}, line ${line}: ${message}`);
   const source = new Map<string, Setting>();
+  const empty = new Map<string, Setting>();
+  const isOfEtcd = Object.keys(items).some((key) => Object.hasOwn(etcdFlags, key));
   const visit = (object: Readonly<Record<string, unknown>>, known: Keys, prefix: string): void => {
     for (const [key, value] of Object.entries(object)) {
-      const origin = `${prefix}${key} in ${path}`;
+      // In YAML, `secret:VALUE` without a space is one key.
+      const origin = `${prefix}${key.replace(/[:=].*/s, ':…')} in ${path}`;
       const name = settingOf(key, known, origin);
-      if (value === null || value === '') {
-        if (needsValue(name, items)) throw invalid(origin, 'has no value');
-        if (losses.has(name)) warn(`${origin} has no value: unless a flag or variable sets it, ${losses.get(name)}`);
+      if (isEmpty(name, value)) {
+        // A template that lost one of these must not start an unsecured member or a second cluster.
+        if (/secret|clients|peers|join|^(dns|cluster|name)$/.test(name)) throw invalid(origin, noValue);
+        // etcd's sample file leaves most keys empty, including `data-dir` and `cert-file`.
+        if (!(isOfEtcd && sharedFlags.includes(key))) empty.set(name, { origin, value, problem: noValue });
       } else if (name === 'listen' && isPlainObject(value)) {
         const { host = '127.0.0.1', port, ...rest } = value;
         visit(rest, listenKeys, `${key}.`);
@@ -78,16 +77,12 @@ export async function readConfigFile(argument: string, path: string, warn: (mess
     }
   };
   visit(items, topLevel, '');
-  return source;
+  return new Map([...empty, ...source]);
 }
 
-/**
- * A template that lost a value must not start an unsecured member, an empty one or a second cluster. Other keys can be
- * empty, as most are in etcd's sample file, including `data-dir`.
- */
-function needsValue(name: string, file: object): boolean {
-  if (name === 'data-dir') return !Object.keys(file).some((key) => Object.hasOwn(etcdFlags, key));
-  return /secret|clients|peers|join|^(dns|cluster|name)$/.test(name);
+function isEmpty(name: string, value: unknown): boolean {
+  if (name === 'tls' && isPlainObject(value)) return Object.keys(value).length === 0;
+  return value === null || (typeof value === 'string' && value.trim() === '');
 }
 
 function settingOf(key: string, known: Keys, origin: string): string {
@@ -96,7 +91,7 @@ function settingOf(key: string, known: Keys, origin: string): string {
   if (name !== undefined) return name;
   const spelled = [...known.keys()].map((each) => (key.includes('-') ? each : camelCase(each)));
   const meant = closest(key, spelled) ?? closest(camelCase(key.toLowerCase().replaceAll('_', '-')), spelled);
-  const others = known === topLevel ? '' : `: use ${spelled.join(', ')}`;
+  const others = known === topLevel ? ': use the name of a flag' : `: use ${spelled.join(', ')}`;
   throw invalid(origin, `is not a setting${meant === undefined ? others : `: did you mean ${meant}?`}`);
 }
 

@@ -85,7 +85,10 @@ async function peerEndpoint(settings: Settings, url: string | undefined, logger:
   const given = settings.list('listen-peer-urls')?.map((each) => parseEndpoint(origin, each)) ?? [];
   const chosen = given.find(({ host, port }) => host === own?.host && port === own.port) ?? given[0];
   if (chosen === undefined) {
-    if (own !== undefined) return { ...listenAddressFor(own), tls: own.tls };
+    if (own !== undefined) {
+      const authenticates = settings.has('secret', 'secret-file') || (own.tls && settings.has('peer-trusted-ca-file'));
+      return { ...(await listenAddressFor(own, authenticates, origin)), tls: own.tls };
+    }
     return { host: loopback, port: await availablePort({ host: loopback, port: defaultPeerPort }), tls: false };
   }
   if (given.length > 1) logger.warn({}, `${origin}: a member listens on one peer address, ${hostAndPort(chosen)}`);

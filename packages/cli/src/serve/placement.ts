@@ -46,7 +46,7 @@ export async function ownPlacement(settings: Settings): Promise<Placement> {
   const listed = peers !== undefined && Object.hasOwn(peers, name!) ? peers[name!] : undefined;
   const known = given === undefined ? listed : memberUrl(settings.origin('advertise'), given);
   const tls = memberTls(settings, known ?? join?.[0]);
-  const listen = await listenAddress(settings, known, join);
+  const listen = await listenAddress(settings, known, join, tls);
   // With a wildcard, only a single member can assume that it is dialed on loopback.
   const dialed = isWildcard(listen.host) ? (alone ? { ...listen, host: loopback } : undefined) : listen;
   const advertise = known ?? (dialed && `${tls === undefined ? 'ws' : 'wss'}://${hostAndPort(dialed)}`);
@@ -70,6 +70,7 @@ export async function listenAddress(
   settings: Settings,
   url: string | undefined,
   join: readonly string[] | undefined,
+  tls: Placement['tls'],
 ): Promise<Address> {
   const given = settings.text('listen');
   if (given !== undefined) {
@@ -78,7 +79,8 @@ export async function listenAddress(
     if (url !== undefined) throw invalid(settings.origin('listen'), `needs a fixed port, because others dial ${url}`);
     return { ...address, port: await availablePort(address) };
   }
-  if (url !== undefined) return listenAddressFor(parseEndpoint('--advertise', url));
+  const authenticates = settings.has('secret', 'secret-file') || (typeof tls === 'object' && tls.caFile !== undefined);
+  if (url !== undefined) return listenAddressFor(parseEndpoint('--advertise', url), authenticates, '--listen');
   const dns = settings.text('dns');
   if (dns !== undefined) return { host: allInterfaces, port: Number(/:(\d+)$/.exec(dns)?.[1] ?? defaultPort) };
   const address = { host: loopback, port: defaultPort };

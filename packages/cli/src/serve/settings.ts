@@ -14,7 +14,11 @@ export interface Setting {
   readonly value: unknown;
   /** The flag, variable or key, for messages. */
   readonly origin: string;
+  /** Why it has no value: it is empty or misspelt. It then counts as unset. */
+  readonly problem?: string;
 }
+
+export const noValue = 'has no value: give it one, or remove it';
 
 /** The settings of one source, by name. */
 export type Source = ReadonlyMap<string, Setting>;
@@ -24,10 +28,14 @@ export type Source = ReadonlyMap<string, Setting>;
  * unset name, and throws ERR_INVALID_ARGUMENT that names the origin of an invalid value.
  */
 export class Settings {
+  /** The settings with a `problem`, which all other members leave out. */
+  readonly unusable: readonly (readonly [name: string, Setting])[];
   readonly #sources: readonly Source[];
 
   constructor(sources: readonly Source[]) {
-    this.#sources = sources;
+    const isUsable = ([, { problem }]: readonly [string, Setting]): boolean => problem === undefined;
+    this.unusable = sources.flatMap((source) => [...source].filter((entry) => !isUsable(entry)));
+    this.#sources = sources.map((source) => new Map([...source].filter(isUsable)));
   }
 
   /** Every setting that is in effect. */
@@ -106,7 +114,7 @@ export class Settings {
       ? Object.entries(value).map(([key, item]) => `${key}=${this.#textOf(name, item)}`)
       : [value].flat().flatMap((item) => this.#textOf(name, item).split(','));
     const items = texts.map((item) => item.trim()).filter((item) => item !== '');
-    if (items.length === 0) throw invalid(this.origin(name), 'is an empty list');
+    if (items.length === 0) throw invalid(this.origin(name), 'is an empty list: give it an item, or remove it');
     return items;
   }
 

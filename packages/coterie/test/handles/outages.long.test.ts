@@ -131,15 +131,6 @@ test('a lazy client with a wrong secret warns, and its calls fail with the cause
     await expect(call()).rejects.toMatchObject({ code: 'ERR_UNAUTHENTICATED' });
 });
 
-test('a secret that is only whitespace causes one warning per process', async () => {
-  using warnings = collectWarnings();
-  for (const kind of ['shared host', 'peer'] satisfies Kind[]) {
-    await using site = await Site.of(1);
-    await (await site.open(kind, { cluster: { secret: ' '.repeat(32) } })).ready();
-  }
-  expect(warnings).toEqual([expect.stringMatching(/^COTERIE_WEAK_SECRET /)]);
-});
-
 test('a warning names a voter that stays down, although the cluster has a quorum', async () => {
   using warnings = collectWarnings();
   await using site = await Site.of(3);

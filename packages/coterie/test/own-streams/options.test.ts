@@ -55,15 +55,12 @@ test('WsTransport over custom streams refuses a ws:// address, even on loopback'
   expect(() => transport.checkAddress('ws://127.0.0.1')).toThrow(refusal('url'));
 });
 
-test('WsTransport warns of unknown options, also without a logger', async () => {
-  const options = { listen: { port: 0, hots: 'x' }, limits: { maxClients: 1, maxClient: 1 }, origin: [] };
-  const logger = { debug: vi.fn(), info: vi.fn(), warn: vi.fn<(fields: object) => void>(), error: vi.fn() };
-  await new WsTransport({ ...options, logger }).close();
-  const expected = ['origin', 'listen.hots', 'limits.maxClient'].map((option) => ({ option }));
-  expect(logger.warn.mock.calls.map(([fields]) => fields)).toEqual(expected);
-  const warned = once(process, 'warning');
-  await new WsTransport(options).close();
-  expect(await warned).toMatchObject([{ code: 'COTERIE_IGNORED_OPTION' }]);
+test.each([
+  ['origin', { origin: [] }],
+  ['listen.hots', { listen: { port: 0, hots: 'x' } }],
+  ['limits.maxClient', { limits: { maxClients: 1, maxClient: 1 } }],
+])('WsTransport refuses the unknown option %s', (argument, change) => {
+  expect(() => new WsTransport({ listen: { port: 0 }, ...change })).toThrow(refusal(argument));
 });
 
 test('a member serves as many clients as listen.limits allows', async () => {

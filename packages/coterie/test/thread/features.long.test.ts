@@ -73,7 +73,7 @@ it("members find each other through a store in the application's thread, and ser
   const open = (name: string, source: typeof kv | Peer): Promise<Peer> =>
     openThreaded({
       ...{ name, listen: { port: 0 }, clients: { web: { secret, roles: { 'web/': 'write' } } } },
-      cluster: { id: 'found', expect: 2, discovery: { kv: source, token: 't' } },
+      cluster: { id: 'found', secret: 'c'.repeat(16), expect: 2, discovery: { kv: source, token: 't' } },
     });
   const [a, b] = await Promise.all([open('a', kv), open('b', registry)]);
   await vi.waitFor(() => expect(a.status().problems?.[0]?.message).toContain('the registry is down'), patient);

@@ -100,6 +100,7 @@ export function checkPeerOptions(options: PeerOptions): void {
   checkSecretMode(options);
   checkReach(options);
   checkThread(options);
+  checkCredentials(options);
 }
 
 function checkAdvertise(options: PeerOptions): void {
@@ -226,6 +227,24 @@ function checkReach({ name, advertise, cluster, listen, transport }: PeerOptions
     throw invalid('listen.host', `${host} is ${open}`);
   if ((cluster.dns ?? cluster.discovery) !== undefined && advertise !== undefined && isOpen(advertise))
     throw invalid('advertise', `${advertise} is ${open}`);
+}
+
+/** Loopback protects neither an application's server, which a proxy may publish, nor the limits of accounts. */
+function checkCredentials({ cluster, listen, clients = {} }: PeerOptions): void {
+  if (listen === undefined || cluster.solo === true || cluster.insecure === true || cluster.lenient === true) return;
+  if (cluster.secret !== undefined || (asksForCertificates(listen) && hasCertificate(listen.tls))) return;
+  const remedies = 'run `coterie secret` for one, use mutual TLS, or set cluster.insecure to allow it';
+  if (listen.server !== undefined)
+    throw invalid('cluster.secret', `is required with listen.server, or its visitors have full access: ${remedies}`);
+  if (Object.keys(clients).length > 0)
+    throw invalid(
+      'cluster.secret',
+      `is required with clients, or a client without a name has full access: ${remedies}`,
+    );
+}
+
+function hasCertificate(tls: ListenOptions['tls']): boolean {
+  return typeof tls === 'object' && (tls.cert ?? tls.certFile ?? tls.pfx) !== undefined;
 }
 
 /** Whether mutual TLS is on, which requires a certificate authority. */

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { invalid } from '@coterie/errors';
-import { nearestName, shown } from '@coterie/kv';
+import { kindOf, nearestName } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
 import { normalizeSecret } from '@coterie/transport-ws';
 import { checkedSecrets, isObject } from './value-checks.js';
@@ -54,18 +54,19 @@ const example = "{ billing: { secret: '…', roles: { 'billing/': 'write' } } }"
  */
 export function checkClients(clients: unknown, clusterSecret: unknown, certificates: boolean): void {
   if (clients === undefined) return;
-  if (!isObject(clients)) throw invalid('clients', `must be an object such as ${example}, not ${shown(clients)}`);
+  if (!isObject(clients)) throw invalid('clients', `must be an object such as ${example}, not ${kindOf(clients)}`);
   const byShare = new Map<number, string>();
   for (const [name, account] of Object.entries(clients)) {
     const argument = `clients.${name}`;
     if (!/^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$/.test(name))
       throw invalid(argument, 'must have a name of 1 to 128 letters, digits, dots, dashes or underscores');
     if (!isObject(account))
-      throw invalid(argument, `must be an object such as the one in ${example}, not ${shown(account)}`);
+      throw invalid(argument, `must be an object such as the one in ${example}, not ${kindOf(account)}`);
     for (const field of Object.keys(account))
       if (!fields.includes(field))
         throw invalid(
-          `${argument}.${field}`,
+          // In YAML, `secret:VALUE` without a space is one key.
+          `${argument}.${field.replace(/[:=].*/s, ':…')}`,
           `is not an option: did you mean ${nearestName(field, fields) ?? fields.join(', ')}?`,
         );
     if (account['secret'] === undefined && !certificates)
@@ -99,16 +100,16 @@ function checkSecrets(argument: string, given: unknown, clusterSecret: unknown):
 export function checkRoles(argument: string, account: Readonly<Record<string, unknown>>): void {
   const { roles: granted, allow, manage } = account;
   if (manage !== undefined && typeof manage !== 'boolean')
-    throw invalid(`${argument}.manage`, `must be true or false, not ${shown(manage)}`);
+    throw invalid(`${argument}.manage`, `must be true or false, not ${kindOf(manage)}`);
   // An operator's account needs no access to keys.
   if (manage === true && granted === undefined && allow === undefined) return;
   if ((granted === undefined) === (allow === undefined))
     throw invalid(argument, "needs either roles such as { 'billing/': 'write' }, or an allow function");
   if (allow !== undefined && typeof allow !== 'function')
-    throw invalid(`${argument}.allow`, `must be a function, not ${shown(allow)}`);
+    throw invalid(`${argument}.allow`, `must be a function, not ${kindOf(allow)}`);
   if (granted === undefined) return;
   if (!isObject(granted))
-    throw invalid(`${argument}.roles`, `must be an object such as { 'billing/': 'write' }, not ${shown(granted)}`);
+    throw invalid(`${argument}.roles`, `must be an object such as { 'billing/': 'write' }, not ${kindOf(granted)}`);
   const prefixes = Object.keys(granted);
   const bytes = prefixes.reduce((sum, prefix) => sum + Buffer.byteLength(prefix), 0);
   if (prefixes.length > replicatedLimits.leaseRanges || bytes > prefixBytesMax) {
@@ -117,7 +118,7 @@ export function checkRoles(argument: string, account: Readonly<Record<string, un
   }
   for (const [prefix, role] of Object.entries(granted))
     if (!roles.includes(role as ClientRole))
-      throw invalid(`${argument}.roles['${prefix}']`, `must be ${roles.join(', ')}, not ${shown(role)}`);
+      throw invalid(`${argument}.roles['${prefix}']`, `must be one of ${roles.join(', ')}`);
 }
 
 /** The index of a client's range of lease ids. It is the same on every member, and must be unique per client. */

@@ -27,11 +27,6 @@ export function autopilotOf(options: PeerOptions, logger: Logger): AutopilotSett
 export function warnOfIgnoredOptions(options: PeerOptions, logger: Logger): void {
   if (options.cluster.lenient === true)
     logger.warn({ option: 'cluster.lenient' }, 'unauthenticated peers are accepted until cluster.lenient is removed');
-  const secrets = [options.cluster, ...Object.values(options.clients ?? {})].flatMap(({ secret }) => secret ?? []);
-  if (secrets.some((secret) => secret.trim() === '')) {
-    const text = 'a secret is only white space, so anyone can guess it: replace it with one from `npx coterie secret`';
-    warnOfIgnored('secret', text, logger, 'COTERIE_WEAK_SECRET');
-  }
   if (options.cluster.solo !== true) return;
   for (const option of ['autopilot', 'listen', 'transport'] as const) {
     const text = `openPeer: the option ${option} has no effect with cluster.solo: a solo peer does not use the network`;
@@ -40,11 +35,11 @@ export function warnOfIgnoredOptions(options: PeerOptions, logger: Logger): void
 }
 
 /** Without a logger, this warns once per process, however many peers have the option. */
-export function warnOfIgnored(option: string, text: string, logger: Logger, code = 'COTERIE_IGNORED_OPTION'): void {
+export function warnOfIgnored(option: string, text: string, logger: Logger): void {
   if (!emitsWarnings(logger)) {
     logger.warn({ option }, text);
   } else if (!warned.has(text)) {
     warned.add(text);
-    process.emitWarning(text, 'CoterieWarning', code);
+    process.emitWarning(text, 'CoterieWarning', 'COTERIE_IGNORED_OPTION');
   }
 }

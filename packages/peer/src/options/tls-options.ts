@@ -1,18 +1,13 @@
 import { invalid } from '@coterie/errors';
-import { checkSecretTls } from '@coterie/transport-ws';
+import { checkSecretTls, checkTlsOptions } from '@coterie/transport-ws';
 import { type PeerOptions } from './peer-options.js';
 import { isObject } from './value-checks.js';
 
 /** @param serves whether the peer has its own port */
 export function checkTls(tls: unknown, serves: boolean): void {
-  if (tls === undefined || tls === 'secret') return;
+  checkTlsOptions('listen.tls', tls);
+  if (!isObject(tls)) return;
   const example = "{ certFile: 'tls.crt', keyFile: 'tls.key', caFile: 'ca.crt' }";
-  // The value is not shown, because it may be the secret itself.
-  if (!isObject(tls)) throw invalid('listen.tls', `must be an object such as ${example}, or the word 'secret'`);
-  for (const name of ['certFile', 'keyFile', 'caFile'])
-    for (const given of Object.keys(tls))
-      if (given !== name && given.toLowerCase() === name.toLowerCase())
-        throw invalid(`listen.tls.${given}`, `is not an option: did you mean listen.tls.${name}?`);
   const has = (...names: readonly string[]): boolean => names.some((name) => tls[name] !== undefined);
   if (serves && !(has('cert', 'certFile') && has('key', 'keyFile')) && !has('pfx'))
     throw invalid('listen.tls', `needs a certificate and its key: ${example}`);

@@ -12,6 +12,8 @@ export function checkedSecrets(argument: string, given: unknown): readonly strin
     );
   if (secrets.some((secret) => typeof secret !== 'string' || secret.length < 16))
     throw invalid(argument, "must be a string of 16 characters or more (32 with tls: 'secret'): run `coterie secret`");
+  if (secrets.some((secret) => (secret as string).trim() === ''))
+    throw invalid(argument, 'is only white space: use a secret from `coterie secret`');
   return secrets as readonly string[];
 }
 

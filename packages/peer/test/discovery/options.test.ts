@@ -75,7 +75,7 @@ describe('invalid discovery options are refused with ERR_INVALID_ARGUMENT', () =
     [
       'advertise',
       'missing with a server that does not listen yet',
-      { listen: { server: createServer(), path: '/coterie' } },
+      { listen: { server: createServer(), path: '/coterie' }, cluster: { id: 'orders', dns, secret: 's'.repeat(16) } },
     ],
     ['advertise', 'a remote ws: URL without security', { advertise: 'ws://a.test:1', cluster: { id: 'orders', dns } }],
     [

@@ -56,7 +56,7 @@ const attached = `
   const servers = [http.createServer((_, res) => res.end('x')), http.createServer()];
   const ports = [await listen(servers[0]), await listen(servers[1])];
   const peers = { a: 'ws://127.0.0.1:' + ports[0] + '/c', b: 'ws://127.0.0.1:' + ports[1] + '/c' };
-  const open = (name, server) => openPeer({ name, dataDir: ':memory:', listen: { server, path: '/c' }, cluster: { id: 'x', peers } });
+  const open = (name, server) => openPeer({ name, dataDir: ':memory:', listen: { server, path: '/c' }, cluster: { id: 'x', peers, secret: 's'.repeat(16) } });
   const [a, b] = await Promise.all([open('a', servers[0]), open('b', servers[1])]);
   for (const peer of [a, b]) peer.closed.then(() => say('peer closed'));
   await a.ready();

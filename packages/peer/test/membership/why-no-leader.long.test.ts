@@ -146,7 +146,7 @@ describe('the reason that ready() and status() give for waiting', () => {
     const trio = await Trio.make();
     const server = http.createServer();
     const attached = { listen: { server, path: '/coterie' }, advertise: `${trio.peers.c}/coterie` };
-    const [a, , c] = [await trio.open('a'), await trio.open('b'), await trio.open('c', attached)];
+    const [a, , c] = [await trio.open('a'), await trio.open('b'), await trio.open('c', attached, { insecure: true })];
     expect(await readySays(c, 'c', 'not-listening')).toContain('listen()');
     await new Promise<void>((resolve) => server.listen(trio.ports.c, '127.0.0.1', resolve));
     open.unshift({ close: () => new Promise((resolve) => server.close(resolve)) });

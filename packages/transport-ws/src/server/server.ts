@@ -241,7 +241,7 @@ export class PeerServer {
     const { origin } = request.headers;
     const { origins, insecure, lenient, proves } = this.#host.options;
     if (origin !== undefined && !origins.includes(origin)) return 'browsers are not served';
-    // An application's server may listen on a public interface although no authentication is configured.
+    // An application's server may listen on a public interface without TLS.
     if (insecure || lenient || isLoopback(request.socket.remoteAddress ?? '')) return undefined;
     if (!proves) return 'only loopback is served';
     return 'encrypted' in request.socket ? undefined : 'only loopback is served without TLS';

@@ -1,0 +1,3 @@
+import { testOmittedSettings } from './safe-starts/suite.js';
+
+testOmittedSettings();

@@ -1,0 +1,3 @@
+import { testVisibleMistakes } from './safe-starts/suite.js';
+
+testVisibleMistakes();
