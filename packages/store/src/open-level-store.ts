@@ -109,9 +109,14 @@ function isMissingState(current: number | undefined, found: Found, minAppliedInd
 async function createStore(directory: StoreDirectory, options: Opening): Promise<Found> {
   const number = (directory.numbers().at(-1) ?? 0) + 1;
   const found = await openStore(directory, options, number);
-  // Written last, so a store without CURRENT has never been used.
-  directory.makeCurrent(number);
-  return found;
+  try {
+    // Written last, so a store without CURRENT has never been used.
+    directory.makeCurrent(number);
+    return found;
+  } catch (error) {
+    await closeQuietly(found.store);
+    throw error;
+  }
 }
 
 async function openStore(directory: StoreDirectory, options: Opening, number: number): Promise<Found> {
