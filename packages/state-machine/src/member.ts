@@ -146,6 +146,7 @@ export class Member<Result> implements ReplicatedStateMachine<Result> {
     await transport.start({
       self: { id: this.#roster.own.id, name, address: cluster.peers[name]! },
       clusterId: cluster.id,
+      electionTimeoutMs: options.electionTimeoutMs,
       onMessages: (_from, messages) => this.#node?.receive(messages),
       onBytes: (_from, bytes) => this.#node?.receiveForwarded(bytes),
       onArriving: (from) => this.#node?.arriving?.(from),

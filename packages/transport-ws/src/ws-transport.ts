@@ -299,6 +299,7 @@ export class WsTransport implements Transport {
       ...this.#options,
       keepalive,
       faults,
+      probeTimeoutMs: handler.electionTimeoutMs ?? this.#options.limits.pingIntervalMs,
       downLevel: handler.onLink === undefined ? 'warn' : 'debug',
       dial: (peer, signal) => this.#dial(peer, 'raft', signal),
       unreachable: (id, reason) => this.#guard(() => handler.onUnreachable(id, reason)),

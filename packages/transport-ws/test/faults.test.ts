@@ -9,7 +9,7 @@ import type { LinkFault } from '@coterie/raft';
 import { describe, expect, it } from 'vitest';
 import { faultOfError, faultOfSilence } from '../src/connection/dial-fault.js';
 import type { Hello } from '../src/wire/hello.js';
-import { Caller, closeAfterwards, hello, listen, open, openPair, pause, quick, until, type End } from './ends.js';
+import { Caller, closeAfterwards, End, hello, listen, open, openPair, pause, quick, until } from './ends.js';
 
 const limits = { ...quick, connectTimeoutMs: 200 };
 const faultOf = (end: End, id: number): LinkFault | undefined =>
@@ -139,19 +139,18 @@ describe('the link status of two peers', () => {
     await until('both ways', () => faultOf(a, 2) === undefined && faultOf(b, 1) === undefined);
   });
 
-  it("is 'name-taken' on all sides for as long as two processes share a name", async () => {
+  it("is 'name-taken' for the listener and the second process, for as long as two share a name", async () => {
     const [a, b] = await openPair({ limits });
     const twin = await open(2, { limits });
     twin.transport.setPeers([a.peer]);
-    await until('all know', () =>
-      [faultOf(a, 2), faultOf(b, 1), faultOf(twin, 1)].every((f) => f?.reason === 'name-taken'),
-    );
+    await until('both know', () => [faultOf(a, 2), faultOf(twin, 1)].every((f) => f?.reason === 'name-taken'));
     await twin.transport.close();
     await until('over', () => faultOf(a, 2) === undefined && faultOf(b, 1) === undefined);
   });
 
   it("is not 'name-taken' when a new connection replaces a dead one", async () => {
-    const end = await open(1, { limits: { ...limits, pingIntervalMs: 60_000 } });
+    const end = new End(1, { limits: { ...limits, pingIntervalMs: 60_000 } });
+    await closeAfterwards(end.transport).start({ ...end.handler, electionTimeoutMs: 100 });
     const friend = { id: 7, name: 'friend' };
     end.transport.setPeers([{ ...friend, address: await goneAddress() }]);
     const dead = await new Caller(end.transport.address ?? '').enter(friend, end);
@@ -159,7 +158,7 @@ describe('the link status of two peers', () => {
     await new Caller(end.transport.address ?? '').enter(friend, end);
     await pause(2 * limits.closeGraceMs);
     expect(faultOf(end, 7)).toMatchObject({ reason: 'refused' });
-    // Replacing a live connection does count as a second process.
+    // A connection beside a live one does count as a second process.
     await new Caller(end.transport.address ?? '').enter(friend, end);
     await until('seen', () => faultOf(end, 7)?.reason === 'name-taken');
   });

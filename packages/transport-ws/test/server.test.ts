@@ -185,14 +185,6 @@ describe('a listener', () => {
     expect((await caller.closed).code).toBe(closeCodes.removed);
     expect(end.beats).toEqual([1]);
   });
-
-  it('keeps the newer of two connections of one peer', async () => {
-    const end = await listening();
-    const older = await new Caller(end.transport.address ?? '').enter(friend, end);
-    const newer = await new Caller(end.transport.address ?? '').enter(friend, end);
-    expect((await older.closed).code).toBe(closeCodes.replaced);
-    expect(newer.ws.readyState).toBe(newer.ws.OPEN);
-  });
 });
 
 it('two peers that dial each other at the same time both stay connected', async () => {

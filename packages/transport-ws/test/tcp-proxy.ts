@@ -42,6 +42,11 @@ export class TcpProxy {
     for (const socket of [...this.#pairs].flat()) socket.resume();
   }
 
+  /** The present connections pass nothing more, not even their end. New ones work. */
+  abandon(): void {
+    for (const socket of [...this.#pairs].flat()) socket.removeAllListeners('data').removeAllListeners('close').pause();
+  }
+
   cut(): void {
     for (const socket of [...this.#pairs].flat()) socket.resetAndDestroy();
   }

@@ -213,6 +213,7 @@ export class PeerLifecycle {
 
   #listen(): Promise<void> {
     return this.#transport.listen({
+      electionTimeoutMs: this.#parts.options.electionTimeoutMs,
       onMessages: (messages) => this.#stage.replica?.node.receive(messages),
       onForwarded: (bytes, from) => this.#stage.replica?.node.receiveForwarded(bytes, from),
       onArriving: (member) => this.#stage.replica?.node.arriving?.(member),

@@ -24,7 +24,7 @@ import { VoteFloor } from './vote-floor.js';
 import { TraceChannel, tracesKind } from './trace-channel.js';
 
 /** Receives a peer's incoming traffic. Control messages are decoded, and their sender matches their link. */
-export interface MemberHandler {
+export interface MemberHandler extends Pick<TransportHandler, 'electionTimeoutMs'> {
   onMessages(messages: readonly Message[]): void;
   onForwarded(bytes: Uint8Array, from?: NodeId): void;
   onArriving?(member: NodeId): void;
@@ -124,6 +124,7 @@ export class MemberTransport implements Transport {
     const linkHandler: TransportHandler = {
       self: this.#directory.self,
       clusterId: this.#clusterId,
+      electionTimeoutMs: handler.electionTimeoutMs,
       onMessages: (link, messages) => this.#onMessages(link, messages),
       onBytes: (link, bytes) => this.#onBytes(link, bytes),
       onArriving: (link) => this.#onArriving(link),

@@ -159,8 +159,9 @@ describe('the reason that ready() and status() give for waiting', () => {
     const [a, , c] = [await trio.open('a'), await trio.open('b'), await trio.open('c')];
     await Promise.all([a.ready(), c.ready()]);
     const twin = await trio.open('c', { listen: { port: 0 } });
-    for (const [peer, about] of [[a, 'c'] as const, [c, 'a'] as const, [twin, 'a'] as const])
+    for (const [peer, about] of [[a, 'c'] as const, [twin, 'a'] as const])
       expect(await sees(peer, about, 'name-taken')).toMatch(/was its data directory copied/);
+    await c.put('k', 'the original goes on');
   });
 });
 

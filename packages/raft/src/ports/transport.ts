@@ -109,6 +109,8 @@ export interface TransportCaller {
 export interface TransportHandler {
   readonly self: TransportPeer;
   readonly clusterId: string;
+  /** How long a peer's connection may fail to answer before a newer one of that peer replaces it. */
+  readonly electionTimeoutMs?: number | undefined;
   /**
    * Delivers the messages of one `send`, some of which may be missing. The handler takes ownership of them and their
    * bytes.

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { monotonicNow } from '@coterie/system';
+import { clearTimeout, monotonicNow, setImmediate, setTimeout } from '@coterie/system';
 import type { RawData, WebSocket } from 'ws';
 import type { CloseCode } from '../wire/hello.js';
 import type { Keepalive } from './keepalive.js';
@@ -41,6 +41,7 @@ export class Connection {
   #ended = false;
   #missed = 0;
   #bytesRead: number;
+  #probes = 0;
   /** When the ping that is being timed was sent. Pings carry it, so that the pong of an older one is not mistaken. */
   pingedMs: number | undefined;
 
@@ -86,6 +87,39 @@ export class Connection {
   terminate(reason: string): void {
     this.#fault ??= reason;
     this.#ws.terminate();
+  }
+
+  pause(): void {
+    this.#ws.pause();
+  }
+
+  resume(): void {
+    this.#ws.resume();
+  }
+
+  /**
+   * Sends a ping, and reports once whether the other end has answered it in time. Only its pong counts, because other
+   * data may be from a process that has ended since. The time for which the keepalive has heard nothing counts too, so
+   * a redial after an outage does not wait. Call it only while the connection is open.
+   */
+  probe(timeoutMs: number, done: (answered: boolean) => void): void {
+    const mark = `probe ${++this.#probes}`;
+    const silentMs = this.#socket.bytesRead === this.#bytesRead ? this.#missed * this.#keepalive.intervalMs : 0;
+    let settled = false;
+    const settle = (answered: boolean): void => {
+      if (settled) return;
+      settled = true;
+      clearTimeout(timer);
+      this.#ws.off('pong', onPong).off('close', onClose);
+      done(answered);
+    };
+    const onPong = (data: Buffer): void => {
+      if (data.toString() === mark) settle(true);
+    };
+    const onClose = (): void => settle(false);
+    // After a stall of the local event loop, the pong may be waiting in the socket. It is read before the immediate.
+    const timer = setTimeout(() => setImmediate(() => settle(false)), Math.max(0, timeoutMs - silentMs));
+    this.#ws.on('pong', onPong).on('close', onClose).ping(mark);
   }
 
   /**

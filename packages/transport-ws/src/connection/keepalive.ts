@@ -6,10 +6,12 @@ interface Pingable {
 
 /** One timer that pings all connections of a transport. */
 export class Keepalive {
+  readonly intervalMs: number;
   readonly #connections = new Set<Pingable>();
   readonly #timer: NodeJS.Timeout;
 
   constructor(intervalMs: number, missesMax: number, onTick?: () => void) {
+    this.intervalMs = intervalMs;
     this.#timer = setInterval(() => {
       for (const connection of this.#connections) connection.tick(missesMax);
       onTick?.();

@@ -69,6 +69,11 @@ export class PeerLink {
     return this.#state;
   }
 
+  /** Undefined between two connections. */
+  get connection(): Connection | undefined {
+    return this.#connection;
+  }
+
   /** Queued bytes that the operating system has not accepted yet. */
   get backlogBytes(): number {
     return this.#outbox.bytes + this.#waitingBytes + (this.#connection?.backlogBytes ?? 0);
@@ -223,7 +228,7 @@ export class PeerLink {
     this.#host.logger[level]({ peer: name, why }, 'connection lost');
     if (code === closeCodes.replaced) {
       // The listener keeps one connection per name, and this process has made no other.
-      const detail = "another process with this peer's name has replaced it there";
+      const detail = "another process with this peer's name is connected there";
       this.#host.faults.seen(id, { reason: 'name-taken', detail }, true);
     } else if (!this.#stable) {
       this.#dropped = true;

@@ -4,10 +4,13 @@ import { Connection, type OpenSocket } from '../connection/connection.js';
 import { decodeMessages } from '../wire/frame.js';
 import { closeCodes, type CloseCode } from '../wire/hello.js';
 import { isBytesFrame, readBytesFrame } from '../wire/bytes-frame.js';
+import { Newcomer } from './newcomer.js';
 import { PeerLink, type LinkHost, type LinkState } from './peer-link.js';
 
 /** Adds the receive callbacks. Neither may throw. */
 export interface LinksHost extends LinkHost {
+  /** How long a connection has to answer a ping before a newer one of its peer replaces it. */
+  readonly probeTimeoutMs: number;
   onMessages(from: number, messages: readonly Message[]): void;
   onArriving(from: number): void;
   onBytes(from: number, bytes: Uint8Array): void;
@@ -36,7 +39,7 @@ const arrivingMs = 20;
 
 const twoOfOneName: LinkFault = {
   reason: 'name-taken',
-  detail: 'two processes with this name connect to this peer, and keep replacing each other',
+  detail: 'two processes with this name connect to this peer',
 };
 
 /** The Raft lane: one outgoing and one incoming connection per listed peer. */
@@ -44,6 +47,8 @@ export class PeerLinks {
   readonly #host: LinksHost;
   readonly #outgoing = new Map<number, PeerLink>();
   readonly #incoming = new Map<number, Connection>();
+  /** At most one for each peer, beside its incoming connection. */
+  readonly #newcomers = new Map<number, Newcomer>();
   readonly #open = new Set<Connection>();
 
   constructor(host: LinksHost) {
@@ -60,6 +65,7 @@ export class PeerLinks {
         this.#host.faults.moved(id);
         continue;
       }
+      this.#refuseNewcomer(id, closeCodes.removed, 'no longer listed');
       this.#dismiss(id, closeCodes.removed, 'no longer listed');
       this.#host.faults.remove(id);
     }
@@ -76,7 +82,10 @@ export class PeerLinks {
     return this.#outgoing.get(id);
   }
 
-  /** Accepts an incoming connection. It replaces the peer's previous one, which may be left from before a restart. */
+  /**
+   * Accepts an incoming connection. The peer's previous one may be left from before a restart or an outage, and is then
+   * replaced. If it still answers, the new one is from a second process with the peer's name, and is refused.
+   */
   accept(peer: TransportPeer, socket: OpenSocket): void {
     let frameSinceMs: number | undefined;
     const connection: Connection = new Connection(socket, this.#host.keepalive, {
@@ -84,6 +93,7 @@ export class PeerLinks {
         frameSinceMs = undefined;
         // Data still buffered on a replaced connection is older than the new connection's.
         if (this.#incoming.get(peer.id) === connection) this.#receive(peer, frame);
+        else if (this.#newcomers.get(peer.id)?.connection === connection) this.#newcomers.get(peer.id)!.hold(frame);
       },
       closed: (why, code) => {
         this.#open.delete(connection);
@@ -100,12 +110,17 @@ export class PeerLinks {
       const nowMs = monotonicNow();
       if (nowMs - (frameSinceMs ??= nowMs) >= arrivingMs) this.#host.onArriving(peer.id);
     });
-    this.#dismiss(peer.id, closeCodes.replaced, 'replaced by a newer connection');
-    this.#incoming.set(peer.id, connection);
-    this.#host.faults.heard(peer.id, socket.socket.remoteAddress ?? 'somewhere');
     this.#open.add(connection);
-    this.#outgoing.get(peer.id)?.called();
-    this.redialNow();
+    const previous = this.#incoming.get(peer.id);
+    const callsFrom = socket.socket.remoteAddress ?? 'somewhere';
+    const isProbing = this.#newcomers.has(peer.id);
+    this.#refuseNewcomer(peer.id, closeCodes.replaced, 'replaced by a newer connection');
+    if (previous?.open !== true) {
+      this.#adopt(peer, connection, callsFrom);
+      return;
+    }
+    this.#newcomers.set(peer.id, new Newcomer(connection, callsFrom));
+    if (!isProbing) this.#probe(peer, previous);
   }
 
   /** One link has recovered. If the outage was local, the others have too. */
@@ -141,7 +156,52 @@ export class PeerLinks {
     for (const link of this.#outgoing.values()) link.close('closing');
     this.#outgoing.clear();
     this.#incoming.clear();
+    for (const id of this.#newcomers.keys()) this.#refuseNewcomer(id, closeCodes.closing, 'closing');
     for (const connection of this.#open) connection.close(closeCodes.closing, 'closing');
+  }
+
+  /**
+   * Decides between a peer's connection and its newcomer. If the peer has restarted, the outgoing connection is dead
+   * too. It is probed at the same time, so that the answers to the new process need not wait for the keepalive.
+   */
+  #probe(peer: TransportPeer, previous: Connection): void {
+    const { probeTimeoutMs } = this.#host;
+    const outgoing = this.#outgoing.get(peer.id)?.connection;
+    let deadDirections = 0;
+    const countDead = (): void => {
+      if (++deadDirections === 2) outgoing?.terminate('no answer in either direction');
+    };
+    if (outgoing?.open === true) outgoing.probe(probeTimeoutMs, (answered) => (answered ? undefined : countDead()));
+    previous.probe(probeTimeoutMs, (answered) => {
+      const newcomer = this.#newcomers.get(peer.id);
+      // If another connection was adopted meanwhile, the newcomer waits for the probe of that one.
+      if (newcomer === undefined || (this.#incoming.get(peer.id) ?? previous) !== previous) return;
+      if (answered) {
+        this.#refuseNewcomer(peer.id, closeCodes.replaced, 'another process with this name is connected');
+        return;
+      }
+      this.#newcomers.delete(peer.id);
+      if (!newcomer.connection.open) return;
+      countDead();
+      this.#adopt(peer, newcomer.connection, newcomer.callsFrom);
+      for (const frame of newcomer.release())
+        if (this.#incoming.get(peer.id) === newcomer.connection) this.#receive(peer, frame);
+    });
+  }
+
+  #adopt(peer: TransportPeer, connection: Connection, callsFrom: string): void {
+    this.#dismiss(peer.id, closeCodes.replaced, 'replaced by a newer connection');
+    this.#incoming.set(peer.id, connection);
+    this.#host.faults.heard(peer.id, callsFrom);
+    this.#outgoing.get(peer.id)?.called();
+    this.redialNow();
+  }
+
+  #refuseNewcomer(id: number, code: CloseCode, reason: string): void {
+    const newcomer = this.#newcomers.get(id);
+    this.#newcomers.delete(id);
+    newcomer?.release();
+    newcomer?.connection.close(code, reason);
   }
 
   #receive(peer: TransportPeer, frame: Buffer): void {
