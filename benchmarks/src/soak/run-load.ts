@@ -74,9 +74,9 @@ class Member {
 export async function runLoad(load: Load, folder: string, signal: AbortSignal): Promise<string[]> {
   const ports = await freePorts(2);
   const [url, members] = [`ws://127.0.0.1:${ports[0]}`, [] as Member[]];
-  const start = (title: string, name: 'a' | 'b', directory: string = name): Member => {
+  const start = (title: string, name: 'a' | 'b', directory: string = name, grows = name === 'b'): Member => {
     signal.throwIfAborted();
-    const cluster = { id: 'soak', ...(name === 'a' ? { peers: { a: url } } : { join: [url] }) };
+    const cluster = { id: 'soak', ...(grows ? { join: [url] } : { peers: { a: url } }) };
     const listen = { host: '127.0.0.1', port: ports[name === 'a' ? 0 : 1]! };
     const options = { name, cluster, listen, dataDir: path.join(folder, directory), limits };
     members.push(new Member(title, { load, options, backupFile: path.join(folder, 'backup') }));
@@ -88,7 +88,7 @@ export async function runLoad(load: Load, folder: string, signal: AbortSignal): 
   try {
     await start('first', 'a').run('open', 'lock', 'fill', 'ranges', 'old revisions', 'backup', 'overwrite');
     await killAll();
-    const leader = start('after a kill', 'a');
+    const leader = start('after a kill', 'a', 'a', true);
     await leader.run('open', 'lock');
     const joined = start('from a snapshot', 'b');
     await joined.run('open', 'lock');

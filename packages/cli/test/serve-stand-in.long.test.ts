@@ -52,7 +52,7 @@ const listed = ({ port, peers }: Place) => ({ listen: { port }, cluster: { peers
 const joined = ({ index, port, peers, name }: Place) => ({
   listen: { port },
   zone: `zone-${name}`,
-  cluster: index === 0 ? { peers: { n1: peers['n1'] } } : { join: [peers['n1']] },
+  cluster: { peers: index === 0 ? { n1: peers['n1'] } : undefined, join: Object.values(peers) },
 });
 const discovered = ({ port, discoveryUrl }: Place) => ({ listen: { port }, discoveryUrl, cluster: { expect: 3 } });
 
@@ -156,6 +156,12 @@ async function deploy(kind: Kind) {
       const options = kind.options({ ...member, peers, discoveryUrl });
       return startApplication({ ...options, name: member.name, dataDir, cluster: { ...options.cluster, id: 'shop' } });
     });
+  // With `join`, the first member needs a directory that has bootstrapped.
+  if ('join' in kind.options({ ...members[0]!, peers, discoveryUrl }).cluster) {
+    const [{ dataDir, port }] = members as [(typeof members)[number]];
+    const alone = { id: 'shop', peers: { n1: urls[0]! } };
+    await (await openPeer({ name: 'n1', dataDir, listen: { port }, cluster: alone, featureLevelMax: 8 })).close();
+  }
   const running = start();
   await settled(running, kind);
   if (kind.prepare !== undefined) {

@@ -90,8 +90,16 @@ test('the accounts of a configuration file are enforced', async () => {
 test('a single member grows with --join, and a removed member exits', async () => {
   const [a, b, c] = [await freeUrl(), await freeUrl(), await freeUrl()];
   const env = { COTERIE_URLS: a, COTERIE_CLUSTER: 'default' };
-  await ready(serve(`--name a --advertise ${a}`));
-  await ready(serve(`--name b --listen ${new URL(b).host} --join ${a} --zone west`));
+  const cwd = directory();
+  const alone = serve(`--name a --advertise ${a}`, {}, cwd);
+  await ready(alone);
+  const second = serve(`--name b --listen ${new URL(b).host} --join ${a} --zone west`);
+  let logged = '';
+  second.child.stderr.on('data', (chunk) => (logged += String(chunk)));
+  await expect.poll(() => logged, { timeout: 30_000 }).toContain("Restart 'a' with its data and cluster.join (--join)");
+  await stop(alone);
+  await ready(serve(`--name a --advertise ${a} --join ${b}`, {}, cwd));
+  await ready(second);
   const learner = serve(`--name c --advertise ${c} --join ${a} --learner`);
   await ready(learner);
   await expect

@@ -20,7 +20,13 @@ async function open(name: string, url: string, dataDir: string, how: object): Pr
 /** Two members stop, and the founder returns without its data. */
 async function withWipedFounder(dir: () => string): ReturnType<typeof connect> {
   const [a, b] = [await freeUrl(), await freeUrl()];
-  const peers = [await open('a', a, dir(), { peers: { a } }), await open('b', b, dir(), { join: [a] })];
+  const first = dir();
+  const isOnDisk = first !== ':memory:';
+  if (isOnDisk) await (await open('a', a, first, { peers: { a } })).close();
+  const peers = [
+    await open('a', a, first, isOnDisk ? { join: [b] } : { peers: { a } }),
+    await open('b', b, dir(), { join: [a] }),
+  ];
   await expect.poll(() => peers[0]!.status().members.filter(({ voter }) => voter).length, patiently).toBe(2);
   const client = await connect({ urls: [a, b], cluster: { id: 'c', secret } });
   onTestFinished(() => client.close());

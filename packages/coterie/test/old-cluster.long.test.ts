@@ -40,7 +40,7 @@ test.each([31, 32])(
     const urls = members.map(({ listen }) => `ws://127.0.0.1:${listen.port}`);
     const peers = { a: urls[0]! };
     const open = async (at: number): Promise<Peer> => {
-      const start = at === 0 ? { peers } : { join: [peers.a] };
+      const start = at === 0 ? { peers, join: urls } : { join: [peers.a] };
       const peer = await openPeer({ ...members[at]!, requestTimeoutMs, cluster: { ...cluster, ...start } });
       opened.push(peer);
       await peer.ready();

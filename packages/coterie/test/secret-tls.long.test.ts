@@ -128,7 +128,8 @@ test.each([
       const cluster: PeerOptions['cluster'] = { id: 'orders', secret, lenient, ...members };
       return open({ name: names[i]!, dataDir: dataDirs[i], advertise: urls[i], listen, cluster });
     };
-    const peers = await Promise.all([0, 1, 2].map((i) => start(i, first!, true)));
+    if (way !== 'peers') await (await start(0, first!, true)).close();
+    const peers = await Promise.all([0, 1, 2].map((i) => start(i, first!)));
     await Promise.all(peers.map((peer) => peer.ready(patient)));
     let writes = 0;
     const write = async (peer: Peer): Promise<void> => {

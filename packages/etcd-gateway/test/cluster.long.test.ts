@@ -142,6 +142,18 @@ describe('a cluster with a gateway on every member', () => {
     expect((await client.call('Cluster/MemberRemove', { ID: members.at(-1).ID }))['members']).toHaveLength(3);
   });
 
+  it.each([false, true])('grows from one member without a restart, as etcd does (isLearner: %s)', async (isLearner) => {
+    await using cluster = new GrowingCluster();
+    const [a] = await cluster.found(['a']);
+    const client = new EtcdClient((await serveEtcd(a!, { port: 0, open: true })).port);
+    const peerURLs = [(await cluster.url('b')).replace('ws:', 'http:')];
+    const { member } = await client.call('Cluster/MemberAdd', { peerURLs, isLearner });
+    await cluster.join('b', ['a']);
+    if (isLearner)
+      await expect.poll(() => client.call('Cluster/MemberPromote', { ID: member.ID }), patiently).toBeDefined();
+    await untilRoster(a!, 'a b');
+  });
+
   it('moves leadership, and fails calls that require a leader once the quorum is lost', async () => {
     await using cluster = new GrowingCluster({ electionTimeoutMs: 1_000 });
     const { peers, gateways, clients } = await threeGateways(cluster);

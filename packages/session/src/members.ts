@@ -32,6 +32,8 @@ export type MemberChange =
   | { readonly kind: 'promote' | 'demote' | 'remove'; readonly name: string }
   /** The first step of `leave()`. This demotion ends if the member returns instead of being removed. */
   | { readonly kind: 'demote'; readonly name: string; readonly leaving: true }
+  /** etcd's `MemberPromote`. As in etcd, the only voter needs no `cluster.join` for it. */
+  | { readonly kind: 'promote'; readonly name: string; readonly etcd: true }
   | { readonly kind: 'update'; readonly name: string; readonly url: string };
 
 /**

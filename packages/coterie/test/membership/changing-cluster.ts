@@ -82,6 +82,13 @@ export class ChangingCluster implements AsyncDisposable {
     }
   }
 
+  /** Bootstraps a cluster of one, and restarts it with the `cluster.join` that lets further voters in. */
+  async startToGrow(name: string, join: readonly string[]): Promise<void> {
+    await this.start([name], { peers: [name] });
+    await this.stop(name);
+    await this.start([name], { peers: [name], join });
+  }
+
   /** Closes the peers, whose processes must then exit by themselves. */
   async stop(...names: readonly string[]): Promise<void> {
     for (const name of names) {

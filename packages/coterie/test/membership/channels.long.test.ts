@@ -7,7 +7,7 @@ const patient = { timeout: 30_000 };
 test('learners link only for channels, and see each other as healthy after a promotion or a demotion', async () => {
   await using site = await Site.of(3);
   const [first] = Object.entries(site.peers);
-  const voter = await site.other(0, { cluster: { peers: Object.fromEntries([first!]) } });
+  const voter = await site.other(0, { dataDir: ':memory:', cluster: { peers: Object.fromEntries([first!]) } });
   const connected: string[] = [];
   const info = ({ peer }: { peer?: string }, text?: string) => text === 'connected' && connected.push(peer!);
   const logger = { debug: () => undefined, info, warn: () => undefined, error: () => undefined };

@@ -13,7 +13,7 @@ const timeout = 180_000;
 
 /** Grows a cluster from `a` to `a`, `b` and `c`. @returns a client that was given only the address of `a` */
 async function grown(cluster: ChangingCluster): Promise<ClusterClient> {
-  await cluster.start(['a'], { peers: ['a'] });
+  await cluster.startToGrow('a', ['b', 'c']);
   const client = await cluster.connect('a');
   await client.put('k', 'original');
   await cluster.start(['b', 'c'], { join: ['a'] });
@@ -48,7 +48,7 @@ test('a backup of a cluster without its founder is restored, grown and followed 
   await cluster.kill('b', 'c', 'd');
   for (const name of ['a', 'b', 'c']) cluster.wipe(name);
   await coterie({}, 'restore', file, '--data-dir', cluster.dataDir('b'), '--name', 'b', '--cluster', identity.id);
-  await cluster.start(['b'], { peers: ['b'] });
+  await cluster.start(['b'], { peers: ['b'], join: ['a', 'c'] });
   // The name that the old cluster had removed is free in the new one. A leftover of the old one stays outside.
   await cluster.open('d', { join: ['b'] });
   await cluster.start(['a', 'c'], { join: ['b'] });
@@ -82,34 +82,30 @@ test('a member that joined is force-recovered, grown and followed by a client', 
   expect((await client.get('k', { timeoutMs: 30_000 }))?.value).toBe('recovered');
 });
 
-test('a wiped founder bootstraps a second cluster, which the old members and clients ignore', { timeout }, async () => {
-  await using cluster = await ChangingCluster.of(['a', 'b', 'c']);
-  await using client = await grown(cluster);
-  const lock = await createLocks(client).mutex('m').acquire();
-  using writer = new SteadyWriter(client, 100);
-  await writer.progress(20);
+test(
+  'the second cluster of a wiped founder stops, and the old members and clients ignore it',
+  { timeout },
+  async () => {
+    await using cluster = await ChangingCluster.of(['a', 'b', 'c']);
+    await using client = await grown(cluster);
+    const lock = await createLocks(client).mutex('m').acquire();
+    using writer = new SteadyWriter(client, 100);
+    await writer.progress(20);
 
-  await cluster.kill('a');
-  cluster.wipe('a');
-  await cluster.start(['a'], { peers: ['a'] });
-  await cluster.at('a').call('put', 'k', 'stray');
-  await writer.progress(50);
-  // For a moment, the stray is the only cluster with a leader.
-  const leader = (await cluster.status('b')).leader!;
-  await cluster.kill(leader);
-  await cluster.start([leader], { join: ['a'] });
-  await writer.progress(50);
+    await cluster.kill('a');
+    cluster.wipe('a');
+    await cluster.open('a', { peers: ['a'] });
+    expect(await cluster.at('a').call('ending')).toEqual({ reason: 'failed', code: 'ERR_DATA_DIR_MISMATCH' });
+    await writer.progress(50);
+    expect((await client.get('k'))?.value).toBe('original');
 
-  expect(await cluster.at('a').call('entries', '')).toEqual([['k', 'stray', expect.any(Number)]]);
-  expect((await cluster.status('a')).members.map(({ name }) => name)).toEqual(['a']);
-  expect((await client.get('k'))?.value).toBe('original');
-
-  // The remedy: with `join`, an empty directory never bootstraps.
-  await cluster.stop('a');
-  cluster.wipe('a');
-  await cluster.start(['a'], { peers: ['a'], join: ['b'] });
-  await cluster.expectVoters(['a', 'b', 'c']);
-  expect(await cluster.at('a').call('get', 'k')).toMatchObject({ value: 'original' });
-  await writer.verify();
-  expect(lock.held).toBe(true);
-});
+    // The remedy: with `join`, an empty directory never bootstraps.
+    await cluster.stop('a');
+    cluster.wipe('a');
+    await cluster.start(['a'], { peers: ['a'], join: ['b'] });
+    await cluster.expectVoters(['a', 'b', 'c']);
+    expect(await cluster.at('a').call('get', 'k')).toMatchObject({ value: 'original' });
+    await writer.verify();
+    expect(lock.held).toBe(true);
+  },
+);

@@ -17,7 +17,7 @@ test(
   { timeout: 300_000 },
   async () => {
     await using cluster = await ChangingCluster.of([...first, ...second]);
-    await cluster.start(['a'], { peers: ['a'] });
+    await cluster.startToGrow('a', ['b', 'c']);
     await using client = await cluster.connect('a');
     const lock = await createLocks(client).mutex('throughout').acquire();
     using writer = new SteadyWriter(client, putsPerSecond);

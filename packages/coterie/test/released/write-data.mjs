@@ -112,13 +112,18 @@ const kinds = {
   async grown() {
     const ports = await freePorts(5);
     const first = `ws://127.0.0.1:${ports[0]}`;
+    // The first member bootstraps alone, and needs `join` before others may vote.
+    const alone = { id: 'released', peers: { a: first } };
+    await (
+      await openPeer({ name: 'a', dataDir: at('grown/a'), listen: { port: ports[0] ?? 0 }, cluster: alone })
+    ).close();
     const open = [];
     for (const [i, name] of ['a', 'b', 'c', 'learner', 'gone'].entries()) {
       const peer = await openPeer({
         name,
         dataDir: at(`grown/${name}`),
         listen: { port: ports[i] ?? 0, host: '127.0.0.1' },
-        cluster: { id: 'released', ...(i === 0 ? { peers: { a: first } } : { join: [first] }) },
+        cluster: { ...(i === 0 ? alone : { id: 'released' }), join: [first] },
         learner: name === 'learner',
         zone: `zone-${name}`,
       });

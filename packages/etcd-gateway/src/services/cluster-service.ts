@@ -69,7 +69,7 @@ export async function promoteMember({ ID }: ById, call: Call): Promise<MemberLis
   const { name, voter } = find(await rosterOf(call), ID);
   if (voter) throw etcdError('notLearner');
   try {
-    await call.peer.members.promote(name, call.user().control);
+    await call.engine.promote({ name }, call.user().control);
   } catch (error) {
     // Tools repeat the call for as long as they receive this error.
     throw isConflict(error, /not caught up|does not respond/) ? etcdError('learnerNotReady') : error;

@@ -95,6 +95,8 @@ export interface GatewayEngine {
     request: { readonly consistency: ReportConsistency; readonly poll: boolean },
     control: CallControl,
   ): Promise<Positioned<Roster>>;
+  /** Promotes a learner by etcd's rules. */
+  promote(request: { readonly name: string }, control: CallControl): Promise<null>;
   /** Replaces the client URLs that this member reports. */
   advertise(request: { readonly urls: readonly string[] }, control: CallControl): Promise<null>;
 }
@@ -109,5 +111,6 @@ export const gatewaySurface: Surface<GatewayEngine> = {
   watch: 'stream',
   requestProgress: 'read',
   roster: 'read',
+  promote: 'write',
   advertise: 'read',
 };

@@ -105,6 +105,10 @@ export class PeerGatewayEngine implements GatewayEngine {
     return { result, position: positionOf(replica) };
   }
 
+  promote({ name }: { readonly name: string }, control: CallControl): Promise<null> {
+    return this.#engine.changeMembers({ kind: 'promote', name, etcd: true }, control);
+  }
+
   async advertise({ urls }: { readonly urls: readonly string[] }): Promise<null> {
     this.#engine.network.clientUrls.own = urls;
     return null;

@@ -4,12 +4,13 @@ import type { TransportCaller } from '@coterie/raft';
 import type { Founder } from '../data-dir/identity.js';
 import type { ControlMessageOf } from '../network/control-message.js';
 import { founderLink, linkIdOf } from '../network/link-table.js';
-import { assignedBeforeDrop, intentLevel, intentOf } from '../network/member-intent.js';
+import { assignedBeforeDrop, intentLevel, intentOf, mayVote } from '../network/member-intent.js';
 import type { Assignment } from '../network/removals.js';
-import { holderOfUrl, whyNotAdd } from './change-plan.js';
+import { holderOfUrl, isUnnamed, whyNotAdd } from './change-plan.js';
 import type { ConfEdit } from './conf-edit.js';
 import { isJoining, type TrackedMember } from './member-states.js';
 import { isSameUrl, isZone, storableUrl, whyBadUrl } from './member-url.js';
+import { needsJoin } from './sole-founder.js';
 
 /** What the leader knows when it judges a join. */
 export interface AdmissionContext {
@@ -24,6 +25,8 @@ export interface AdmissionContext {
   readonly featureLevel: number;
   readonly electionTimeoutMs: number;
   readonly clientNames: readonly string[];
+  /** The leader's name, if it needs `cluster.join` before another member may vote. */
+  readonly soleFounder?: string | undefined;
   checkAddress(address: string): void;
   /** The highest feature level that a member supports, if it has reported that lately. */
   levelOf?(member: number): number | undefined;
@@ -43,8 +46,6 @@ type Join = ControlMessageOf<'join'>;
 
 /** A member at another address keeps its name for this many election timeouts of silence. It may only be paused. */
 const takeoverTimeouts = 3;
-/** A member that was added without a name, as etcd's API does, is identified by its address. */
-const unnamedPrefix = 'unnamed-';
 
 /** Decides on a join. The sender repeats it until the edit is applied, and is then told its id. */
 export function admit(join: Join, route: JoinRoute, context: AdmissionContext): Admission {
@@ -54,7 +55,7 @@ export function admit(join: Join, route: JoinRoute, context: AdmissionContext): 
   const position = founders.some(({ link }) => link !== undefined) ? undefined : founderLink(founders, name);
   const listed = position !== undefined && context.sameList;
   const unnamed = members.filter(
-    (m) => m.incarnation === '' && m.name.startsWith(unnamedPrefix) && m.name !== name && isSameUrl(m.url, join.url),
+    (m) => m.incarnation === '' && isUnnamed(m) && m.name !== name && isSameUrl(m.url, join.url),
   );
   const expected = named.length > 0 || (listed && !context.retired.includes(name));
   if ('link' in route && !(listed && route.link === position)) return undefined;
@@ -132,6 +133,8 @@ function addLearner(
   if (refusal !== undefined) return { refusal };
   const zone = isZone(join.zone) ? join.zone : undefined;
   const wanted = assigned?.wanted ?? (join.learner === true ? 'learner' : undefined);
+  if (context.soleFounder !== undefined && mayVote({ wanted }) && !previous.some(isUnnamed))
+    return { refusal: needsJoin(context.soleFounder, url) };
   const inherited = last === undefined ? false : last.byOption;
   const byOption = assigned?.wanted === undefined ? featureLevel >= intentLevel || undefined : inherited;
   const intent = { url, advertised: storableUrl(join.url), wanted, byOption };

@@ -1,6 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import { featureLevels } from '@coterie/kv/commands';
 import type { ChangeResult, ConfChange, CoreStatus, NodeId } from '@coterie/raft';
+import { inMemorySuffix } from '../data-dir/identity.js';
 import type { ControlMessageOf, HealthReport } from '../network/control-message.js';
 import { isObject } from '../options/value-checks.js';
 import { admit, type Admission, type JoinRoute } from './admission.js';
@@ -18,6 +19,8 @@ export interface ChangeLeaderHost extends MemberContext {
   readonly tracker: MemberTracker;
   /** Whether this member runs with a static list, which exempts it from autopilot. */
   readonly hasList: boolean;
+  /** Whether an empty directory with this peer's options would bootstrap a cluster without asking any other peer. */
+  readonly bootstrapsAlone: boolean;
   readonly joinTimeoutMs?: number | undefined;
   readonly policy?: MembershipPolicy | undefined;
   readonly clientNames?: readonly string[] | undefined;
@@ -89,6 +92,7 @@ export class ChangeLeader {
       ...host,
       members,
       clientNames,
+      soleFounder: this.#soleFounder(status),
       featureLevel: host.featureLevel(),
       founders: host.identity.founders ?? [],
       retired: directory.book?.retired ?? [],
@@ -139,6 +143,16 @@ export class ChangeLeader {
     return this.#states(status).flatMap((member) => (isJoining(member) && silent(member) ? [member.id] : []));
   }
 
+  /**
+   * This member's name, if a second voter must wait for its `cluster.join`. A cluster that has several voters must stay
+   * able to replace them, and one in memory has no data to keep.
+   */
+  #soleFounder({ conf }: CoreStatus): string | undefined {
+    const { bootstrapsAlone, identity } = this.#host;
+    const isAtRisk = bootstrapsAlone && conf.voters.length === 1 && !identity.incarnation.endsWith(inMemorySuffix);
+    return isAtRisk ? identity.name : undefined;
+  }
+
   get #hasLevel(): boolean {
     return this.#host.featureLevel() >= featureLevels.membership;
   }
@@ -169,7 +183,7 @@ export class ChangeLeader {
     const members = this.#states(status).map((member) =>
       member.leader || request.answered.has(member.id) ? member : { ...member, healthy: false, caughtUp: false },
     );
-    const plan = planChange(change, members, host.clientNames ?? []);
+    const plan = planChange(change, members, host.clientNames ?? [], this.#soleFounder(status));
     const waited = ++request.rounds > roundsMin && host.now() - request.sinceMs > host.electionTimeoutMs;
     if ('edit' in plan) this.#proposeWithSpare(plan.edit, status, members, host.now() - request.sinceMs > spareMs);
     else if (!plan.transient || waited) return plan.refusal;

@@ -9,6 +9,7 @@ import { arrived, isJoining, type TrackedMember } from './member-states.js';
 import { isSameUrl } from './member-url.js';
 import { whyNoQuorum } from './quorum-check.js';
 import { tolerantVoters } from './readiness.js';
+import { needsJoin } from './sole-founder.js';
 
 /** The edit for a change, or its refusal. A `transient` refusal depends on health, and may pass in a moment. */
 export type ChangePlan = { readonly edit: ConfEdit } | { readonly refusal: CoterieError; readonly transient: boolean };
@@ -18,16 +19,18 @@ export type ChangePlan = { readonly edit: ConfEdit } | { readonly refusal: Coter
  * change is pending, so a late request cannot revive a member that was removed.
  *
  * @param clientNames the names of remote clients
+ * @param soleFounder the leader's name, if it needs `cluster.join` before another member may vote
  */
 export function planChange(
   change: ChangeRequest,
   members: readonly TrackedMember[],
   clientNames: readonly string[],
+  soleFounder?: string,
 ): ChangePlan {
   const named = members.filter(({ name }) => name === change.name);
   const member = named.at(-1);
   const older = named.slice(0, -1).map(({ id }) => id);
-  if (change.kind === 'add') return planAdd(change, members, clientNames);
+  if (change.kind === 'add') return planAdd(change, members, clientNames, soleFounder);
   if (change.kind === 'remove')
     return keepingQuorum(change, { remove: named.map(({ id }) => id), retire: change.name }, members);
   if (member === undefined) {
@@ -39,6 +42,7 @@ export function planChange(
   switch (change.kind) {
     case 'promote': {
       if (member.voter) return { edit: { write: [{ ...member, wanted: 'voter' }] } };
+      if (soleFounder !== undefined && !('etcd' in change)) return refused(change, needsJoin(soleFounder, member.url));
       const voters = members.filter(({ id, voter }) => voter && !older.includes(id));
       if (voters.length >= votersMax) return refused(change, `the cluster has ${votersMax} voters, which is the limit`);
       if (!member.caughtUp) return refused(change, whyBehind(member), true);
@@ -92,6 +96,14 @@ function demotion(member: Member, leaving: boolean): Pick<Member, 'wanted' | 'le
   return mayVote(member) ? { wanted: 'demoted', leaving, promoted: member.wanted === 'voter' || undefined } : {};
 }
 
+/**
+ * Whether a member was added without a name, as etcd's API does. It is identified by its address. As in etcd, it may
+ * join any cluster of one, because etcd's tools do not restart the first member.
+ */
+export function isUnnamed({ name }: Pick<Member, 'name'>): boolean {
+  return name.startsWith('unnamed-');
+}
+
 /** The member of another name that has this address. */
 export function holderOfUrl<M extends Member>(
   wanted: Pick<Member, 'name' | 'url'>,
@@ -118,6 +130,7 @@ function planAdd(
   change: ChangeRequest & { readonly kind: 'add' },
   members: readonly TrackedMember[],
   clientNames: readonly string[],
+  soleFounder: string | undefined,
 ): ChangePlan {
   const { name, url } = change;
   const link = linkIdOf(name, url);
@@ -131,6 +144,8 @@ function planAdd(
   const why = whyNotAdd({ name, link }, members, clientNames);
   if (why !== undefined) return refused(change, why);
   const wanted = change.learner === true ? 'learner' : assignedBeforeDrop(name, members)?.wanted;
+  if (soleFounder !== undefined && mayVote({ wanted }) && !isUnnamed(change))
+    return refused(change, needsJoin(soleFounder, url));
   const role = { wanted, byOption: false, voter: false };
   return { edit: { write: [{ id: 0, name, url, link, ...role, incarnation: '', joining: true }] } };
 }

@@ -43,6 +43,7 @@ export function checkedChange(given: unknown, checkAddress: (address: string) =>
     throw new CoterieError('ERR_INVALID_ARGUMENT', { message, argument: 'name', outcome: 'not-applied' });
   }
   if (kind === 'demote' && given['leaving'] === true) return { kind, name, leaving: true };
+  if (kind === 'promote' && given['etcd'] === true) return { kind, name, etcd: true };
   if (kind !== 'add' && kind !== 'update') return { kind, name };
   const fault = whyBadUrl(url, checkAddress);
   if (fault !== undefined) throw invalidWrite('url', `${shown(url)} ${fault}`);

@@ -16,8 +16,6 @@ export interface MemberChangesHost extends Omit<ChangeLeaderHost, 'movedTo'> {
   readonly zone?: string | undefined;
   /** Whether this member's record stays as it is, even if its options differ. */
   readonly keepsRecord?: boolean | undefined;
-  /** Whether an empty directory with this peer's options would bootstrap a cluster without asking any other peer. */
-  readonly bootstrapsAlone: boolean;
   /** The identity as it is stored now. */
   stored(): Identity;
   /** Stores that this member's record is up to date with the advertised address. */
@@ -236,7 +234,7 @@ export class MemberChanges {
 function beforeGrowthError(): CoterieError {
   const message =
     'the data directory of this peer is from a time when it was the only voter, but the cluster has changed since: was ' +
-    'a snapshot or a copy restored? Writes that it has accepted since are not in the cluster. Empty the directory, ' +
-    'and start the peer with cluster.join (docs/operations/membership.md)';
+    'a snapshot or a copy restored? Writes that it has accepted since are not in the cluster. Move the directory ' +
+    'aside, and start the peer with cluster.join (docs/operations/membership.md)';
   return new CoterieError('ERR_CORRUPT', { message, retryable: false });
 }

@@ -12,11 +12,12 @@ import { OtherClusters, type OtherClustersHost } from './other-clusters.js';
 import type { Reconnector } from './reconnector.js';
 import { departure } from './replacement.js';
 import type { RollbackDetector } from './rollback-detector.js';
+import { SecondClusterCheck } from './sole-founder.js';
 
 export interface MembershipHost
   extends
     FeatureLevelHost,
-    Pick<MemberContext, 'identity' | 'send' | 'problem'>,
+    Pick<MemberContext, 'identity' | 'send' | 'problem' | 'diverged'>,
     Pick<OtherClustersHost, 'noteIdentity'> {
   /** This member's id is no longer in the cluster's configuration. */
   removed(permanently: boolean): void;
@@ -50,6 +51,7 @@ export class MembershipManager {
   readonly levels: FeatureLevelTracker;
   readonly #host: MembershipHost;
   readonly #otherClusters: OtherClusters;
+  readonly #secondCluster: SecondClusterCheck;
   #ticks = 0;
   #leaderTicks = 0;
   #searchTicks = 0;
@@ -73,6 +75,7 @@ export class MembershipManager {
       failed: (link) => (host.network?.problems.faultOf(link) ?? 'one-way') !== 'one-way',
       answers: (name) => host.network?.reconnector.reachesOutsider(name) === true,
     });
+    this.#secondCluster = new SecondClusterCheck({ ...host, probe: (to) => host.network?.reconnector.probe(to) });
   }
 
   /** Why this member must refuse writes: another peer was restored separately. */
@@ -89,6 +92,7 @@ export class MembershipManager {
   onControl(link: NodeId, message: ControlMessage): void {
     const { rollback, changes, directory, identity } = this.#host;
     if (changes?.stopIfFromBeforeGrowth() === true) return;
+    if (message.type === 'iam' && this.#secondCluster.onAnswer(message)) return;
     if (link !== 0) {
       rollback?.onControl(link, message);
       changes?.onControl(link, message);
@@ -116,6 +120,8 @@ export class MembershipManager {
       this.#otherClusters.observe(0, message);
       this.#noteLevel(message);
     }
+    // A certificate alone proves no membership: a client may have one from the same authority.
+    if (message.type === 'who' && credential === 'cluster') this.#secondCluster.onCall(message);
     const answer = message.type === 'join' ? this.#onJoin(message, { credential }) : undefined;
     if (answer !== undefined) return answer;
     const description = this.#describeSelf(message);

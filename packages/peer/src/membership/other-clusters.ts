@@ -159,7 +159,8 @@ export class OtherClusters {
     const own = this.#host.identity;
     const message =
       `'${name}' belongs to another cluster '${own.clusterId}' (uid ${uid}) than '${own.name}' (uid ${own.uid}): one of the two was ` +
-      'restored, force-recovered or bootstrapped again. Empty the data directory of the peer that should join the other';
+      'restored, force-recovered or bootstrapped again. Stop the peer that should join the other, move its data ' +
+      'directory aside, and start it with cluster.join';
     const error = new CoterieError('ERR_NO_LEADER', { message, retryable: false });
     this.#host.problem(error, { name, url, reason: 'other-founding' });
   }

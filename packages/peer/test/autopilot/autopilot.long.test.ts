@@ -9,9 +9,9 @@ const voters = (peer: Peer) => peer.status().members.filter(({ voter }) => voter
 
 /** The listed founder `a`, and members that join in order. */
 async function grown(cluster: GrowingCluster, names: readonly string[]): Promise<Peer> {
-  const [a] = await cluster.found(['a']);
+  const a = await cluster.foundToGrow('a');
   for (const name of names) await cluster.join(name, ['a']);
-  return a!;
+  return a;
 }
 
 test('a dead voter is replaced, and rejoins with its disk as a learner', async () => {
@@ -80,14 +80,17 @@ test('pending calls and watches continue while a member that autopilot removed r
     .get('key', { consistency: 'serializable', minRevision: missed.revision })
     .catch((error: unknown) => error);
   const calls = Promise.all([watch.next(), b.get('key'), b.put('n', '1'), b.put('n', '2'), b.lease({ ttlMs: 60_000 })]);
-  const [[first, read, one, two, lease], [restarted]] = await Promise.all([calls, cluster.found(['a'])]);
+  const [[first, read, one, two, lease], restarted] = await Promise.all([
+    calls,
+    cluster.join('a', ['b'], { cluster: { peers: await cluster.list(['a']) } }),
+  ]);
   expect(first.value).toMatchObject({ revision: missed.revision });
   expect(read?.value).toBe('missed');
   // It does not wait for the rejoin, so that a client can repeat it on another member.
   expect(await local).toMatchObject({ code: 'ERR_CORRUPT', retryable: true });
   expect(two.revision).toBe(one.revision + 1);
   expect(lease.held).toBe(true);
-  const later = await restarted!.put('key', 'later');
+  const later = await restarted.put('key', 'later');
   expect((await watch.next()).value).toMatchObject({ revision: later.revision });
   expect((await unread.next()).value).toMatchObject({ revision: missed.revision });
   const last = watch.next();

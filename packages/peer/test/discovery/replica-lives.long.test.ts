@@ -126,7 +126,9 @@ describe.skipIf(lacks({ dnsmasq: hasDnsmasq }, 'loopbackAddresses'))(
       const cluster = { ...base, dns: `orders.test:${port}`, dnsServers: dns.servers };
       const replica = await open('new', { listen: { host: '127.0.0.3', port }, cluster });
       const listed = { ...base, peers: { a: `ws://127.0.0.2:${port}` } };
-      const founder = await open('a', { name: 'a', listen: { host: '127.0.0.2', port }, cluster: listed });
+      const own = { name: 'a', listen: { host: '127.0.0.2', port } };
+      await (await open('a', { ...own, cluster: listed })).close();
+      const founder = await open('a', { ...own, cluster: { ...listed, join: [`ws://127.0.0.3:${port}`] } });
       await expectShared([founder, replica], 'k');
     });
 

@@ -9,16 +9,15 @@ describe.concurrent('membership changes', { timeout: 90_000 }, () => {
     await solo.put('k', 'first');
     await expect(solo.members.add('b', 'ws://127.0.0.1:1')).rejects.toMatchObject({ argument: 'cluster.solo' });
     await solo.close();
-    const [a] = await cluster.found(['a']);
+    const a = await cluster.join('a', ['a', 'b', 'c']);
     cluster.warnings.length = 0;
     const [b, c] = await Promise.all([cluster.join('b', ['a']), cluster.join('c', ['a'])]);
-    await untilRoster(a!, 'a b c');
+    await untilRoster(a, 'a b c');
     expect((await c.get('k'))?.value).toBe('first');
-    await untilProblem(a!, /^no-join .*cluster\.join/);
-    expect(cluster.warnings.filter((line) => !line.includes('no-join'))).toEqual([]);
+    expect(cluster.warnings).toEqual([]);
 
-    await a!.leave();
-    expect(await a!.closed).toEqual({ reason: 'left' });
+    await a.leave();
+    expect(await a.closed).toEqual({ reason: 'left' });
     const d = await cluster.join('d', ['a', 'c']);
     await d.members.remove('b');
     expect(await b.closed).toMatchObject({ reason: 'removed', error: { code: 'ERR_REMOVED' } });
@@ -57,7 +56,7 @@ describe.concurrent('membership changes', { timeout: 90_000 }, () => {
 
   test('learners serve reads, writes and watches, and keep no connections to each other', async () => {
     await using cluster = new GrowingCluster();
-    const [a] = await cluster.found(['a']);
+    const a = await cluster.foundToGrow('a');
     const [x, y] = await Promise.all(
       ['x', 'y'].map((name) => cluster.join(name, ['a'], { learner: true, zone: name })),
     );
@@ -70,13 +69,13 @@ describe.concurrent('membership changes', { timeout: 90_000 }, () => {
     );
     await y!.close();
     await until('y is down', () => x!.status().members.some(({ name, healthy }) => name === 'y' && !healthy));
-    await untilProblem(a!, /^refused .*members\.remove/);
+    await untilProblem(a, /^refused .*members\.remove/);
     expect(x!.status().problems).toBeUndefined();
     await expect(x!.members.promote('y')).rejects.toMatchObject({
       code: 'ERR_CONFLICT',
       message: expect.stringMatching(/does not respond/),
     });
-    expect(roster(a!)).toBe('a x? y?');
+    expect(roster(a)).toBe('a x? y?');
   });
 
   test('a removal or leave() that would lose the quorum is refused, even right after a voter stops', async () => {
@@ -159,7 +158,7 @@ describe.concurrent('membership changes', { timeout: 90_000 }, () => {
     const b = await cluster.start('b', ['a']);
     await untilProblem(b, /feature level 5/);
     await a!.close();
-    await cluster.found(['a']);
+    await cluster.join('a', ['b']);
     await b.ready();
     expect(roster(b)).toBe('a b');
   });

@@ -66,6 +66,12 @@ export class GrowingCluster implements AsyncDisposable {
     return all;
   }
 
+  /** Bootstraps a cluster of one, and restarts it with the `cluster.join` that lets further voters in. */
+  async foundToGrow(name: string, more: More = {}): Promise<Peer> {
+    await (await this.found([name], [name], more))[0]!.close();
+    return this.join(name, [name], { ...more, cluster: { peers: await this.list([name]) } });
+  }
+
   /** Starts a peer with `cluster.join`, without waiting for it. */
   async start(name: string, through: readonly string[], more: More = {}, place = name): Promise<Peer> {
     const urls = Object.values(await this.list(through));

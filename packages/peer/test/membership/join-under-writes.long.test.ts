@@ -4,7 +4,7 @@ import { GrowingCluster, untilRoster } from './growing-cluster.js';
 test('a member joins under writes that exceed heldLogBytes, and the leader warns that it slows them', async () => {
   const limits = { heldLogBytes: 1024, checkpointBytes: 256 << 10, trailingEntries: 1, trailingBytes: 1 };
   await using cluster = new GrowingCluster({ limits });
-  const leader = (await cluster.found(['a']))[0]!;
+  const leader = await cluster.foundToGrow('a');
   const value = 'x'.repeat(8192);
   for (let i = 0; i < 300; i++) await leader.put(`k/${i}`, value);
   let writing = true;

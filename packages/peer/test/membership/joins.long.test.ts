@@ -16,27 +16,6 @@ function certified(name: string): Pick<PeerOptions, 'listen'> {
 
 // One at a time: on a busy machine, several clusters in one event loop miss their join and close timeouts.
 describe('joins', { timeout: 90_000 }, () => {
-  test('a wiped sole founder forms a separate cluster, but rejoins its old one if cluster.join is set', async () => {
-    await using cluster = new GrowingCluster();
-    const [a] = await cluster.found(['a']);
-    const [b] = await Promise.all([cluster.join('b', ['a']), cluster.join('c', ['a'])]);
-    await a!.put('k', 'grown');
-    await a!.close();
-    cluster.wipe('a');
-    const [second] = await cluster.found(['a']);
-    await second!.put('other', 'second');
-    await untilProblem(second!, /^other-founding/);
-    const d = await cluster.start('d', ['a', 'b']);
-    await untilProblem(d, /^other-founding/);
-    expect([await second!.get('k'), await b.get('other'), roster(second!)]).toEqual([undefined, undefined, 'a']);
-
-    await second!.close();
-    cluster.wipe('a');
-    const back = await cluster.join('a', ['b'], { cluster: { peers: await cluster.list(['a']) } });
-    expect((await back.get('k'))?.value).toBe('grown');
-    await untilRoster(back, 'a b c d');
-  });
-
   test('an empty peer with cluster.join never bootstraps, even if all peers of its list are up', async () => {
     await using cluster = new GrowingCluster();
     const peers = await cluster.list(['a', 'b']);
@@ -65,22 +44,22 @@ describe('joins', { timeout: 90_000 }, () => {
 
   test('a join with an unreachable address blocks no other, is dropped, and succeeds once corrected', async () => {
     await using cluster = new GrowingCluster({ limits: { joinTimeoutMs: 6000 } });
-    const [a] = await cluster.found(['a']);
+    const a = await cluster.foundToGrow('a');
     const stuck = await cluster.start('x', ['a'], { advertise: await cluster.url('nowhere') });
-    await untilRoster(a!, 'a x?');
+    await untilRoster(a, 'a x?');
     await cluster.join('b', ['a']);
     await stuck.close();
-    await untilRoster(a!, 'a b');
+    await untilRoster(a, 'a b');
     const x = await cluster.join('x', ['a']);
     expect(roster(x)).toBe('a b x');
   });
 
   test('a member that was down while all others were replaced catches up, also from a rolled-back disk', async () => {
     await using cluster = new GrowingCluster({ limits: { trailingEntries: 1, checkpointBytes: 4096 } });
-    const [a] = await cluster.found(['a']);
+    const a = await cluster.foundToGrow('a');
     await (await cluster.join('x', ['a'], { learner: true })).close();
     const [b] = await Promise.all([cluster.join('b', ['a']), cluster.join('c', ['a'])]);
-    await a!.leave();
+    await a.leave();
     for (let at = 0; at < 20; at++) await b.put(`k${at}`, 'v'.repeat(1000));
     const x = await cluster.join('x', ['a']);
     expect([roster(x), (await x.get('k19'))?.value.length]).toEqual(['b c x?', 1000]);
@@ -105,9 +84,9 @@ describe('joins', { timeout: 90_000 }, () => {
     await using cluster = new GrowingCluster();
     await (await cluster.found(['a']))[0]!.close();
     cpSync(cluster.dir('a'), cluster.dir('copy'), { recursive: true });
-    const [a] = await cluster.found(['a']);
+    const a = await cluster.foundToGrow('a');
     await Promise.all([cluster.join('b', ['a']), cluster.join('c', ['a'])]);
-    await a!.close();
+    await a.close();
     // Without a write of its own, the copy's log can be a prefix of the cluster's, and it then simply catches up.
     const unreached = await cluster.open('a', { cluster: { peers: { a: await cluster.url('copy') } } }, 'copy');
     await unreached.put('only', 'in the copy');
@@ -121,10 +100,10 @@ describe('joins', { timeout: 90_000 }, () => {
 
   test('after a forced recovery of a member that joined later, a wiped peer can join it', async () => {
     await using cluster = new GrowingCluster();
-    const [a] = await cluster.found(['a']);
+    const a = await cluster.foundToGrow('a');
     const b = await cluster.join('b', ['a']);
     await b.put('k', 'v');
-    await Promise.all([a!.close(), b.close()]);
+    await Promise.all([a.close(), b.close()]);
     await expect(cluster.open('b', { cluster: { solo: true } })).rejects.toMatchObject({
       code: 'ERR_DATA_DIR_MISMATCH',
     });
@@ -137,25 +116,25 @@ describe('joins', { timeout: 90_000 }, () => {
 
   test('without a secret, a join needs members.add and a certificate for that name', async () => {
     await using cluster = new GrowingCluster(certified('n1'));
-    const [n1] = await cluster.found(['n1']);
+    const n1 = await cluster.foundToGrow('n1');
     const refusal = { code: 'ERR_NO_LEADER', message: expect.stringContaining('members.add') as unknown };
     const n2 = await cluster.start('n2', ['n1'], certified('n2'));
     await expect(n2.ready()).rejects.toMatchObject(refusal);
-    await n1!.members.add('n4', await cluster.url('n4'));
+    await n1.members.add('n4', await cluster.url('n4'));
     await expect(cluster.join('n4', ['n1'], certified('n3'))).rejects.toMatchObject(refusal);
-    await n1!.members.add('n2', await cluster.url('n2'));
-    await untilRoster(n1!, 'n1 n2 n4?');
+    await n1.members.add('n2', await cluster.url('n2'));
+    await untilRoster(n1, 'n1 n2 n4?');
   });
 
   test('with a secret, a join needs that secret', async () => {
     await using cluster = new GrowingCluster({ cluster: { secret: 'the secret of the cluster' } });
-    const [a] = await cluster.found(['a']);
+    const a = await cluster.foundToGrow('a');
     await untilProblem(
       await cluster.start('x', ['a'], { cluster: { secret: 'the secret of another one' } }),
       /secret differs/,
     );
     await untilProblem(await cluster.start('y', ['a'], { cluster: { secret: undefined } }), /secret is missing/);
     await cluster.join('b', ['a']);
-    expect(roster(a!)).toBe('a b');
+    expect(roster(a)).toBe('a b');
   });
 });

@@ -25,3 +25,8 @@ export interface Host {
 export function incarnationOf(host: Host): string | undefined {
   return host.gone ? undefined : host.machine.identity?.incarnation;
 }
+
+/** Whether the host's options would bootstrap a cluster of one on an empty disk. */
+export function bootstrapsAlone({ peers, join }: Host): boolean {
+  return Object.keys(peers).length === 1 && join === undefined;
+}

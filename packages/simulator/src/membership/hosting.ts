@@ -1,7 +1,7 @@
 import { featureLevels } from '@coterie/kv/commands';
 import type { SeededRandom } from '@coterie/raft/testing';
 import { shuffled } from '../faults/fault-family.js';
-import type { Host } from './host.js';
+import { bootstrapsAlone, type Host } from './host.js';
 import { mayLose } from './loss-rules.js';
 import type { MembershipWorld } from './membership-world.js';
 
@@ -25,7 +25,19 @@ export class Hosting {
     const free = this.#random.chance(0.2) ? world.freeAddresses : [];
     const host = world.provision({ ...(free.length > 0 ? { url: this.#random.pick(free) } : {}), ...config });
     this.updateJoin(host);
+    // The operator may start the new member first, which is then refused.
+    if (this.#unpreparedFounder !== undefined)
+      world.time.schedule(this.#random.nextInt(3000), () => this.allowGrowth());
     return host;
+  }
+
+  /** Restarts a sole founder with `cluster.join`, once it has bootstrapped. Without that, it admits no voter. */
+  allowGrowth(): void {
+    const founder = this.#unpreparedFounder;
+    if (founder === undefined || this.#world.recordOf(founder) === undefined) return;
+    this.#world.die(founder.label, 'kill');
+    this.updateJoin(founder);
+    this.#world.ensureRunning(founder);
   }
 
   /** Sets `cluster.join` to a few current addresses. It takes effect at the next start. */
@@ -61,6 +73,10 @@ export class Hosting {
     if (needsJoin || this.#random.chance(0.5)) this.updateJoin(host);
     world.die(host.label, 'wipe');
     return true;
+  }
+
+  get #unpreparedFounder(): Host | undefined {
+    return this.#world.hosts.find(bootstrapsAlone);
   }
 
   #mayTake(host: Host): boolean {

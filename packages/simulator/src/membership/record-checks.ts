@@ -1,5 +1,6 @@
 import { isDialable } from './address-transport.js';
 import type { CallLedger } from './call-ledger.js';
+import { bootstrapsAlone } from './host.js';
 import type { MembershipWorld } from './membership-world.js';
 
 /** Checks the member records of each committed configuration, and notes which new members must stay learners. */
@@ -32,6 +33,8 @@ export function checkRecords(world: MembershipWorld, calls: CallLedger): void {
     if (previous === undefined) return;
     if (previous.conf.voters.length === 1 && conf.voters.length > 1) counts.add('cluster grew from one voter');
     if (previous.conf.voters.length > 1 && conf.voters.length === 1) counts.add('cluster shrank to one voter');
+    const atRisk = conf.voters.length > 1 ? world.hosts.find(bootstrapsAlone) : undefined;
+    if (atRisk !== undefined) world.report(`two clusters: the cluster grew, but ${atRisk.label} would bootstrap again`);
     const isFounder = ({ id }: { id: number }): boolean => first.conf.voters.includes(id);
     if (previous.members.some(isFounder) && !members.some(isFounder)) counts.add('every founder replaced');
   });

@@ -13,7 +13,7 @@ const votersMax = 9;
 
 /**
  * What an operator has to do after the faults, and no more. It starts stopped processes, stops those that cannot join,
- * corrects `join` lists that name no member, and removes dead members that the cluster does not remove by itself.
+ * corrects `join` lists that are missing or name no member, and removes dead members that the cluster would keep.
  */
 export class Repairs {
   readonly #world: MembershipWorld;
@@ -32,6 +32,7 @@ export class Repairs {
     if (this.#stopped) return;
     const world = this.#world;
     for (const host of world.hosts) this.#repairHost(host);
+    this.#hosting.allowGrowth();
     this.#removeDead();
     const { autopilot, founders } = world.membership;
     const candidates = world.hosts.filter((host) => !host.learner && mayVote(world.recordOf(host)));

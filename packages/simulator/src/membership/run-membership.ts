@@ -44,7 +44,8 @@ const sharedFamilies = { network: NetworkFaults, clocks: ClockFaults, disks: Dis
  *
  * The default world's Raft and history checks apply. The reports of the other checks start with:
  *
- * - `two clusters`: all members have one uid. The second cluster of a wiped sole founder never mixes with the first.
+ * - `two clusters`: all members have one uid. A sole founder without `join` stays the only voter. The second cluster
+ *   of a wiped one never mixes with the first, and stops once the first has a leader.
  * - `quorum`: when voters change, a majority of the old and of the new ones has responded recently.
  * - `promotion`: a promoted member responds. Only a call promotes one that was demoted or has `learner: true`.
  * - `eviction`: a joiner never replaces a live member.

@@ -219,7 +219,7 @@ export class Runbooks implements Record<RunbookName, () => Promise<void>> {
     const { writes } = world.histories.of(uid);
     for (const [key, revision] of this.#backup!.writes) writes.set(key, revision);
     world.counts.add('backup restored');
-    steps.start(first, { listed, join: undefined });
+    steps.start(first, { listed, join: listed.length === 1 ? steps.members : undefined });
     await this.#rejoinOthers(first, listed);
   }
 

@@ -77,6 +77,12 @@ export class Steps {
 
   /** Starts a new member with an empty directory and `cluster.join`. */
   async add(name = this.spare): Promise<void> {
+    const [first, second] = this.members;
+    // A sole founder admits no voter without `join`.
+    if (first !== undefined && second === undefined) {
+      await this.stop(first);
+      this.start(first, { join: [name] });
+    }
     this.#world.empty(name);
     this.start(name, { listed: [], join: this.members });
     await this.ready(name);

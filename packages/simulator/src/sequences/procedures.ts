@@ -208,11 +208,9 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
     const listOf = ({ options }: Intent): string => String(Object.keys(options.peers ?? {}));
     for (const each of world.intents) each.hasOtherList = listOf(each) !== listOf(member);
     world.histories.of(await new OfflineTools(world, world.random).restore(member.name, backup));
+    if (Object.keys(member.options.peers ?? {}).length === 1)
+      member.options.join ??= world.members.map(({ address }) => address);
     await this.#regroup(member, others);
-    const { peers = {}, join } = member.options;
-    if (Object.keys(peers).length !== 1 || join !== undefined || others.length === 0) return;
-    member.options.join = others.map(({ address }) => address);
-    await this.#reopen(member);
   }
 
   // ------------------------------------------------------------------------------------------------------------- parts
@@ -291,12 +289,11 @@ export class Procedures implements Record<Beginning | Addition | Change, (member
     const first = world.provision();
     first.options.peers = { [first.name]: first.address };
     await this.#startSolo(first);
-    await this.#reopen(first);
-    await add();
-    await add();
-    first.options.join = world.members.slice(1).map(({ address }) => address);
+    first.options.join = [first.address, ...world.nextAddresses(2)];
     if (world.random.chance(0.5)) delete first.options.peers;
     await this.#reopen(first);
+    await add();
+    await add();
   }
 
   #joinOptions(): Partial<Options> {

@@ -4,6 +4,8 @@ import { OperationsWorld } from '../operations/operations-world.js';
 import type { Intent, Options } from './intent.js';
 
 const port = 7000;
+/** A restore accepts other addresses than loopback only with a secret. Nothing is dialed for real. */
+const addressOf = (machine: number): string => `ws://127.0.1.${machine}:${port}`;
 
 /** Machines whose addresses and options an operator changes. */
 export class SequenceWorld extends OperationsWorld {
@@ -15,9 +17,13 @@ export class SequenceWorld extends OperationsWorld {
     return this.intents.filter(({ isMember }) => isMember);
   }
 
-  /** A restore accepts other addresses than loopback only with a secret. Nothing is dialed for real. */
   newAddress(): string {
-    return `ws://127.0.1.${++this.#addresses}:${port}`;
+    return addressOf(++this.#addresses);
+  }
+
+  /** The addresses that the next machines will get. */
+  nextAddresses(count: number): readonly string[] {
+    return Array.from({ length: count }, (_, at) => addressOf(this.#addresses + 1 + at));
   }
 
   /** A machine with a new name and an empty disk. */
