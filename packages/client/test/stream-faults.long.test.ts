@@ -128,18 +128,21 @@ describe('without a quorum', () => {
     await client.put('k', '1');
     await eventually(() => expect(seen).toEqual(['1']));
     moveClient(a, b);
-    const initial = collect(client.watch('k', { initial: true }));
+    const initial = collect(client.watch('k', { initial: true, consistency: 'serializable' }));
+    const current = collect(client.watch('k', { initial: true }));
     await sleep(12_000);
+    expect(current).toEqual([]);
     for (const gate of [a.advertised, b.advertised]) gate.heal();
+    await eventually(() => expect(current).toEqual(['1', 'synced']));
     await a.peer.put('k', '2');
     await eventually(() => expect(seen).toEqual(['1', '2']));
     await eventually(() => expect(initial).toEqual(['1', 'synced', '2']));
   });
 
-  it('a watch delivers its initial state, as on a peer', async () => {
+  it('a serializable watch delivers its initial state, as on a peer', async () => {
     const { a, b, client } = await withLaggingLearner();
     moveClient(a, b);
-    const seen = collect(client.watch('k', { initial: true }));
+    const seen = collect(client.watch('k', { initial: true, consistency: 'serializable' }));
     await eventually(() => expect(seen).toEqual(['old', 'synced']));
   });
 

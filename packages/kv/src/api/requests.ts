@@ -1,7 +1,14 @@
 import { invalid } from '@coterie/errors';
 import type { BinaryKey } from '../command/binary-key.js';
 import type { WriteRequest } from '../command/operation.js';
-import type { GetRequest, IterateRequest, RangeRequest, ReadRequest, WatchRequest } from '../engine/engine.js';
+import type {
+  Consistency,
+  GetRequest,
+  IterateRequest,
+  RangeRequest,
+  ReadRequest,
+  WatchRequest,
+} from '../engine/engine.js';
 import { choice, flag, integer, isPlainObject, kindOf, optionalInteger } from './options/arguments.js';
 import { options } from './options/option-table.js';
 import { mergeRanges } from '../command/key-range.js';
@@ -65,9 +72,11 @@ export function compactRequest(revision: number, given?: CompactOptions): WriteR
   return physical ? { kind: 'compact', revision: checked, physical } : { kind: 'compact', revision: checked };
 }
 
+const consistencies: readonly Consistency[] = ['linearizable', 'serializable', 'lease'];
+
 function readRequest(opts: GetOptions | undefined): ReadRequest {
   if (opts === undefined) return latest;
-  const consistency = choice(opts.consistency, ['linearizable', 'serializable', 'lease'], 'consistency');
+  const consistency = choice(opts.consistency, consistencies, 'consistency');
   const revision = optionalInteger(opts.revision, 'revision', 1);
   const minRevision = optionalInteger(opts.minRevision, 'minRevision', 0);
   return {
@@ -160,4 +169,12 @@ export function watchRequest(codec: ViewCodec, what: unknown, given: WatchOption
     progress: flag(opts?.progress, 'progress'),
     overflow: choice(opts?.overflow, ['resume', 'error'], 'overflow') ?? 'resume',
   };
+}
+
+/** How current the start of a watch must be. Call it after `watchRequest`, which validates the other options. */
+export function watchConsistency(opts: WatchOptions | undefined): Consistency {
+  const given = choice(opts?.consistency, consistencies, 'consistency');
+  if (opts?.initial === true) return given ?? 'linearizable';
+  if (given === undefined || given === 'serializable') return 'serializable';
+  throw invalid('consistency', 'applies only to the initial state: add initial: true, or remove it');
 }

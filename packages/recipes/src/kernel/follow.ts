@@ -49,7 +49,8 @@ export async function* follow<V>(
         state.events = [];
       }
       const start = at === undefined ? { initial: since === 'replica' } : { fromRevision: at + 1 };
-      await using watch = kv.watch(anyOf.length === 1 ? anyOf[0]! : { anyOf }, { ...start, signal });
+      const opts = { ...start, consistency: 'serializable', signal } as const;
+      await using watch = kv.watch(anyOf.length === 1 ? anyOf[0]! : { anyOf }, opts);
       if (at === undefined && since === 'changes')
         yield { isWhole: true, revision: (at = (await watch.ready).revision), events: [] };
       const initial: WatchEvent<string, V>[] = [];

@@ -48,7 +48,7 @@ export class ProcessHold {
   };
 }
 
-/** The control of an automatic lease renewal. */
+/** The control of an automatic lease renewal, or of the read that belongs to a watch. */
 export type BackgroundControl = CallControl & { readonly background?: true };
 
 /** Wraps an engine so that its calls keep the process alive, except watches and automatic renewals, which never end. */
@@ -63,7 +63,10 @@ export function holdingEngine(engine: KvEngine, hold: ProcessHold): KvEngine {
       return control.background ? written : hold.during(written);
     },
     get: (request, control) => hold.duringRead(engine.get(request, control)),
-    range: (request, control) => hold.duringRead(engine.range(request, control)),
+    range: (request, control: BackgroundControl) => {
+      const read = engine.range(request, control);
+      return control.background ? read : hold.duringRead(read);
+    },
     ...(engine.versions && { versions: (request, control) => hold.duringRead(engine.versions!(request, control)) }),
     iterate: (request) => held(engine.iterate(request)),
     watch: (request) => engine.watch(request),

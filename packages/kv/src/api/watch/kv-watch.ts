@@ -1,14 +1,23 @@
 import { CoterieError, hasCode, invalid, invariant } from '@coterie/errors';
 import type { IterateContext } from '../iterate-entries.js';
-import type { EngineStream, RawBatch, RawEvent, WatchRequest } from '../../engine/engine.js';
+import type { Consistency, EngineStream, RawBatch, RawEvent, WatchRequest } from '../../engine/engine.js';
 import type { CloseListener } from '../runtime/lifecycle.js';
 import { onceAborted } from '../runtime/abort-listeners.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
+import type { CurrentStates } from './current-state.js';
 import type { WatchBatch, WatchEvent } from './watch.js';
 
 type WatchEvents = readonly WatchEvent<unknown, unknown>[];
 
 type End = 'signal' | 'close' | 'store';
+
+type WatchContext = IterateContext & { readonly states: CurrentStates };
+
+/** The validated arguments of a watch. */
+export interface CheckedWatch {
+  readonly request: WatchRequest;
+  readonly consistency: Consistency;
+}
 
 /** The error of a watch with invalid arguments. */
 export interface InvalidWatch {
@@ -22,7 +31,7 @@ export interface InvalidWatch {
  */
 export class KvWatch implements CloseListener {
   readonly ready: Promise<{ readonly revision: number }>;
-  readonly #context: IterateContext;
+  readonly #context: WatchContext;
   readonly #signal: AbortSignal | undefined;
   /** Removes the abort listener. */
   #unlisten: (() => void) | undefined;
@@ -39,10 +48,10 @@ export class KvWatch implements CloseListener {
   /** Retains the handle while a caller waits, because the caller may hold only the promise. */
   holder: object | undefined;
 
-  constructor(context: IterateContext, request: WatchRequest | InvalidWatch, signal: AbortSignal | undefined) {
+  constructor(context: WatchContext, checked: CheckedWatch | InvalidWatch, signal: AbortSignal | undefined) {
     this.#context = context;
     this.#signal = signal;
-    this.ready = this.#open(request);
+    this.ready = this.#open(checked);
     // Awaiting `ready` is optional: `next` throws the same error.
     this.ready.catch(() => undefined);
   }
@@ -56,9 +65,10 @@ export class KvWatch implements CloseListener {
     if (!this.#established && !this.#over) this.holder = handle;
   }
 
-  async #open(request: WatchRequest | InvalidWatch): Promise<{ readonly revision: number }> {
-    if ('error' in request) throw this.#fail(request.error);
-    const { lifecycle, engine } = this.#context;
+  async #open(checked: CheckedWatch | InvalidWatch): Promise<{ readonly revision: number }> {
+    if ('error' in checked) throw this.#fail(checked.error);
+    const { request, consistency } = checked;
+    const { lifecycle, engine, states } = this.#context;
     if (lifecycle.closed) this.#end('store');
     else if (this.#signal?.aborted === true) this.#end('signal');
     if (this.#endedBy !== undefined) throw this.#endedEarly(this.#endedBy);
@@ -66,7 +76,7 @@ export class KvWatch implements CloseListener {
     if (this.#signal !== undefined) this.#unlisten = onceAborted(this.#signal, () => this.#end('signal'));
     let page: readonly RawBatch[] | undefined;
     try {
-      this.#stream = engine.watch(request);
+      this.#stream = consistency === 'serializable' ? engine.watch(request) : states.watch(request, consistency);
       page = await this.#stream.next();
     } catch (error) {
       throw this.#fail(error);
@@ -189,7 +199,9 @@ export class KvWatch implements CloseListener {
   #batchOf({ kind, revision }: RawBatch, events: WatchEvents): WatchBatch<unknown, unknown> | undefined {
     invariant(kind !== 'opened', 'a watch opens once');
     if (this.#over) return undefined;
-    if (kind !== 'initial') this.#revision = revision;
+    // A watch that resumed after the state's revision would lack the rest of the state.
+    if (kind === 'initial') return { kind, revision: 0, events };
+    this.#revision = revision;
     return kind === 'synced' || kind === 'progress' ? { kind, revision, events: [] } : { kind, revision, events };
   }
 

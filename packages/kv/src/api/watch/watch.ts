@@ -1,3 +1,4 @@
+import type { Consistency } from '../../engine/engine.js';
 import type { Closable, EndlessOptions } from '../options/call-options.js';
 import type { Entry } from '../entry.js';
 
@@ -16,7 +17,8 @@ export type WatchEvent<K = string, V = string> =
 
 /**
  * All matching changes of one revision, which is never split. Without `initial` and `progress`, every batch has the
- * kind `'change'`.
+ * kind `'change'`. A watch can be resumed from any batch with `fromRevision: revision + 1`. So an `'initial'` batch,
+ * which is only a part of the state, has the revision 0.
  */
 export type WatchBatch<K = string, V = string> =
   | { readonly kind: 'change' | 'initial'; readonly revision: number; readonly events: readonly WatchEvent<K, V>[] }
@@ -38,6 +40,11 @@ export interface WatchOptions extends EndlessOptions {
    * every later change.
    */
   initial?: boolean | undefined;
+  /**
+   * How current the `initial` state is, as for `get`. By default it has every write that was acknowledged before the
+   * call, so the watch waits for a quorum. With `'serializable'`, it is the member's own copy.
+   */
+  consistency?: Consistency | undefined;
   /**
    * Delivers an empty `'progress'` batch periodically and after a compaction, so `revision` advances while no watched
    * key changes.

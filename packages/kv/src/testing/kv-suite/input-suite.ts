@@ -140,6 +140,7 @@ export const badInput: SuiteTests = {
       [() => untyped.watch({ anyOf: ['a'], prefix: 'b' }), 'prefix'],
       [() => untyped.watch('a', { fromRevision: -1 }), 'fromRevision'],
       [() => untyped.watch('a', { fromRevision: 5, initial: true }), 'initial'],
+      [() => untyped.watch('a', { consistency: 'linearizable' }), 'consistency'],
       [() => untyped.watch('a', { only: 'puts' }), 'only'],
       [() => untyped.watch('a', { overflow: 'drop' }), 'overflow'],
       [() => untyped.watch('a', { prev: 1 }), 'prev'],

@@ -1,3 +1,4 @@
+import { hasCode } from '@coterie/errors';
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { op } from '../../api/txn/operations.js';
@@ -104,7 +105,7 @@ export const watches: SuiteTests = {
     const seen: string[] = [];
     let batch = await nextOf(watch);
     for (; batch.kind === 'initial'; batch = await nextOf(watch)) {
-      assert.deepEqual([batch.revision, watch.revision], [revision, 0], 'not handed out in full yet');
+      assert.deepEqual([batch.revision, watch.revision], [0, 0], 'not handed out in full yet');
       seen.push(...batch.events.map((event) => event.entry.key));
       // It is delivered after the initial state, whenever it is written.
       if (seen.length === batch.events.length) await kv.put('b', '2');
@@ -116,6 +117,46 @@ export const watches: SuiteTests = {
     assert.equal(seen.length, 151);
     assert.equal(new Set(seen).size, 151);
     assert.deepEqual(await lines(watch, 1), ['change b=2']);
+  },
+  'watch: initial can be resumed from any batch': async ({ kv }) => {
+    const keys = Array.from({ length: 40 }, (_, i) => `k${i}`).sort();
+    await kv.txn({ success: keys.map((key) => op.put(key, 'v'.repeat(10_000))) });
+    const copy = new Set<string>();
+    for await (const { kind, revision, events } of kv.watch({ prefix: 'k' }, { initial: true })) {
+      for (const { entry } of events) copy.add(entry.key);
+      const resumed = new Set(copy);
+      const last = await kv.put('k0', 'again');
+      try {
+        for await (const batch of kv.watch({ prefix: 'k' }, { fromRevision: revision + 1 })) {
+          for (const { entry } of batch.events) resumed.add(entry.key);
+          if (batch.revision === last.revision) break;
+        }
+        assert.deepEqual([...resumed].sort(), keys);
+      } catch (error) {
+        // The consumer then starts again. Other tests may have compacted this store.
+        if (kind !== 'initial' || !hasCode(error, 'ERR_COMPACTED')) throw error;
+      }
+      if (kind === 'synced') break;
+    }
+  },
+  'watch: initial never has a write that was issued after the call': async ({ kv }) => {
+    for (const earlier of [0, 1, 20]) {
+      for (const only of [undefined, 'delete'] as const) {
+        const view = kv.namespace(`${earlier}-${only}/`);
+        await Promise.all([view.put('a', '1'), view.put('c', '1')]);
+        // These move the store on while the watch opens.
+        const writes = Array.from({ length: earlier }, () => view.put('other', 'v'));
+        await using watch = view.watch({ anyOf: ['c', 'a', { gte: 'a', lt: 'd' }] }, { initial: true, only });
+        await Promise.all([...writes, view.delete('a'), view.put('b', '2')]);
+        const state: string[] = [];
+        let batch = await nextOf(watch);
+        for (; batch.kind === 'initial'; batch = await nextOf(watch))
+          state.push(...batch.events.map(({ entry }) => entry.key));
+        assert.deepEqual(state, only === undefined ? ['a', 'c'] : []);
+        assert.deepEqual([batch.kind, batch.revision], ['synced', (await watch.ready).revision]);
+        assert.deepEqual(await lines(watch, 1), ['change -a']);
+      }
+    }
   },
   'watch: initial with only deletes: a state has none': async ({ kv }) => {
     await kv.put('a', '1');
