@@ -5,6 +5,7 @@ import {
   emitsWarnings,
   KvHandle,
   loggerFor,
+  pacingRetries,
   placeOf,
   systemScheduler,
   type CallOptions,
@@ -76,20 +77,25 @@ class ClientHandle extends KvHandle implements ClusterClient {
     this.#engine = engine;
     const { management } = engine;
     this.members = memberCalls({
-      members: (request, control) => this.hold.duringRead(management.members(request, control)),
-      changeMembers: (change, control) => this.hold.during(management.changeMembers(change, control)),
+      members: (request, control) =>
+        pacingRetries(this, () => this.hold.duringRead(management.members(request, control))),
+      changeMembers: (change, control) =>
+        pacingRetries(this, () => this.hold.during(management.changeMembers(change, control))),
     });
   }
 
-  async transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void> {
-    const [request, control] = [transferRequest(opts), callControl(opts, 'transferLeadership')];
-    await this.hold.during(this.#engine.management.transferLeadership(request, control));
+  transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void> {
+    return pacingRetries(this, async () => {
+      const [request, control] = [transferRequest(opts), callControl(opts, 'transferLeadership')];
+      await this.hold.during(this.#engine.management.transferLeadership(request, control));
+    });
   }
 
-  // `async`, so that options which are wrong reject as in every call.
-  async status(opts?: CallOptions): Promise<MemberStatus> {
-    const control = callControl(opts);
-    return this.hold.duringRead(this.#engine.status(control) as Promise<MemberStatus>);
+  status(opts?: CallOptions): Promise<MemberStatus> {
+    return pacingRetries(this, () => {
+      const control = callControl(opts);
+      return this.hold.duringRead(this.#engine.status(control) as Promise<MemberStatus>);
+    });
   }
 }
 

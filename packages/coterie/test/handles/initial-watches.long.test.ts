@@ -1,6 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { clockOf, follow } from '@coterie/recipes/runtime';
 import { describe, expect, test } from 'vitest';
-import { createLocks, type Kv, type WatchOptions } from '../../src/index.js';
+import type { Kv, WatchOptions } from '../../src/index.js';
 import { kinds, Site } from './handles.js';
 
 const patient = { timeout: 60_000 };
@@ -51,8 +52,10 @@ describe.concurrent.each(kinds.filter((kind) => kind !== 'store'))('a %s whose m
 test('recipes follow their keys without a quorum', async () => {
   await using site = await Site.of(2);
   const [peer, other] = await Promise.all([site.other(0), site.other(1)]);
-  await peer.ready();
+  await peer.put('k', 'v', { timeoutMs: 60_000 });
   await other.close();
-  for await (const state of createLocks(peer).mutex('m').observe()) return expect(state).toBeDefined();
-  expect.unreachable();
+  const loop = { clock: clockOf(peer), logger: undefined, signal: new AbortController().signal, what: 'a test' };
+  const changes = follow(peer, () => ['k'], loop);
+  expect((await changes.next()).value).toMatchObject({ isWhole: true, events: [{ entry: { value: 'v' } }] });
+  await changes.return(undefined);
 });

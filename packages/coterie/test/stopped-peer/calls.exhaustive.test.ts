@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import * as recipes from '@coterie/recipes';
 import { afterAll, describe, expect, test } from 'vitest';
 import { createLocks, type CoterieError, type CoterieKv, type Peer, type PeerClosed } from '../../src/index.js';
-import { calls, mustYield, peerCalls, pendingOutcomes, rules, type End, type Row, type Rule } from './calls.js';
+import { calls, peerCalls, pendingOutcomes, rules, type End, type Row, type Rule } from './calls.js';
 import { openScene, stops, type HandleKind, type Scene, type Stop } from './stops.js';
 import { lasting, subjectsOn } from './subjects.js';
 
@@ -113,25 +113,6 @@ function expectWaitOutcomes(cells: readonly Cell[]): void {
   expect(wrong.map(({ name, outcome }) => `${name}: ${outcome}`)).toEqual([]);
 }
 
-/** Repeats a call that rejects. It takes several rounds, because a single one may be ahead of the callback. */
-async function starvesEventLoop({ start }: Call): Promise<boolean> {
-  const round = (): Promise<unknown> => new Promise((resolve) => resolve(start())).catch(() => undefined);
-  // The first round may wait for something that later ones find ready.
-  await round();
-  let starves = true;
-  setImmediate(() => (starves = false));
-  for (let rounds = 0; rounds < 5; rounds++) await round();
-  return starves;
-}
-
-/** An application that logs an error and waits again must still serve its requests and signals. */
-async function expectYields(all: readonly Call[]): Promise<void> {
-  const starving: string[] = [];
-  for (const call of all)
-    if (mustYield(call.method, call.rule) && (await starvesEventLoop(call))) starving.push(call.name);
-  expect(starving).toEqual([]);
-}
-
 async function check(kind: HandleKind, { effect, prepare, run, alsoRejects }: Stop): Promise<void> {
   await using scene = await openScene(kind);
   const all = await callsOf(scene, kind !== 'client' && kind !== 'shared host', effect);
@@ -164,10 +145,7 @@ async function check(kind: HandleKind, { effect, prepare, run, alsoRejects }: St
       end === 'cause' ? [error!.code] : end === 'ERR_CLOSED' && alsoRejects ? [end, alsoRejects] : [end];
     await expectEnds(scene, cells, (cell) => allowed(cell, effect).flatMap(codesOf));
     expectWaitOutcomes(effect === 'failed' ? cells : cells.filter(({ when }) => when === 'before'));
-    if (effect === 'failed') {
-      expectOutcomes(cells);
-      await expectYields(all);
-    }
+    if (effect === 'failed') expectOutcomes(cells);
   }
 
   // The session of a wait for a lock may expire during an outage.

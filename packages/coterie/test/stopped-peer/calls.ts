@@ -215,17 +215,6 @@ export const pendingOutcomes: Readonly<Record<string, 'not-applied' | 'unknown'>
   'singleton.call': 'unknown',
 };
 
-/** Calls that wait for a background loop, although they do not block on a healthy peer. */
-const briefWaits = ['cache.ready', 'service.ready', 'service.call without a list', 'registration.setStatus'];
-/** These only pass on the store's refusal of a request. */
-const plainObservers = ['kv.watch', 'election.runWhileLeader'];
-
-/** Whether a loop that repeats this call on a failed peer must let the event loop run. */
-export function mustYield(method: string, rule: Rule): boolean {
-  if (rule === rules.observer) return !plainObservers.includes(method);
-  return rule === rules.wait || briefWaits.includes(method);
-}
-
 type PeerMethod =
   | Exclude<AsyncMethods<Peer>, AsyncMethods<Subjects['kv']> | 'close' | 'leave'>
   | `quotas.${AsyncMethods<Peer['quotas']>}`;

@@ -5,6 +5,7 @@ import { throwIfAborted } from './options/call-control.js';
 import type { Entry } from './entry.js';
 import type { CloseListener, KvLifecycle } from './runtime/lifecycle.js';
 import type { Pacer } from './runtime/pacing.js';
+import type { Refusals } from './runtime/refusals.js';
 import { onceAborted } from './runtime/abort-listeners.js';
 import { onceUnreachable } from './runtime/unreachable.js';
 import type { ViewCodec } from './encoding/view-codec.js';
@@ -14,6 +15,7 @@ export interface IterateContext {
   readonly engine: KvEngine;
   readonly lifecycle: KvLifecycle;
   readonly pacer: Pacer;
+  readonly refusals: Refusals;
   readonly codec: ViewCodec;
 }
 
@@ -48,16 +50,22 @@ function endWith(entries: object, running: Running): void {
 }
 
 async function* generate(
-  { engine, lifecycle, pacer, codec }: IterateContext,
+  { engine, lifecycle, pacer, refusals, codec }: IterateContext,
   request: () => IterateRequest,
   signal: AbortSignal | undefined,
   limit: number,
   running: Running,
 ): AsyncGenerator<Entry<unknown, unknown>, undefined> {
-  const checked = request();
-  throwIfAborted(signal);
-  lifecycle.assertOpen();
-  const stream = engine.iterate(checked);
+  const { turn } = refusals;
+  let stream: EngineStream<RawEntry>;
+  try {
+    const checked = request();
+    throwIfAborted(signal);
+    lifecycle.assertOpen();
+    stream = engine.iterate(checked);
+  } catch (error) {
+    return refusals.fail(error, turn);
+  }
   const ending: CloseListener = { storeClosed: () => stream.close() };
   lifecycle.enter(ending);
   // An abort cannot rely on the finalizer: the stack trace of its reason may retain the iteration.
@@ -80,6 +88,8 @@ async function* generate(
         if (--left === 0) return undefined;
       }
     }
+  } catch (error) {
+    return await refusals.fail(error, turn);
   } finally {
     running.end?.();
   }

@@ -24,7 +24,7 @@ export function keyHistory(context: IterateContext, key: unknown, opts: KeyHisto
 }
 
 async function* readPages(context: IterateContext, first: () => VersionsRequest, opts?: KeyHistoryOptions): Events {
-  const { engine, lifecycle, pacer, codec } = context;
+  const { engine, lifecycle, pacer, refusals, codec } = context;
   const read = async (request: VersionsRequest): Promise<VersionsPage> => {
     lifecycle.assertOpen();
     if (engine.versions === undefined) throw new CoterieError('ERR_PROTOCOL', { message: 'the engine has no history' });
@@ -32,7 +32,7 @@ async function* readPages(context: IterateContext, first: () => VersionsRequest,
   };
   const request = first();
   let { limit } = request;
-  let page: VersionsPage | undefined = await read(request);
+  let page: VersionsPage | undefined = await refusals.run(() => read(request));
   while (page !== undefined) {
     const { events, epoch }: VersionsPage = page;
     const revision: number | undefined = page.next;

@@ -5,6 +5,7 @@ import type { CallControl } from '../../src/engine/engine.js';
 import { createKv } from '../../src/api/create-kv.js';
 import { LeaseKeeper } from '../../src/api/lease/lease-keeper.js';
 import { KvLifecycle } from '../../src/api/runtime/lifecycle.js';
+import { Refusals } from '../../src/api/runtime/refusals.js';
 import { replicatedLimits } from '../../src/limits.js';
 import { ModelEngine } from '../../src/testing/model-engine.js';
 import { VirtualClock } from '../../../mvcc/test/machine/virtual-clock.js';
@@ -217,7 +218,7 @@ test('a lease handle that is not kept alive needs no timer until its signal is r
 
 test('a lease that is not kept alive counts as held until it is revoked or expires', async () => {
   const { clock, engine, lifecycle } = setUp();
-  const keeper = new LeaseKeeper(engine, clock, lifecycle);
+  const keeper = new LeaseKeeper(engine, clock, lifecycle, new Refusals({ defer: setImmediate }));
   const grant = (ttlMs: number) => keeper.grant({} as never, 0, ttlMs, false, {});
   await (await grant(60_000)).revoke();
   expect(keeper.holding).toBe(false);

@@ -1,7 +1,15 @@
 import { describeThrown, fromPlainError, type CoterieError } from '@coterie/errors';
 import { backUp, type BackupOptions, type BackupReport } from '../backup/back-up.js';
 import type { ByteSink } from '../backup/byte-streams.js';
-import { callControl, type CallOptions, type CoterieKv, KvHandle, type KvLimits, type Logger } from '@coterie/kv';
+import {
+  callControl,
+  type CallOptions,
+  type CoterieKv,
+  KvHandle,
+  pacingRetries,
+  type KvLimits,
+  type Logger,
+} from '@coterie/kv';
 import type { LocalDiagnostics, LocalEngine } from './engine.js';
 
 /** Why a store has stopped serving. */
@@ -78,15 +86,17 @@ export class LocalStore extends KvHandle implements KvStore {
     );
   }
 
-  async diagnostics(opts?: CallOptions): Promise<LocalDiagnostics> {
-    return this.#parts.engine.diagnostics(null, callControl(opts));
+  diagnostics(opts?: CallOptions): Promise<LocalDiagnostics> {
+    return pacingRetries(this, () => this.#parts.engine.diagnostics(null, callControl(opts)));
   }
 
-  async backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport> {
-    const open: Parameters<typeof backUp>[0] = (request) => {
-      this.lifecycle.assertOpen();
-      return this.#parts.engine.backup(request);
-    };
-    return this.hold.during(backUp(open, to, opts));
+  backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport> {
+    return pacingRetries(this, () => {
+      const open: Parameters<typeof backUp>[0] = (request) => {
+        this.lifecycle.assertOpen();
+        return this.#parts.engine.backup(request);
+      };
+      return this.hold.during(backUp(open, to, opts));
+    });
   }
 }

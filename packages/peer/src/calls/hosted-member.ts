@@ -139,6 +139,7 @@ export class HostedMember {
       }
       await pause(redialMs);
     }
+    if (this.#closing.signal.aborted) await pause(0);
   }
 
   close(): void {
@@ -167,6 +168,8 @@ export class HostedMember {
 
   /** Repeats a call until a host has answered it. */
   async #call<T>(what: string, control: CallControl, ask: (host: Host, left: CallControl) => Promise<T>): Promise<T> {
+    // A loop that retries on a closed member must let the event loop run.
+    if (this.#closing.signal.aborted) await pause(0);
     const [begunMs, { timeoutMs = this.#parts.requestTimeoutMs }] = [monotonicNow(), control];
     const call = { isOver: false, isAnswered: false };
     const repeat = async (): Promise<T> => {

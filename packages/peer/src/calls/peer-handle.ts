@@ -4,6 +4,7 @@ import {
   KvHandle,
   onceAborted,
   options,
+  pacingRetries,
   placeOf,
   recipeMeterOf,
   signalOf,
@@ -81,20 +82,23 @@ export class PeerHandle extends KvHandle implements Peer {
       () => ({ reason: 'closed' as const }),
     );
     this.members = memberCalls({
-      members: (request, control) => engine.members(request, control),
-      changeMembers: (request, control) => this.hold.during(engine.changeMembers?.(request, control) ?? unsupported()),
+      members: (request, control) => pacingRetries(this, () => engine.members(request, control)),
+      changeMembers: (request, control) =>
+        pacingRetries(this, () => this.hold.during(engine.changeMembers?.(request, control) ?? unsupported())),
     });
     this.quotas = quotaCalls({
-      write: (request, control) => this.hold.during(engine.write(request, control)),
-      quotas: (request, control) => this.hold.duringRead(engine.quotas(request, control)),
+      write: (request, control) => pacingRetries(this, () => this.hold.during(engine.write(request, control))),
+      quotas: (request, control) => pacingRetries(this, () => this.hold.duringRead(engine.quotas(request, control))),
     });
     void this.#follow();
     void publishCommits(engine);
   }
 
-  async ready(opts?: CallOptions): Promise<void> {
-    // This waits for other peers, so it has no default timeout.
-    this.#status = await this.#parts.engine.ready(null, { timeoutMs: 0, ...callControl(opts) });
+  ready(opts?: CallOptions): Promise<void> {
+    return pacingRetries(this, async () => {
+      // This waits for other peers, so it has no default timeout.
+      this.#status = await this.#parts.engine.ready(null, { timeoutMs: 0, ...callControl(opts) });
+    });
   }
 
   status(): PeerStatus {
@@ -109,7 +113,8 @@ export class PeerHandle extends KvHandle implements Peer {
     try {
       while (signal?.aborted !== true) {
         const next = await stream.next();
-        if (next === undefined) return;
+        // A loop that starts again on a closed peer must yield.
+        if (next === undefined) return await new Promise<void>((resolve) => placeOf(this).scheduler!.defer(resolve));
         yield* next;
       }
     } finally {
@@ -118,45 +123,53 @@ export class PeerHandle extends KvHandle implements Peer {
     }
   }
 
-  async transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void> {
-    const request = transferRequest(opts);
-    const control = callControl(opts, 'transferLeadership');
-    await this.hold.during(this.#parts.engine.transferLeadership(request, control));
+  transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void> {
+    return pacingRetries(this, async () => {
+      const request = transferRequest(opts);
+      const control = callControl(opts, 'transferLeadership');
+      await this.hold.during(this.#parts.engine.transferLeadership(request, control));
+    });
   }
 
-  async leave(opts?: CallOptions): Promise<void> {
-    const control = callControl(opts);
-    this.#leaving ??= this.hold.during(this.#leave(control));
-    try {
-      await this.#leaving;
-    } catch (error) {
-      this.#leaving = undefined;
-      throw error;
-    }
+  leave(opts?: CallOptions): Promise<void> {
+    return pacingRetries(this, async () => {
+      const control = callControl(opts);
+      this.#leaving ??= this.hold.during(this.#leave(control));
+      try {
+        await this.#leaving;
+      } catch (error) {
+        this.#leaving = undefined;
+        throw error;
+      }
+    });
   }
 
-  async backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport> {
-    const open: Parameters<typeof backUp>[0] = (request) => {
-      this.lifecycle.assertOpen();
-      return this.#parts.engine.backup(request);
-    };
-    return this.hold.during(backUp(open, to, opts));
+  backup(to: ByteSink, opts?: BackupOptions): Promise<BackupReport> {
+    return pacingRetries(this, () => {
+      const open: Parameters<typeof backUp>[0] = (request) => {
+        this.lifecycle.assertOpen();
+        return this.#parts.engine.backup(request);
+      };
+      return this.hold.during(backUp(open, to, opts));
+    });
   }
 
-  async metrics(opts?: CallOptions): Promise<PeerMetrics> {
-    const [control, meter] = [callControl(opts), recipeMeterOf(placeOf(this).store)];
-    const { flush } = meter;
-    if (flush !== undefined) await flush();
-    const collected = this.#parts.engine.metrics?.(null, control);
-    // An application's own engine may have no metrics.
-    const ofEngine = collected
-      ? await this.hold.duringRead(collected)
-      : { clusterId: '', peer: this.name, metrics: {} };
-    return flush ? ofEngine : { ...ofEngine, metrics: describe(recipeReadings(meter), ofEngine.metrics) };
+  metrics(opts?: CallOptions): Promise<PeerMetrics> {
+    return pacingRetries(this, async () => {
+      const [control, meter] = [callControl(opts), recipeMeterOf(placeOf(this).store)];
+      const { flush } = meter;
+      if (flush !== undefined) await flush();
+      const collected = this.#parts.engine.metrics?.(null, control);
+      // An application's own engine may have no metrics.
+      const ofEngine = collected
+        ? await this.hold.duringRead(collected)
+        : { clusterId: '', peer: this.name, metrics: {} };
+      return flush ? ofEngine : { ...ofEngine, metrics: describe(recipeReadings(meter), ofEngine.metrics) };
+    });
   }
 
-  async diagnostics(opts?: CallOptions): Promise<PeerDiagnostics> {
-    return this.#parts.engine.diagnostics(null, callControl(opts));
+  diagnostics(opts?: CallOptions): Promise<PeerDiagnostics> {
+    return pacingRetries(this, () => this.#parts.engine.diagnostics(null, callControl(opts)));
   }
 
   /** Only the demotion can be refused, so it comes before the hooks, which cannot be undone. */

@@ -3,7 +3,7 @@ import { callOptions, checkFunction } from '../kernel/arguments.js';
 import { loggerOf } from '../kernel/background.js';
 import { Call } from '../kernel/call.js';
 import { keyOf } from '../kernel/names.js';
-import { paced, pauseOf } from '../kernel/pacing.js';
+import { isClosed, nextTurn, paced, pauseOf } from '../kernel/pacing.js';
 import { sessionsOf, type SessionOptions } from '../kernel/sessions.js';
 import { wallTime } from '../kernel/system-clock.js';
 import { jobOptions, policyOf, type JobOptions } from './job-options.js';
@@ -67,6 +67,7 @@ export function createCron<T extends AnyKv>(kv: T, opts?: OrSilent<SessionOption
   const [{ clock }, logger] = [sessions, loggerOf(kv, opts?.logger)];
   return {
     async schedule(name, expression, fn, options) {
+      if (isClosed(kv)) await nextTurn(kv);
       const { signal, timeoutMs, tz, ...how } = callOptions(options, jobOptions);
       const call = new Call({ signal, timeoutMs }, clock);
       keyOf('cron', name);

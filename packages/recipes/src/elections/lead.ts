@@ -3,6 +3,7 @@ import { jsonText, type AnyKv, type CallOptions, type Kv } from '@coterie/kv';
 import { callOptions, checkText } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { finalConflict, lockLost } from '../kernel/errors.js';
+import { refuseLost } from '../kernel/hold.js';
 import type { Holding } from '../kernel/holding.js';
 import { readQueue, type Queue, type QueueEntry, type Ticket } from '../kernel/queue.js';
 import type { Sessions } from '../kernel/sessions.js';
@@ -65,7 +66,7 @@ export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T,
     const call = callOptions(opts);
     if (value !== undefined) jsonText(value, 'value');
     const ticket: Ticket = { member: sessions.member, data: value };
-    this.#holding.assertHeld();
+    if (!this.#holding.held) await refuseLost(tickets, this.#holding);
     const success = [tickets.op.put(this.#holding.entries.keys[0]!, ticket, { lease: 'keep' })];
     const { succeeded } = await tickets.txn({ compare: [this.#holding.cmp()], success }, call);
     if (!succeeded) throw this.#lost();
@@ -81,7 +82,7 @@ export class HeldLead<T extends AnyKv, D> extends HeldLock<T> implements Lead<T,
     const { sessions, queue, tickets } = this.#parts;
     checkText(id, 'id', idLengthMax);
     const call = new Call(callOptions(opts), sessions.clock);
-    this.#holding.assertHeld();
+    if (!this.#holding.held) await refuseLost(tickets, this.#holding);
     if (this.#working) {
       const { entries } = await readQueue(tickets, queue, call.rest());
       if (!this.#behind(entries).some(({ ticket }) => ticket.member === id)) throw this.#notCandidate(id);

@@ -3,6 +3,7 @@ import { onceAborted, type AnyKv, type EndlessOptions } from '@coterie/kv';
 import { checkDuration, checkFunction, endlessOptions } from '../kernel/arguments.js';
 import type { Background } from '../kernel/background.js';
 import { afterUserCode } from '../kernel/errors.js';
+import { isClosed, nextTurn } from '../kernel/pacing.js';
 import { ofHandler, report } from '../kernel/report.js';
 import { again, retry } from '../kernel/retry.js';
 import { forCalls, type RecipeClock } from '../kernel/system-clock.js';
@@ -53,6 +54,7 @@ export async function runWhileLeader<T extends AnyKv, D, R>(
   fn: (lead: Lead<T, D>) => R | PromiseLike<R>,
   opts: WorkOptions<D> | undefined,
 ): Promise<Awaited<R> | undefined> {
+  if (isClosed(parts.kv)) await nextTurn(parts.kv);
   checkFunction(fn);
   const {
     value,

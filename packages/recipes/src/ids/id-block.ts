@@ -5,6 +5,7 @@ import { callOptions, optionsOf } from '../kernel/arguments.js';
 import { loggerOf } from '../kernel/background.js';
 import { countHandle, unclosedHandles } from '../kernel/handle-count.js';
 import { checkInteger } from '../kernel/numbers.js';
+import { isClosed, nextTurn } from '../kernel/pacing.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { TaskScope } from '../kernel/task-scope.js';
 import { waitLimits, within } from '../kernel/waiting.js';
@@ -124,12 +125,14 @@ export class CounterIdBlock implements IdBlock {
   }
 
   async ready(opts?: CallOptions): Promise<void> {
+    if (isClosed(this.#kv)) await nextTurn(this.#kv);
     const waiting = waitLimits(callOptions(opts));
     this.#assertOpen();
     if (this.#spans.length === 0) await within(this.#fetch(), waiting, this.#clock);
   }
 
   async take(opts?: CallOptions): Promise<number> {
+    if (isClosed(this.#kv)) await nextTurn(this.#kv);
     const waiting = waitLimits(callOptions(opts));
     const until = waiting.timeoutMs === undefined ? undefined : this.#clock.now() + waiting.timeoutMs;
     for (;;) {

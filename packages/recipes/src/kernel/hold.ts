@@ -1,6 +1,7 @@
-import type { CallOptions, Compare } from '@coterie/kv';
+import { pacingRetries, type AnyKv, type CallOptions, type Compare } from '@coterie/kv';
 import type { Ticket } from './queue.js';
 import type { RecipeClock } from './system-clock.js';
+import { unfenced } from './unfenced.js';
 
 /** A held lock or leadership, as its handle and its fenced view see it. */
 export interface Hold {
@@ -30,4 +31,9 @@ export interface Hold {
   release(opts?: CallOptions): Promise<boolean>;
   /** Like `release`, but never rejects. */
   close(): Promise<void>;
+}
+
+/** Rejects with the error of a hold that has ended, so that a loop which retries its write yields. */
+export function refuseLost(kv: AnyKv, hold: Hold): Promise<void> {
+  return pacingRetries(unfenced(kv), () => Promise.resolve(hold.assertHeld()));
 }

@@ -4,6 +4,7 @@ import { isForbidden, lockLost, mayBeApplied, storeIsClosed } from './errors.js'
 import type { Hold } from './hold.js';
 import { LazySignal } from './lazy-signal.js';
 import { lockMeterOf } from './meters.js';
+import { refuse } from './pacing.js';
 import type { Ticket } from './queue.js';
 import { report } from './report.js';
 import type { Session, SessionDependent } from './session.js';
@@ -173,7 +174,11 @@ export class Holding implements Hold, SessionDependent {
    * @throws CoterieError if the store does not respond; the entries are still removed as soon as possible
    */
   release(opts?: CallOptions): Promise<boolean> {
-    if (this.#released !== undefined) return this.#released.then(() => false);
+    if (this.#released !== undefined)
+      return this.#released.then(
+        () => false,
+        (error: unknown) => refuse(this.#kv, error),
+      );
     return (this.#released = this.#release(opts));
   }
 

@@ -3,6 +3,7 @@ import { onceAborted, type AnyKv, type EndlessOptions, type Kv } from '@coterie/
 import { endlessOptions } from './arguments.js';
 import { loggerOf } from './background.js';
 import { isLasting } from './errors.js';
+import { isClosed, nextTurn } from './pacing.js';
 import { isOpenPeer, onFailure, rejectLater } from './peer-failure.js';
 import { statesOf, type State } from './states.js';
 import type { RecipeClock } from './system-clock.js';
@@ -28,9 +29,14 @@ interface Ends {
  * An iterator that ends when its signal aborts, and at once on `return()`. A plain generator's `return()` would wait
  * for a pending `next()`, possibly forever.
  */
-export function endless<T>(opts: EndlessOptions | undefined, make: Make<T>, ends: Ends): AsyncIterableIterator<T> {
+export function endless<T>(
+  kv: AnyKv,
+  opts: EndlessOptions | undefined,
+  make: Make<T>,
+  ends: Ends,
+): AsyncIterableIterator<T> {
   const over = new AbortController();
-  const items = itemsOf(opts, make, ends, over);
+  const items = itemsOf(kv, opts, make, ends, over);
   return {
     next: () => items.next(),
     return() {
@@ -44,6 +50,7 @@ export function endless<T>(opts: EndlessOptions | undefined, make: Make<T>, ends
 }
 
 async function* itemsOf<T>(
+  kv: AnyKv,
   opts: EndlessOptions | undefined,
   make: Make<T>,
   { also, failsWith }: Ends,
@@ -61,6 +68,7 @@ async function* itemsOf<T>(
   if (failsWith !== undefined) unlisten.push(onFailure(failsWith, fail));
   try {
     yield* make(over.signal);
+    if (isClosed(kv)) await nextTurn(kv);
     if (failsWith === undefined) return undefined;
     if (!over.signal.aborted && isOpenPeer(failsWith))
       failure = new CoterieError('ERR_CLOSED', { message: 'the peer has stopped: peer.closed has the cause' });
@@ -89,5 +97,5 @@ export function observing<V, S>(
     }
     return undefined;
   };
-  return endless(opts, values, { failsWith: kv });
+  return endless(kv, opts, values, { failsWith: kv });
 }

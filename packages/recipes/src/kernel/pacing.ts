@@ -1,7 +1,7 @@
-import type { AnyKv } from '@coterie/kv';
+import { pacingRetries, type AnyKv } from '@coterie/kv';
 import type { Call } from './call.js';
 import type { RecipeClock } from './system-clock.js';
-import { placeIn } from './unfenced.js';
+import { placeIn, unfenced } from './unfenced.js';
 
 /** A count and not a time, because most of a caller's work comes many microtasks after it has passed. */
 const startsPerTurn = 32;
@@ -31,6 +31,17 @@ export function pauseOf(kv: AnyKv): Promise<void> | undefined {
   };
   if (pace.waiting.length === 0) scheduler.defer(resume);
   return new Promise((resolve) => void pace.waiting.push(resolve));
+}
+
+/**
+ * Whether the store refuses all calls. A recipe that then fails without asking the store awaits {@link nextTurn} first.
+ * Otherwise a loop that retries it would keep timers, I/O and signal handlers from ever running.
+ */
+export const isClosed = (kv: AnyKv): boolean => placeIn(kv).lifecycle?.closed === true;
+
+/** Rejects like a call that the store has refused: at once, but so that a loop which retries it yields. */
+export function refuse(kv: AnyKv, error: unknown): Promise<never> {
+  return pacingRetries(unfenced(kv), () => Promise.reject(error as Error));
 }
 
 /** Yields to the event loop. */

@@ -4,6 +4,7 @@ import { inRootContext } from '@coterie/system';
 import { checkKv, optionsOf } from './arguments.js';
 import { backgroundOf, type Background } from './background.js';
 import { checkInteger } from './numbers.js';
+import { refuse } from './pacing.js';
 import { isExpiring, Session } from './session.js';
 import type { RecipeClock } from './system-clock.js';
 import { placeIn, unfenced } from './unfenced.js';
@@ -75,7 +76,8 @@ export class Sessions {
   /** Waits for a leader without a timeout. Callers apply their own. */
   open(): Promise<Session> {
     if (this.#current?.closing === true)
-      return Promise.reject(
+      return refuse(
+        this.#kv,
         new CoterieError('ERR_CLOSED', { message: 'the store is closing', outcome: 'not-applied' }),
       );
     if (this.#current?.held === true) return Promise.resolve(this.#current);

@@ -3,6 +3,7 @@ import { acquire, type Wanted } from '../kernel/acquire.js';
 import { callOptions } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { lockLost } from '../kernel/errors.js';
+import { refuseLost } from '../kernel/hold.js';
 import { Holding } from '../kernel/holding.js';
 import { ticketsOf, type Ticket } from '../kernel/queue.js';
 import { readersOrWriter } from '../kernel/rules.js';
@@ -65,7 +66,7 @@ class HeldWriteLock<T extends AnyKv> extends HeldLock<T> implements WriteLock<T>
   async downgrade(opts?: CallOptions): Promise<Lock<T>> {
     const { name, entries, session } = this.#holding;
     const call = callOptions(opts);
-    this.#holding.assertHeld();
+    if (!this.#holding.held) await refuseLost(this.#view, this.#holding);
     const kv = ticketsOf(this.#view);
     const reads: Ticket = { member: this.#member, mode: 'read', at: entries.at };
     // The entry keeps its position, which is its create revision.

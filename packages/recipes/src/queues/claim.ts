@@ -20,6 +20,7 @@ import { batchIsRefused, lockLost, storeIsClosed } from '../kernel/errors.js';
 import { LazySignal } from '../kernel/lazy-signal.js';
 import { escaped, unescaped } from '../kernel/names.js';
 import { ttlMsMin } from '../kernel/numbers.js';
+import { refuse } from '../kernel/pacing.js';
 import { warn } from '../kernel/report.js';
 import { retry } from '../kernel/retry.js';
 import { wallTime } from '../kernel/system-clock.js';
@@ -126,8 +127,8 @@ export class Claim {
     if (!isPlainObject(spec)) throw invalidWrite('spec', `must be { compare, success, failure }, not ${kindOf(spec)}`);
     const { success = [] } = spec as { success?: unknown };
     if (!Array.isArray(success)) throw invalidWrite('success', `must be an array, not ${kindOf(success)}`);
-    if (this.#settling || !this.held) throw this.#lostError();
     const { place } = this.#context;
+    if (this.#settling || !this.held) return refuse(place.kv, this.#lostError());
     const given = success as AnyOp[];
     // A job that is added under this one's id takes over its key in `ids/`.
     const effects = given.map((each) => (this.head.unique && asSuccessor(each, place, this.id)) ?? each);

@@ -13,6 +13,7 @@ import { inRootContext } from '@coterie/system';
 import { callOptions, checkDuration, checkFlag } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
 import { leaseIsGone, storeIsFull, withOutcome } from '../kernel/errors.js';
+import { isClosed, nextTurn } from '../kernel/pacing.js';
 import { failureOf, onFailure, rejectLater } from '../kernel/peer-failure.js';
 import { report } from '../kernel/report.js';
 import { repeat, type Loop } from '../kernel/retry.js';
@@ -175,6 +176,7 @@ export class StoredRegistration implements Registration, SessionDependent {
   }
 
   async setStatus(status: 'passing' | 'maintenance', opts?: CallOptions): Promise<void> {
+    if (isClosed(this.#kv)) await nextTurn(this.#kv);
     if (status !== 'passing' && status !== 'maintenance')
       throw invalidWrite('status', "must be 'passing' or 'maintenance'; other statuses are set by checks and drain()");
     const call = new Call(callOptions(opts), this.#sessions.clock);

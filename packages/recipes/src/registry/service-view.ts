@@ -30,7 +30,7 @@ const firstWaitMs = 1_000;
 /** This process's view of one service's instances, with one watch of the local replica for all handles. */
 export class ServiceView implements Follower {
   readonly name: string;
-  readonly #kv: Kv<string, RegistryRecord>;
+  readonly kv: Kv<string, RegistryRecord>;
   readonly #presence: Presence;
   readonly #clock: RecipeClock;
   readonly #over = new AbortController();
@@ -45,7 +45,7 @@ export class ServiceView implements Follower {
   #usable: Promise<void> | undefined;
 
   constructor(kv: Kv<string, RegistryRecord>, name: string, presence: Presence, background: Background) {
-    this.#kv = kv;
+    this.kv = kv;
     this.name = name;
     this.#presence = presence;
     this.#clock = background.clock;
@@ -78,8 +78,8 @@ export class ServiceView implements Follower {
    */
   reached(revision: number): Promise<void> {
     if (this.#revision >= revision || this.#closed) return Promise.resolve();
-    const failure = failureOf(this.#kv);
-    if (failure !== undefined) return rejectLater(this.#kv, failure);
+    const failure = failureOf(this.kv);
+    if (failure !== undefined) return rejectLater(this.kv, failure);
     return new Promise((resolve, reject) => this.#awaited.push({ revision, resolve, reject }));
   }
 
@@ -133,7 +133,7 @@ export class ServiceView implements Follower {
     const refuse = (error: CoterieError): void => {
       for (const { reject } of this.#awaited.splice(0)) reject(error);
     };
-    const unlisten = onFailure(this.#kv, refuse);
+    const unlisten = onFailure(this.kv, refuse);
     // The known instances stay until the state has been read again.
     const onError = (error: unknown): void => {
       if (isForbidden(error)) refuse(error);
@@ -143,7 +143,7 @@ export class ServiceView implements Follower {
     const ranges = [{ prefix: instancesOf(this.name) }, this.#presence.key];
     // Retried, because a malformed record throws.
     await retry(loop, async () => {
-      for await (const change of follow(this.#kv, () => ranges, loop)) this.#take(change);
+      for await (const change of follow(this.kv, () => ranges, loop)) this.#take(change);
     });
     unlisten();
     this.#end();

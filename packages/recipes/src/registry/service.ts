@@ -11,6 +11,7 @@ import { callOptions, checkDuration, checkFlag, checkFunction, optionsOf } from 
 import { Call } from '../kernel/call.js';
 import { isForbidden } from '../kernel/errors.js';
 import { endless } from '../kernel/observing.js';
+import { isClosed, nextTurn } from '../kernel/pacing.js';
 import { report } from '../kernel/report.js';
 import type { RecipeClock } from '../kernel/system-clock.js';
 import { perList, unchanging, type Balancer } from './balancers/balancer.js';
@@ -139,6 +140,7 @@ export class PickedService<M> implements Service<M>, Callable<M> {
   }
 
   async ready(opts?: CallOptions): Promise<void> {
+    if (isClosed(this.#parts.view.kv)) await nextTurn(this.#parts.view.kv);
     const call = new Call(callOptions(opts), this.#parts.clock);
     this.#assertOpen();
     this.#ready ??= beforeAbort(this.#over.signal, this.#parts.view.ready()).finally(() => (this.#ready = undefined));
@@ -187,6 +189,7 @@ export class PickedService<M> implements Service<M>, Callable<M> {
     fn: (instance: Instance<M>, ctx: CallAttempt) => PromiseLike<R> | R,
     opts?: CallServiceOptions<R>,
   ): Promise<R> {
+    if (isClosed(this.#parts.view.kv)) await nextTurn(this.#parts.view.kv);
     checkFunction(fn);
     const checked = callOptions(opts, ['idempotent', 'hashKey', 'fallback']);
     checkFlag(checked.idempotent, 'idempotent');
@@ -196,7 +199,7 @@ export class PickedService<M> implements Service<M>, Callable<M> {
   }
 
   watch(opts?: EndlessOptions): AsyncIterableIterator<readonly Instance<M>[]> {
-    return endless(opts, (signal) => this.#states(signal), { also: this.#over.signal });
+    return endless(this.#parts.view.kv, opts, (signal) => this.#states(signal), { also: this.#over.signal });
   }
 
   async *#states(signal: AbortSignal): AsyncGenerator<readonly Instance<M>[], undefined> {

@@ -10,6 +10,7 @@ import type { CallOptions } from '../options/call-options.js';
 import { notSent } from '../outcome.js';
 import type { KvLifecycle } from '../runtime/lifecycle.js';
 import type { Pacer } from '../runtime/pacing.js';
+import type { Refusals } from '../runtime/refusals.js';
 import type { ChannelCount, ChannelOptions, ChannelSubscription } from './channel.js';
 import type { HandleChannels } from './handle-channels.js';
 import type { SubscriberParts } from './subscriber.js';
@@ -19,6 +20,7 @@ export interface ChannelContext {
   readonly engine: KvEngine;
   readonly lifecycle: KvLifecycle;
   readonly pacer: Pacer;
+  readonly refusals: Refusals;
   /** Creates them at the first call. */
   readonly channels: () => HandleChannels;
 }
@@ -45,8 +47,7 @@ export function publish(
     const channels = context.channels();
     return channels.publish(new ChannelRecord(recordKinds.message, channels.revision, name, bytes), control);
   } catch (error) {
-    // eslint-disable-next-line @typescript-eslint/prefer-promise-reject-errors -- what the checks threw
-    return Promise.reject(notSent(error));
+    return context.refusals.run(() => Promise.reject(notSent(error) as Error));
   }
 }
 

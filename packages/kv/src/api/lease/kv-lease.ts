@@ -7,6 +7,7 @@ import { keyCodec } from '../encoding/codecs.js';
 import type { Lease } from './lease.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
 import type { KvClock } from '../runtime/system-time.js';
+import type { Refusals } from '../runtime/refusals.js';
 
 /**
  * The holder shortens its TTL by this percentage, because the leader's clock may run faster. It corresponds to
@@ -37,6 +38,7 @@ export interface Epoch {
 /** What a handle needs from the keeper that renews it. */
 export interface LeaseOwner {
   readonly engine: KvEngine;
+  readonly refusals: Refusals;
   readonly epoch: Epoch;
   readonly closed: boolean;
   now(): Moment;
@@ -132,28 +134,34 @@ export class KvLease implements Lease {
     if (this.#abort?.signal.aborted === false) this.#abort.abort(notFound(this.id, this.#lost));
   }
 
-  async renew(opts?: CallOptions): Promise<void> {
-    const control = callControl(opts, 'lease.renew');
-    if (!this.held) throw notFound(this.id, 'it has ended, or may have expired');
-    // A handle that only observes its lease may lack the permission, which only a command of its own reports.
-    const shares = this.#closeRevokes && control.signal === undefined && control.timeoutMs === undefined;
-    await (shares ? this.#keeper.renewWithOthers(this) : this.#keeper.renew([this], control));
-    if (!this.held) throw notFound(this.id, 'it has ended, or may have expired');
+  renew(opts?: CallOptions): Promise<void> {
+    return this.#keeper.refusals.run(async () => {
+      const control = callControl(opts, 'lease.renew');
+      if (!this.held) throw notFound(this.id, 'it has ended, or may have expired');
+      // A handle that only observes its lease may lack the permission, which only a command of its own reports.
+      const shares = this.#closeRevokes && control.signal === undefined && control.timeoutMs === undefined;
+      await (shares ? this.#keeper.renewWithOthers(this) : this.#keeper.renew([this], control));
+      if (!this.held) throw notFound(this.id, 'it has ended, or may have expired');
+    });
   }
 
-  async keys(opts?: CallOptions): Promise<readonly string[]> {
-    const lease = await this.#keeper.engine.lease({ id: this.id }, callControl(opts, 'lease.keys'));
-    if (lease?.generation !== this.generation || this.#invalid) {
-      this.lose('it expired, was revoked or never existed');
-      throw notFound(this.id, 'it expired, was revoked or never existed');
-    }
-    const { namespace } = this.#codec;
-    const text = this.#codec.withKeys(keyCodec('utf8'));
-    return lease.keys.filter((key) => key.startsWith(namespace)).map((key) => text.decodeKey(key, 0) as string);
+  keys(opts?: CallOptions): Promise<readonly string[]> {
+    return this.#keeper.refusals.run(async () => {
+      const lease = await this.#keeper.engine.lease({ id: this.id }, callControl(opts, 'lease.keys'));
+      if (lease?.generation !== this.generation || this.#invalid) {
+        this.lose('it expired, was revoked or never existed');
+        throw notFound(this.id, 'it expired, was revoked or never existed');
+      }
+      const { namespace } = this.#codec;
+      const text = this.#codec.withKeys(keyCodec('utf8'));
+      return lease.keys.filter((key) => key.startsWith(namespace)).map((key) => text.decodeKey(key, 0) as string);
+    });
   }
 
-  async revoke(opts?: CallOptions): Promise<void> {
-    await this.#revoke(callControl(opts, 'lease.revoke'));
+  revoke(opts?: CallOptions): Promise<void> {
+    return this.#keeper.refusals.run(async () => {
+      await this.#revoke(callControl(opts, 'lease.revoke'));
+    });
   }
 
   async close(): Promise<void> {

@@ -4,6 +4,7 @@ import type { CallControl, KvEngine } from '../../engine/engine.js';
 import { replicatedLimits } from '../../limits.js';
 import { KvLease, momentOf, type Epoch, type LeaseOwner, type LeasePolicy, type Moment } from './kv-lease.js';
 import type { KvLifecycle } from '../runtime/lifecycle.js';
+import type { Refusals } from '../runtime/refusals.js';
 import type { BackgroundControl } from '../runtime/process-hold.js';
 import type { KvClock } from '../runtime/system-time.js';
 import type { ViewCodec } from '../encoding/view-codec.js';
@@ -37,6 +38,7 @@ interface MergedRenewals {
  */
 export class LeaseKeeper implements LeaseOwner {
   readonly engine: KvEngine;
+  readonly refusals: Refusals;
   readonly #clock: KvClock;
   readonly #lifecycle: KvLifecycle;
   /**
@@ -57,8 +59,9 @@ export class LeaseKeeper implements LeaseOwner {
   /** Set when a close has revoked the leases. It may still wait for messages, and would not revoke a new one. */
   #hasRevoked = false;
 
-  constructor(engine: KvEngine, clock: KvClock, lifecycle: KvLifecycle) {
+  constructor(engine: KvEngine, clock: KvClock, lifecycle: KvLifecycle, refusals: Refusals) {
     this.engine = engine;
+    this.refusals = refusals;
     this.#clock = clock;
     this.#lifecycle = lifecycle;
   }

@@ -66,12 +66,14 @@ export class KvWatch implements CloseListener {
   }
 
   async #open(checked: CheckedWatch | InvalidWatch): Promise<{ readonly revision: number }> {
-    if ('error' in checked) throw this.#fail(checked.error);
+    const { lifecycle, engine, states, refusals } = this.#context;
+    // `next` waits for the opening, so a loop that opens a new watch whenever one ends also yields.
+    const { turn } = refusals;
+    if ('error' in checked) return refusals.fail(this.#fail(checked.error), turn);
     const { request, consistency } = checked;
-    const { lifecycle, engine, states } = this.#context;
     if (lifecycle.closed) this.#end('store');
     else if (this.#signal?.aborted === true) this.#end('signal');
-    if (this.#endedBy !== undefined) throw this.#endedEarly(this.#endedBy);
+    if (this.#endedBy !== undefined) return refusals.fail(this.#endedEarly(this.#endedBy), turn);
     lifecycle.enter(this);
     if (this.#signal !== undefined) this.#unlisten = onceAborted(this.#signal, () => this.#end('signal'));
     let page: readonly RawBatch[] | undefined;
@@ -79,12 +81,12 @@ export class KvWatch implements CloseListener {
       this.#stream = consistency === 'serializable' ? engine.watch(request) : states.watch(request, consistency);
       page = await this.#stream.next();
     } catch (error) {
-      throw this.#fail(error);
+      return refusals.fail(this.#fail(error), turn);
     }
     // Opening many watches must not block timers and sockets.
     const pause = this.#context.pacer.pause();
     if (pause !== undefined) await pause;
-    if (page === undefined || this.#over) throw this.#endedEarly(this.#endedBy ?? 'store');
+    if (page === undefined || this.#over) return refusals.fail(this.#endedEarly(this.#endedBy ?? 'store'), turn);
     const [opened] = page;
     invariant(opened?.kind === 'opened', 'a watch opens with its revision', { kind: opened?.kind });
     this.#page = page;
