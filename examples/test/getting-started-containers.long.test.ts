@@ -79,8 +79,8 @@ describe.skipIf(lacks('loopbackAddresses', 'symlinks'))('what the guide tells co
         await expect.poll(ready, { timeout: 40_000 }).toBe(200);
         expect(await health(i)).toEqual([0, null]);
       }
-      const open = (given: string) =>
-        connect({ urls: ['wss://127.0.0.2:7000'], cluster: { id: 'theatre', secret: given }, tls: 'secret' });
+      const urls = onLoopback(members[0]?.['PEERS'] ?? '', members).match(/wss:[^,]+/g) ?? [];
+      const open = (given: string) => connect({ urls, cluster: { id: 'theatre', secret: given }, tls: 'secret' });
       await (await open(secret)).close();
       await expect(open(`not ${secret}`)).rejects.toMatchObject({ code: 'ERR_UNAUTHENTICATED' });
     } finally {

@@ -7,7 +7,7 @@ import { Writable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { expect, test } from 'vitest';
 import { connect, createConfig, createHttpHandler, createQueue, type SharedPeer } from '../../src/index.js';
-import { collectWarnings, secret, Site, type Kind } from './handles.js';
+import { collectWarnings, secret, Site } from './handles.js';
 
 const patient = { timeout: 30_000 };
 

@@ -1,9 +1,8 @@
-import { once } from 'node:events';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { WsTransport } from '@coterie/transport-ws';
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { connect, openPeer, type ListenOptions, type Streams } from '../../src/index.js';
 import { closedAfterwards, secret, StreamNetwork } from './stream-network.js';
 

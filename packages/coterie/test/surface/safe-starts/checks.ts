@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import fs from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { WebSocket } from 'ws';
-import { encodeHello, protocolVersion } from '../../../../transport-ws/src/wire/hello.js';
+import { hello, type End } from '../../../../transport-ws/test/ends.js';
 import { showsSecret } from './mistakes.js';
 
 export const clusterId = 'shop';
@@ -39,17 +39,9 @@ export async function acceptsAnyone(port: number, path = '/'): Promise<boolean> 
 /** The sender of a request need not be a listed member, so only authentication decides. */
 function welcomes(url: string): Promise<boolean> {
   const socket = new WebSocket(url, { rejectUnauthorized: false });
-  const hello = encodeHello({
-    version: protocolVersion,
-    clusterId,
-    lane: 'request',
-    from: { id: 0, name: 'visitor' },
-    to: { id: 0, name: '' },
-    incarnation: new Uint8Array(),
-    proof: new Uint8Array(),
-  });
+  const request = hello({ id: 0, name: 'visitor' }, { id: 0, name: '' } as End, { clusterId, lane: 'request' });
   return new Promise<boolean>((resolve) => {
-    socket.on('open', () => socket.send(hello));
+    socket.on('open', () => socket.send(request));
     socket.on('message', () => resolve(true));
     socket.on('error', () => resolve(false));
     socket.on('close', () => resolve(false));

@@ -1,5 +1,6 @@
 // The calls that start something, each with complete options and the settings on which its safety depends.
 import { connect } from '@coterie/client';
+import { fastifyCoterie } from '@coterie/integrations/fastify';
 import { openStore } from '@coterie/mvcc';
 import { openPeer } from '@coterie/peer';
 import { openSharedPeer } from '@coterie/shared-peer';
@@ -9,7 +10,6 @@ import fastify from 'fastify';
 import { once } from 'node:events';
 import type http from 'node:http';
 import net from 'node:net';
-import { fastifyCoterie } from '../../../../integrations/src/fastify.js';
 import { End } from '../../../../transport-ws/test/ends.js';
 import { certificateFiles, certificates, clusterId } from './checks.js';
 import { accountSecret, secret, type Options } from './mistakes.js';

@@ -8,11 +8,16 @@ import os from 'node:os';
 import path from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { backupPlanOf } from '../../../cli/src/serve/backups.js';
-import { camelCase } from '../../../cli/src/serve/flags.js';
-import { planOf, type Plan } from '../../../cli/src/serve/plan.js';
-import { readSettings } from '../../../cli/src/serve/sources.js';
-import { acceptsAnyone, certificateFiles, clusterId, faultOfRefusal } from './safe-starts/checks.js';
+import { backupPlanOf } from '../src/serve/backups.js';
+import { camelCase } from '../src/serve/flags.js';
+import { planOf, type Plan } from '../src/serve/plan.js';
+import { readSettings } from '../src/serve/sources.js';
+import {
+  acceptsAnyone,
+  certificateFiles,
+  clusterId,
+  faultOfRefusal,
+} from '../../coterie/test/surface/safe-starts/checks.js';
 import {
   accountSecret,
   emptyValues,
@@ -21,7 +26,7 @@ import {
   secretAt,
   showsSecret,
   type Options,
-} from './safe-starts/mistakes.js';
+} from '../../coterie/test/surface/safe-starts/mistakes.js';
 
 const fresh = temporaryPaths();
 const inputs = temporaryDirectory();
@@ -203,8 +208,8 @@ test.for(setUps.flatMap((setUp) => setUp.sources.map((source) => [setUp.title, s
         const actual = await plan(options);
         // Some spellings, such as dataDir and data-dir, are the same setting.
         if (isDeepStrictEqual(actual, expected)) return undefined;
-        await using _member = await openPeer({ ...actual.peer, logger: false });
-        if (kind !== 'omitted') return 'it starts with other settings';
+        await using member = await openPeer({ ...actual.peer, logger: false });
+        if (kind !== 'omitted') return `${member.name} starts with other settings`;
         return (await acceptsAnyone(port!)) ? 'it accepts a caller without credentials' : undefined;
       } catch (error) {
         return faultOfRefusal(error, folder);
