@@ -46,6 +46,8 @@ export class ChannelsWorld implements WorldParts {
   #handles: Handle[] = [];
   readonly #byUrl = new Map<string, Host>();
   readonly #founders: Readonly<Record<string, string>>;
+  /** Whether a sole founder has restarted with `join`. */
+  #founderHasJoin = false;
 
   constructor(
     seed: number,
@@ -57,6 +59,11 @@ export class ChannelsWorld implements WorldParts {
     this.#founders = Object.fromEntries(founders.map(({ name }) => [name, urlOf(name)]));
     for (let n = 0; n < drawn.learners; n++) this.addHost('learner');
     for (let n = 0; n < drawn.clients; n++) this.addHost('client');
+  }
+
+  /** A sole founder admits no voter without `join`. */
+  get admitsVoters(): boolean {
+    return Object.keys(this.#founders).length > 1 || this.#founderHasJoin;
   }
 
   get members(): readonly Host[] {
@@ -130,15 +137,20 @@ export class ChannelsWorld implements WorldParts {
     const clock = this.usage.watched(process.clock);
     const disks = simPorts(host.disks, { process, dead: () => owner.dead, limits: storeLimits });
     const transport = faultyTransport(this, owner);
+    const storage = new PortStorage(disks.ports);
+    const isSoleFounder = role === 'founder' && Object.keys(this.#founders).length === 1;
+    if (isSoleFounder) this.#founderHasJoin ||= storage.inspect()?.memberId !== undefined;
+    const hasJoin = role !== 'founder' || this.#founderHasJoin;
     const engine = (owner.member = new PeerEngine({
       ...defaults,
       name,
       clusterId: 'sim',
       url: urlOf(name),
-      ...(role === 'founder' ? { peers: this.#founders } : { peers: {}, join: () => Object.values(this.#founders) }),
+      peers: role === 'founder' ? this.#founders : {},
+      join: hasJoin ? () => Object.values(this.#founders) : undefined,
       learner: role === 'learner',
       ports: { clock, turns: process.turns, random: this.random, wall: { wallMs: () => epochMs + clock.now() } },
-      storage: new PortStorage(disks.ports),
+      storage,
       transport,
       options: completeNodeOptions({}),
       core: {},

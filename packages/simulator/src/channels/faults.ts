@@ -91,7 +91,9 @@ export class Faults {
 
   #join(): void {
     const world = this.#world;
-    if (world.members.length < membersMax) world.start(world.addHost(world.random.pick(['voter', 'learner'] as const)));
+    if (world.members.length >= membersMax) return;
+    const role = world.random.pick(['voter', 'learner'] as const);
+    world.start(world.addHost(world.admitsVoters ? role : 'learner'));
   }
 
   /** The members that have joined. Founders stay, because clients and new members know only their addresses. */
