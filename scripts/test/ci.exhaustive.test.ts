@@ -28,6 +28,7 @@ const generators: Record<string, (string | RegExp)[]> = {
     'packages/mvcc/test/lease/lease-property.exhaustive',
     'packages/mvcc/test/watch/watch-property',
     'packages/coterie/test/etcd/differential.long',
+    'packages/coterie/test/ttl-model/downtime.long',
   ],
   'testing.md#disk-fault-injection': [
     'packages/mvcc/test/faults/crash-everywhere.long',
