@@ -3,8 +3,9 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { backUpOffline } from '@coterie/peer/parts';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { createLocks, openPeer, openSharedPeer, restoreBackup, type Kv } from 'coterie';
+import { createLocks, openPeer, openSharedPeer, recoverCluster, restoreBackup, type Kv } from 'coterie';
 import { openStore, restoreStore } from 'coterie/mvcc';
 import { solo, temporaryFolder } from '../../coterie/test/thread/threaded.js';
 import { hostOptions } from './hosts.js';
@@ -62,6 +63,11 @@ function reboot(hours: number): void {
   setClocks(hours * hourMs, 0);
 }
 
+/** Copies an open directory, which leaves what a crash would. */
+function copyAsCrashed(dir: string, copy: string): void {
+  fs.cpSync(dir, copy, { recursive: true, filter: (file) => !/HOLDER|lock|sock/i.test(path.relative(dir, file)) });
+}
+
 const hoursTo1970 = -Date.now() / hourMs + 1;
 const inHours = (ms: number | undefined | null): number => Math.round(Number(ms) / hourMs);
 
@@ -109,7 +115,7 @@ describe.each(Object.entries(ways))('the downtime of %s', (_, way) => {
     const [dir, copy] = [await prepared(), temporaryFolder()];
     await using kv = await way.open(dir);
     await kv.put('k', 'v', { ttlMs: 9 * hourMs });
-    fs.cpSync(dir, copy, { recursive: true, filter: (file) => !/HOLDER|lock|sock/i.test(path.relative(dir, file)) });
+    copyAsCrashed(dir, copy);
     reboot(3);
     expect(await hoursLeft(copy)).toBe(6);
   });
@@ -153,6 +159,18 @@ describe.each(Object.entries(ways))('the downtime of %s', (_, way) => {
     expect(await hoursLeft(dir)).toBe(left);
     reboot(4);
     expect(await hoursLeft(dir)).toBe(left - 1);
+  });
+
+  it('keeps the time that a start has counted before it crashed', async () => {
+    const [dir, copy] = [await prepared(), temporaryFolder()];
+    reboot(3);
+    {
+      await using kv = await way.open(dir);
+      expect(inHours(await kv.ttl('k'))).toBe(7);
+      copyAsCrashed(dir, copy);
+    }
+    reboot(-5);
+    expect(await hoursLeft(copy)).toBe(7);
   });
 
   it('does not charge a key that was written in 1970', async () => {
@@ -232,6 +250,15 @@ describe.each(Object.entries(ways))('the downtime of %s', (_, way) => {
       expect([await hoursLeft(restored), await hoursLeft(restored, 'leased')]).toEqual([3, 1]);
     });
 
+    it('counts from the stop for an offline backup', async () => {
+      const [dir, restored, file] = [await prepared(), temporaryFolder(), `${temporaryFolder()}/backup`];
+      reboot(2);
+      await backUpOffline(dir, {}, (chunks) => fs.promises.writeFile(file, chunks).then(() => ({})));
+      reboot(3);
+      await way.restore(fs.createReadStream(file), restored);
+      expect(await hoursLeft(restored)).toBe(7);
+    });
+
     it.each([hoursTo1970, -5])('does not charge a key for a backup under a clock at %d hours', async (hours) => {
       const [dir, restored] = [await prepared(), temporaryFolder()];
       reboot(hours);
@@ -241,6 +268,20 @@ describe.each(Object.entries(ways))('the downtime of %s', (_, way) => {
       expect(await hoursLeft(restored)).toBe(7);
     });
   });
+});
+
+it('a forced recovery counts the outage for TTLs, and leaves leases their remaining time', async () => {
+  const options = { ...solo, dataDir: temporaryFolder() };
+  reboot(0);
+  {
+    await using kv = await openPeer(options);
+    await kv.put('k', 'v', { ttlMs: 10 * hourMs });
+    await kv.put('leased', 'v', { lease: await kv.lease({ ttlMs: 2 * hourMs, keepAlive: false }) });
+  }
+  reboot(3);
+  await recoverCluster({ dataDir: options.dataDir });
+  await using kv = await openPeer(options);
+  expect([inHours(await kv.ttl('k')), inHours(await kv.ttl('leased'))]).toEqual([7, 2]);
 });
 
 describe('the downtime of a shared peer', () => {
