@@ -4,7 +4,7 @@
 /** @typedef {typeof import('coterie')} Build */
 /** @typedef {import('coterie').Peer} Peer */
 
-/** Log time does not advance while the data directory is closed, so nothing expires during a test. */
+/** The time since a release up to 0.9.0 wrote its data does not count, so nothing expires during a test. */
 const dayMs = 86_400_000;
 
 const cipher = { keyId: 'k1', keys: { k1: new Uint8Array(32).fill(7) } };

@@ -16,11 +16,13 @@ const pause = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 /** What a process does with the store between opening and closing it. */
 async function life<T>(work: (store: KvStore) => Promise<T>): Promise<T> {
+  // With it, the time between two processes would count too.
+  fs.rmSync(`${dir}/ANCHOR`, { force: true });
   await using store = await openStore({ dir });
   return await work(store);
 }
 
-it('a key with a TTL expires even if the store is only ever opened briefly for reading', async () => {
+it('without an anchor, a key with a TTL expires even if the store is only ever opened briefly for reading', async () => {
   await life((store) => store.put('k', 'v', { ttlMs: 500 }));
   let lives = 0;
   const there = async (store: KvStore): Promise<boolean> => {
@@ -33,7 +35,7 @@ it('a key with a TTL expires even if the store is only ever opened briefly for r
   expect(lives).toBeLessThanOrEqual(20);
 });
 
-it('a key with a TTL expires even if each process is killed soon after opening the store', async () => {
+it('without an anchor, a key with a TTL expires even if each process is killed soon after its open', async () => {
   const killed = [await openStore({ dir })];
   await killed[0]!.put('k', 'v', { ttlMs: 1_000 });
   let there = true;
@@ -41,7 +43,7 @@ it('a key with a TTL expires even if each process is killed soon after opening t
     await pause(200);
     // What a kill leaves: the files as they are. Windows cannot read LevelDB's lock files while they are held.
     const left = fresh();
-    fs.cpSync(dir, left, { recursive: true, filter: (from) => !from.endsWith('LOCK') });
+    fs.cpSync(dir, left, { recursive: true, filter: (from) => !/(LOCK|ANCHOR)$/.test(from) });
     dir = left;
     const store = await openStore({ dir });
     there = (await store.get('k')) !== undefined;

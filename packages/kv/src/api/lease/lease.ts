@@ -6,7 +6,7 @@ import type { CallOptions, Closable } from '../options/call-options.js';
  * A time to live (TTL) shared by a set of keys. When the lease expires or is revoked, its keys are deleted in one
  * revision.
  *
- * Leases use log time, which pauses while the cluster has no leader, so nothing expires then. Other processes see the
+ * Leases use log time, which pauses while a cluster of several voters has no leader. Other processes see the
  * lease for at least `ttlMs`. Its holder can rely on it for at most `ttlMs`.
  */
 export interface Lease extends Closable {
