@@ -113,8 +113,11 @@ export class PeerHandle extends KvHandle implements Peer {
     try {
       while (signal?.aborted !== true) {
         const next = await stream.next();
-        // A loop that starts again on a closed peer must yield.
-        if (next === undefined) return await new Promise<void>((resolve) => placeOf(this).scheduler!.defer(resolve));
+        if (next === undefined) {
+          // A loop that starts again on a closed peer must yield.
+          await new Promise<void>((resolve) => placeOf(this).scheduler!.defer(resolve));
+          return;
+        }
         yield* next;
       }
     } finally {

@@ -35,5 +35,8 @@ export interface Hold {
 
 /** Rejects with the error of a hold that has ended, so that a loop which retries its write yields. */
 export function refuseLost(kv: AnyKv, hold: Hold): Promise<void> {
-  return pacingRetries(unfenced(kv), () => Promise.resolve(hold.assertHeld()));
+  return pacingRetries(unfenced(kv), () => {
+    hold.assertHeld();
+    return Promise.resolve();
+  });
 }

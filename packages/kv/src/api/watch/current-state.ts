@@ -57,15 +57,17 @@ export class CurrentStates {
     const open = async (abort: AbortController): Promise<Batches> => {
       const { signal } = abort;
       const mark: Mark = {};
+      let hasRead = false;
       this.#marks.add(mark);
       try {
         const read = this.#readRevision(request, consistency, signal);
         // The watch's own error comes first, and ends the read.
         read.catch(() => undefined);
         const first = await stream.next();
-        if (first === undefined) return void abort.abort();
+        if (first === undefined) return undefined;
         const opened = first[0]!.revision;
         const current = await read;
+        hasRead = true;
         const marked =
           opened < current && mark.revision !== undefined ? await unlessAborted(mark.revision, signal) : undefined;
         if (signal.aborted) return undefined;
@@ -76,9 +78,10 @@ export class CurrentStates {
         stream = marked === undefined ? this.#engine.watch(request) : watchAt(this.#engine, request, revision);
       } catch (error) {
         if (signal.aborted) return undefined;
-        abort.abort();
         throw error;
       } finally {
+        // The read may outlast a watch that has ended.
+        if (!hasRead) abort.abort();
         this.#marks.delete(mark);
         opening = undefined;
       }
