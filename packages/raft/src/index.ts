@@ -47,6 +47,7 @@ export { foundingBatch } from './node/bootstrap.js';
 export { decodeEntryBatch, type EntryBatch } from './node/entry-batch.js';
 export { clusterAtEnd, everybodyIn, forcedBatch } from './node/forced-recovery.js';
 export { completeNodeOptions, defaultNodeOptions, type NodeOptions } from './node/options.js';
+export type { OutagePort } from './ports/outage.js';
 export type { NodeParts } from './node/node-parts.js';
 export { RaftNode, type ChangeResult } from './node/raft-node.js';
 export { SnapshotReception } from './node/snapshot-reception.js';

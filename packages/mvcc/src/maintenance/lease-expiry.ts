@@ -33,7 +33,7 @@ export class LeaseExpiry {
   /** @param logTimeMs the timestamp of the leader's next entry */
   propose(logTimeMs: number): void {
     if (this.#waiting) return;
-    const due = this.#takeSlice(logTimeMs);
+    const due = takeSlice(this.#host.machine, logTimeMs);
     if (due.length === 0) return;
     if (this.#host.submit(commandsOf(due)).ok && due.length > leasesPerCommand) void this.#continue();
   }
@@ -52,7 +52,7 @@ export class LeaseExpiry {
       // A round checks its own start. With a key due every millisecond, a later time would always find another one.
       for (let roundMs = host.logTimeMs(); isOverdue(roundMs) && !isDiskFull();) {
         roundMs = host.logTimeMs();
-        if (roundMs !== undefined) host.submit(commandsOf(this.#takeSlice(roundMs)));
+        if (roundMs !== undefined) host.submit(expiryCommands(host.machine, roundMs));
         await this.#barrier({ timeoutMs: sliceTimeoutMs });
       }
     } catch {
@@ -60,12 +60,6 @@ export class LeaseExpiry {
     } finally {
       this.#waiting = false;
     }
-  }
-
-  #takeSlice(logTimeMs: number): readonly LeaseHandle[] {
-    const { machine } = this.#host;
-    const large = (machine.featureLevel ?? 0) >= featureLevels.expiry;
-    return machine.takeDueLeases(logTimeMs, large ? leaseDeletesPerEntry : leasesPerCommand);
   }
 
   /** A write that changes nothing, and is applied after the slice. */
@@ -85,6 +79,16 @@ export class LeaseExpiry {
       this.#waiting = false;
     }
   }
+}
+
+/** The commands of one entry that ends the next slice of expired leases. */
+export function expiryCommands(machine: ExpiryHost['machine'], logTimeMs: number): Uint8Array[] {
+  return commandsOf(takeSlice(machine, logTimeMs));
+}
+
+function takeSlice(machine: ExpiryHost['machine'], logTimeMs: number): readonly LeaseHandle[] {
+  const large = (machine.featureLevel ?? 0) >= featureLevels.expiry;
+  return machine.takeDueLeases(logTimeMs, large ? leaseDeletesPerEntry : leasesPerCommand);
 }
 
 function commandsOf(due: readonly LeaseHandle[]): Uint8Array[] {

@@ -262,6 +262,11 @@ export class RaftCore {
     readIndex(this.state, token);
   }
 
+  /** Makes this leader answer no read until it is told otherwise, or its role changes. */
+  holdReads(held: boolean): void {
+    this.state.readsHeld = held;
+  }
+
   /**
    * Transfers leadership to `to`, or with 0 to the most suitable voter. A follower forwards the request to its leader,
    * best effort. Watch `leader` for the outcome.

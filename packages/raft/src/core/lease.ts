@@ -16,7 +16,7 @@ import type { CoreState } from './state.js';
 export function leasePosition(s: CoreState): number {
   if (s.role !== 'leader' || !s.takesLeases) return 0;
   // Without an entry of our own term the commit index may lag behind what was acknowledged (Raft §8).
-  if (s.log.commit < s.termStart) return 0;
+  if (s.log.commit < s.termStart || s.readsHeld) return 0;
   // A member may act on a `timeoutNow` late. Until the term ends, any lease could overlap with its election.
   if (s.transferee !== 0 || s.sentTimeoutNow) return 0;
   return s.members.promisedPosition();

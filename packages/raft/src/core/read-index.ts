@@ -48,7 +48,7 @@ export function onReadIndex(s: CoreState, from: NodeId, context: number, term: T
 
 /** A leader's commit index covers all earlier terms only once an entry of its own term is committed (Raft §8). */
 function leadsWithCommit(s: CoreState): boolean {
-  return s.role === 'leader' && s.log.commit >= s.termStart;
+  return s.role === 'leader' && s.log.commit >= s.termStart && !s.readsHeld;
 }
 
 /**

@@ -31,6 +31,7 @@ const blankTenure = {
   sentTimeoutNow: false,
   uncommittedBytes: 0,
   termStart: 0,
+  readsHeld: false,
   pendingConfIndex: 0,
 } as const satisfies Partial<CoreState>;
 

@@ -48,6 +48,8 @@ export class CoreState {
   pendingConfIndex: Index = 0;
   /** On a leader: the first entry of its term. It commits by counting copies from here on only (Raft §5.4.2). */
   termStart: Index = 0;
+  /** On a leader: reads wait, because its driver has entries to commit first. */
+  readsHeld = false;
   /** On a leader: bytes proposed in this term and not yet applied. */
   uncommittedBytes = 0;
   /** On a leader: the target of a leadership transfer, or 0. */

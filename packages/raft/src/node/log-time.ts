@@ -43,8 +43,8 @@ const unopposedHeartbeats = 30;
  * two messages of one leader counts, but the time between two leaders does not. A new stamp overrides the count.
  * Otherwise a slightly fast clock would gain time over months, and expire every lease at once when its member leads.
  *
- * Log time therefore never decreases, needs no synchronized clocks, and pauses without a leader: nothing expires during
- * an outage.
+ * Log time therefore never decreases, needs no synchronized clocks, and pauses without a leader. `OutageRecovery` makes
+ * up for a long pause.
  */
 export class LogTime {
   readonly #clock: Clock;
@@ -121,6 +121,18 @@ export class LogTime {
     if (report.logTimeMs - this.#estimate.logTimeMs <= this.#toleranceMs) return false;
     this.#estimate = { logTimeMs: report.logTimeMs, atMs: this.#estimate.atMs };
     return true;
+  }
+
+  /** Whether a pause of this length is more than an election. */
+  isOutage(pauseMs: number): boolean {
+    return pauseMs > this.#silentMs;
+  }
+
+  /** Makes a leader continue from a stamp that it has written itself, before {@link begin}. */
+  continueFromStamp(stampMs: number): void {
+    this.#stampMs = stampMs;
+    this.#unsure = false;
+    this.acceptLeaderTime();
   }
 
   /**

@@ -6,6 +6,7 @@ import type { Clock, TurnScheduler, WallClock } from '../ports/clock.js';
 import type { CommandFilter } from '../ports/command-filter.js';
 import type { LoadedLog, LogStorage } from '../ports/log-storage.js';
 import type { Observer, RaftNotice } from '../ports/observer.js';
+import type { OutagePort } from '../ports/outage.js';
 import type { SnapshotStore } from '../ports/snapshot-store.js';
 import type { StateMachine } from '../ports/state-machine.js';
 import type { Transport } from '../ports/transport.js';
@@ -25,6 +26,8 @@ export interface NodeParts {
    * Called before a leader's first stamp. It may return a later log time, to count time that passed without a leader.
    */
   readonly resumeLogTime?: ((term: number, logTimeMs: number) => number) | undefined;
+  /** Lets a cluster of several voters count the time of an outage. Without it, log time pauses. */
+  readonly outage?: OutagePort | undefined;
   readonly storage: LogStorage;
   readonly machine: StateMachine;
   /** Snapshots of `machine`; one object may be both. */

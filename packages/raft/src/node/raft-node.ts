@@ -62,7 +62,7 @@ export class RaftNode {
     this.#loop.intake.heard(from, true);
     if (this.isLeader && bytes.length >= bulkBytes) this.arriving?.(from);
     const hint = decodeHint(bytes);
-    if (hint !== undefined) this.#loop.event(() => this.#loop.hints.take(hint));
+    if (hint !== undefined) this.#loop.event(() => this.#loop.hints.take(hint, from));
     else if (!this.#loop.stopped) this.#loop.intake.receiveForwarded(bytes);
   }
 

@@ -16,6 +16,7 @@ import { ApplyStallDetector } from './apply-stall-detector.js';
 import type { NodeParts } from './node-parts.js';
 import { coreConfig, startCore } from './start-core.js';
 import { electionTicks } from './options.js';
+import { OutageRecovery } from './outage-recovery.js';
 import { ReadQueue } from './reads.js';
 import { SnapshotHolds } from './snapshot-holds.js';
 import { SnapshotInstall } from './snapshot-install.js';
@@ -46,6 +47,7 @@ export class TurnLoop {
   readonly campaign: EarlyCampaign;
   readonly #parts: NodeParts;
   readonly #coreEvents: CoreEvents;
+  readonly #outage: OutageRecovery;
   readonly #stallDetector: ApplyStallDetector;
   readonly #ticker: Ticker;
   readonly #outbox: TurnOutbox;
@@ -77,7 +79,8 @@ export class TurnLoop {
     this.#stallDetector = new ApplyStallDetector(core, machine, this.applier, options);
     this.reads = new ReadQueue(options.reads);
     this.logTime = new LogTime(clock, options, parts.logTime);
-    this.hints = new ElectionHints(core, this.logTime, parts);
+    this.#outage = new OutageRecovery(core, this.logTime, parts);
+    this.hints = new ElectionHints(core, this.logTime, this.#outage, parts);
     const holds = new SnapshotHolds(core, clock, options, parts.notices);
     this.#throttle = new WriteThrottle(holds, clock, options, parts.notices);
     this.intake = new CommandIntake({
@@ -212,6 +215,7 @@ export class TurnLoop {
   #beginStamps(): void {
     const stampMs = this.#parts.machine.logTimeMs();
     if (this.logTime.adopt(this.core.term, stampMs)) this.#parts.notices?.({ type: 'hint', action: 'logTime' });
+    if (!this.#outage.advance()) return;
     const sure = this.logTime.begin(this.core.term, stampMs, this.#parts.resumeLogTime);
     if (sure && this.logTime.now()! - stampMs >= this.#parts.options.heartbeatMs) this.intake.stamp();
   }
@@ -263,6 +267,7 @@ export class TurnLoop {
     const stampMs = this.#parts.machine.logTimeMs();
     this.logTime.end(stampMs);
     if (soft.role === 'leader') this.logTime.lead(soft.term, stampMs);
+    this.#outage.roleChanged(soft.role);
     if (soft.leader !== 0) this.campaign.cancel();
     else if (soft.role === 'follower' && soft.term > this.#term) this.campaign.postpone();
     this.#term = soft.term;
@@ -350,6 +355,7 @@ export class TurnLoop {
     }
     this.#stallDetector.tick();
     if (!this.core.isOnlyVoter && this.logTime.unopposed(this.#parts.machine.logTimeMs())) this.intake.stamp();
+    if (this.#outage.inProgress && this.core.isLeader) this.#beginStamps();
     this.core.tick();
     this.intake.retry();
     const lostAfter = electionTicks(this.#parts.options);

@@ -73,6 +73,9 @@ describe('the encoding of an election hint', () => {
 
   it('round-trips, and cannot be decoded as a command list, so earlier releases drop it', () => {
     expect(decodeHint(encodeHint(hint))).toEqual(hint);
+    const projected = { ...hint, projection: { logTimeMs: 70_000, wallMs: 1_800_000_000_000 } };
+    expect(decodeHint(encodeHint(projected))).toEqual(projected);
+    expect(decodeHint(encodeHint({ ...hint, projection: { logTimeMs: Infinity, wallMs: 0 } }))).toEqual(hint);
     expect(() => decodeCommandList(encodeHint(hint))).toThrow(/runs past the end/);
     expect(decodeHint(encodeCommandList([new Uint8Array(100)]))).toBeUndefined();
   });

@@ -34,9 +34,13 @@ export class ExpiryQueue {
 
   /** Whether `take` has anything to examine. Leases that it has returned, and that have not ended, count again. */
   hasOverdue(nowMs: number): boolean {
+    return this.hasOverdueKeys(nowMs) || (this.#granted.first?.heapMs ?? Infinity) <= nowMs;
+  }
+
+  /** The same for the leases of keys with a TTL. */
+  hasOverdueKeys(nowMs: number): boolean {
     this.#requeue(Infinity);
-    const positionOf = ({ first }: DeadlineHeap<LeaseRecord>): number => first?.heapMs ?? Infinity;
-    return Math.min(positionOf(this.#granted), positionOf(this.#own), this.#pages.dueMs) <= nowMs;
+    return Math.min(this.#own.first?.heapMs ?? Infinity, this.#pages.dueMs) <= nowMs;
   }
 
   add(lease: LeaseRecord): void {

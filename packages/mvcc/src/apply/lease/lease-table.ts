@@ -30,9 +30,9 @@ export interface DueLease {
 /**
  * The leases of the cluster. This is replicated state that only apply changes, except for the leader's expiry queue.
  *
- * Deadlines are in log time, so they pause while there is no leader. (etcd keeps them in the leader's memory and
- * extends every lease at each election: etcd issues #9888 and #9395.) The keys of a lease are derived from committed
- * changes, without a scan.
+ * Deadlines are in log time, so they pause during an election. (etcd keeps them in the leader's memory and extends
+ * every lease at each election: etcd issues #9888 and #9395.) The keys of a lease are derived from committed changes,
+ * without a scan.
  */
 export class LeaseTable implements LeaseView {
   readonly #leases = new LeaseIndex();
@@ -255,6 +255,11 @@ export class LeaseTable implements LeaseView {
   /** False only if no lease is past its deadline. Call it while no proposed end is in flight: those are due again. */
   hasOverdue(nowMs: number): boolean {
     return this.#queue.hasOverdue(nowMs);
+  }
+
+  /** The same for keys with a TTL of their own. */
+  hasOverdueKeys(nowMs: number): boolean {
+    return this.#queue.hasOverdueKeys(nowMs);
   }
 
   #extend(lease: LeaseRecord, deadlineMs: number): void {

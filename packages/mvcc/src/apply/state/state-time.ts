@@ -58,6 +58,21 @@ export class StateTime {
     return this.#state.leases.hasOverdue(logTimeMs);
   }
 
+  /** @see LeaseTable.hasOverdueKeys */
+  hasOverdueKeys(logTimeMs: number): boolean {
+    return this.#state.leases.hasOverdueKeys(logTimeMs);
+  }
+
+  /** Whether any key has a TTL of its own, as a delayed job has too. */
+  get hasTtlKeys(): boolean {
+    return this.#state.leases.ownCount > 0;
+  }
+
+  /** The ids of all write sessions. */
+  sessionIds(): readonly number[] {
+    return this.#state.sessions.expired(Infinity, Infinity);
+  }
+
   /** @see ReplicatedState.skipTo */
   skipTo(logTimeMs: number): void {
     this.#state.skipTo(logTimeMs);
