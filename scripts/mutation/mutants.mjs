@@ -3,6 +3,7 @@ import { configMutants } from './config-mutants.mjs';
 import { flowMutants } from './flow-mutants.mjs';
 import { membershipMutants } from './membership-mutants.mjs';
 import { operationsMutants } from './operations-mutants.mjs';
+import { outageMutants } from './outage-mutants.mjs';
 import { queueMutants } from './queue-mutants.mjs';
 import { readMutants } from './read-mutants.mjs';
 import { calm, idle, practising, reading, shortElections } from './shared-parts.mjs';
@@ -383,6 +384,7 @@ export const mutants = [
   ...durability,
   ...consensus,
   ...readMutants,
+  ...outageMutants,
   ...state,
   ...recipes,
   ...queueMutants,

@@ -16,7 +16,8 @@ Runs clusters under faults in virtual time. See docs/internals/simulator.md.
                 in operations, an operator follows the manual's runbooks;
                 in sequences, each seed is one sequence of runbook steps, without faults;
                 in capacities, links, disks and event loops are slow;
-                in channels, members and clients publish and subscribe
+                in channels, members and clients publish and subscribe;
+                in outages, the cluster loses its quorum, and clocks are wrong
   --steps N     the length of a sequence (default: 2)
   --seeds N     number of seeds (default: 20, or 1 with --seed), or "all" sequences
   --seed S      first seed (default: from the clock)
@@ -56,6 +57,7 @@ function readOptions() {
 }
 
 const values = readOptions();
+const worldNames = 'static, membership, operations, sequences, capacities, channels or outages';
 const defaultSeeds = 20;
 /** One seed in so many is run twice. */
 const repeatEvery = 20;
@@ -66,6 +68,7 @@ const batchHours: Readonly<Record<string, number>> = {
   sequences: Infinity,
   capacities: 3,
   channels: 2,
+  outages: 4,
 };
 const print = (text: string): void => void process.stdout.write(`${text}\n`);
 const isStatic = values.world === 'static';
@@ -91,15 +94,15 @@ async function main(): Promise<number> {
   const steps = positive('steps', values.steps);
   if (steps > stepsMax) refuse(`--steps takes at most ${stepsMax}`);
   const workloads = new Map<string, SimOptions>([
-    ['static', { recipes: recipeFlags !== '', recipesUsed, config: !values['no-config'] }],
-    ['membership', { membership: {} }],
-    ['operations', { operations: {} }],
+    ['static', { recipes: recipeFlags !== '', recipesUsed, config: !values['no-config'], anchors: true }],
+    ['membership', { membership: {}, anchors: true }],
+    ['operations', { operations: {}, anchors: true }],
     ['sequences', { sequence: steps }],
     ['capacities', { capacities: {} }],
     ['channels', { channels: {} }],
+    ['outages', { outages: {} }],
   ]).get(values.world);
-  if (workloads === undefined)
-    refuse(`--world must be static, membership, operations, sequences, capacities or channels, not '${values.world}'`);
+  if (workloads === undefined) refuse(`--world must be ${worldNames}, not '${values.world}'`);
   if (!isStatic && recipeFlags !== '') refuse(`recipes are not available with --world ${values.world}`);
   const options =
     seconds === undefined

@@ -73,6 +73,7 @@ export class SimMember implements ClientHost {
   readonly transport: SimTransport;
   /** Whether this process holds the cluster at the first feature level. */
   readonly holdsLevel: boolean;
+  readonly keepsAnchor: boolean;
   readonly #abandonDisks: () => void;
   #dead = false;
 
@@ -88,9 +89,12 @@ export class SimMember implements ClientHost {
       world.parameters;
     const { leaderPriorities, integrity, heldMs } = world.parameters;
     this.holdsLevel = name === Object.keys(world.peers).at(-1) && world.time.now < heldMs;
+    const wallMs = (): number => epochMs + process.wallOffsetMs + clock.now();
+    this.keepsAnchor = world.parameters.anchors && machine.keepsAnchor;
     const disks = simStorage(machine, {
       process,
       dead,
+      clocks: this.keepsAnchor ? machine.clocks(wallMs) : undefined,
       limits: { checkpointBytes, checkpointBatchBytes, segmentBytes },
       watchLog: (log, identity) => checks.watchLog(this, log, identity),
       logErased: () => checks.logErased(this),
@@ -119,7 +123,7 @@ export class SimMember implements ClientHost {
         clock,
         turns,
         random: world.random,
-        wall: { wallMs: () => epochMs + process.wallOffsetMs + clock.now() },
+        wall: { wallMs },
       },
       storage: disks.storage,
       transport: this.transport.port,

@@ -19,6 +19,7 @@ import { SimRecipes } from './recipes/sim-recipes.js';
 import { states } from './member-states.js';
 import { runMembership } from './membership/run-membership.js';
 import { runOperations } from './operations/run-operations.js';
+import { runOutages } from './outages/run-outages.js';
 import { runUntil, type RunUntil } from './run-until.js';
 import { runSequence } from './sequences/run-sequence.js';
 import { checkLiveness } from './sim-liveness.js';
@@ -58,6 +59,7 @@ async function runWorld(seed: number, options: SimOptions): Promise<SimReport> {
   if (options.channels !== undefined) return runChannels(seed, options.channels);
   if (options.sequence !== undefined) return runSequence(seed, options.sequence);
   if (options.operations !== undefined) return runOperations(seed, options);
+  if (options.outages !== undefined) return runOutages(seed, options);
   const parameters = drawParameters(seed, options);
   const { simulatedMs } = parameters;
   if (parameters.recipeClients > 0) await loadRecipes();

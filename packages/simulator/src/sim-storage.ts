@@ -1,5 +1,5 @@
 import { CoterieError, hasCode, InvariantError } from '@coterie/errors';
-import type { Condemned, DataDirPorts } from '@coterie/mvcc';
+import type { Condemned, DataDirPorts, MachineClocks } from '@coterie/mvcc';
 import type { Store } from '@coterie/store';
 import { InlineWalRunner, type WalRunner } from '@coterie/wal';
 import { ModelOrderedStores, MemoryDisk, SimulatedStop } from '@coterie/mvcc/testing';
@@ -70,6 +70,9 @@ export class SimMachine {
   storeOperations = 0;
   /** Some operations of the ordered store are outliers, which take much longer. */
   unevenStore = false;
+  /** If the world has anchors: whether the next process keeps one. */
+  keepsAnchor = true;
+  #bootedAtMs = 0;
   readonly #logDisk: DiskLatency;
   readonly #storeDisk: DiskLatency;
   #lostBefore = 0;
@@ -103,6 +106,20 @@ export class SimMachine {
 
   get lostSectors(): number {
     return this.#lostBefore + this.disk.counters.lostSectors;
+  }
+
+  reboot(): void {
+    this.#bootedAtMs = this.time.now;
+  }
+
+  /** The clocks that outlast a process with this wall clock. */
+  clocks(wallMs: () => number): MachineClocks {
+    const read = (): ReturnType<MachineClocks['read']> => ({
+      wallMs: wallMs(),
+      uptimeMs: this.time.now - this.#bootedAtMs,
+      bootId: String(this.#bootedAtMs),
+    });
+    return { wallMs, read };
   }
 
   booted(): void {
@@ -140,6 +157,7 @@ export class SimMachine {
       this.disk.kill();
       this.ordered.kill();
     } else {
+      this.reboot();
       this.disk.crash();
       this.ordered.crash(() => this.random.chance(0.5));
     }
@@ -250,6 +268,8 @@ interface Process {
   readonly process: ProcessTime;
   readonly dead: () => boolean;
   readonly limits: Readonly<Record<'checkpointBytes' | 'checkpointBatchBytes' | 'segmentBytes', number>>;
+  /** Without them, the process keeps no anchor. */
+  readonly clocks: MachineClocks | undefined;
   /** Wraps every log that is opened. */
   watchLog(log: MemberLog, identity: Identity): MemberLog;
   logErased(): void;
@@ -265,7 +285,8 @@ interface Process {
 /** One process's storage: the production code over simulated files, which fails once the process is dead. */
 export function simStorage(machine: SimMachine, process: Process): { readonly storage: PeerStorage; abandon(): void } {
   const { ports, abandon } = simPorts(machine, process);
-  return { storage: new WatchedStorage(ports, machine, process), abandon };
+  const { clocks } = process;
+  return { storage: new WatchedStorage({ ...ports, ...(clocks && { clocks }) }, machine, process), abandon };
 }
 
 /** The ports below {@link simStorage}. The offline tools use them directly. */

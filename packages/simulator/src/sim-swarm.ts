@@ -6,6 +6,7 @@ import type { ChannelParameters } from './channels/draw-channels.js';
 import { familyNames, type DrillName, type FamilyName } from './faults/fault-names.js';
 import type { MembershipParameters } from './membership/membership-parameters.js';
 import type { OperationsParameters } from './operations/operations-parameters.js';
+import type { OutageParameters } from './outages/draw-outages.js';
 import { recipeNames, type RecipeName } from './recipes/recipe-names.js';
 import type { Sequence } from './sequences/sequence.js';
 
@@ -50,6 +51,8 @@ export interface SimParameters {
    * the middle of a run, or never. Usually 0.
    */
   readonly heldMs: number;
+  /** Whether members tie log time to their machines' clocks, and so count outages. */
+  readonly anchors: boolean;
   /** The enabled fault families. */
   readonly families: readonly FamilyName[];
   /** Mean time between attempts to damage stored data. Left out: the family draws it, and is often off. */
@@ -66,6 +69,8 @@ export interface SimParameters {
   readonly capacities?: Capacities;
   /** Set in the channels world, which uses no other parameter. */
   readonly channels?: ChannelParameters;
+  /** Set in the outages world. */
+  readonly outages?: OutageParameters;
 }
 
 /**
@@ -73,7 +78,7 @@ export interface SimParameters {
  * `simulatedMs` is omitted, `meanMs` is its mean over many seeds; default 60,000.
  */
 export interface SimOptions extends Partial<
-  Omit<SimParameters, 'options' | 'core' | 'membership' | 'operations' | 'capacities' | 'channels'>
+  Omit<SimParameters, 'options' | 'core' | 'membership' | 'operations' | 'capacities' | 'channels' | 'outages'>
 > {
   readonly meanMs?: number;
   /** Adds recipe clients. Default false, unless `recipeClients` is set. */
@@ -90,6 +95,8 @@ export interface SimOptions extends Partial<
   readonly capacities?: Partial<Capacities>;
   /** Runs the channels world: publish and subscribe under faults. No other option applies. */
   readonly channels?: Partial<ChannelParameters>;
+  /** Runs the outages world: lost quorums and wrong clocks. Omitted fields are drawn from the seed. */
+  readonly outages?: Partial<OutageParameters>;
   /** Runs this sequence of runbook steps, or the seed's sequence of this length. No other option applies. */
   readonly sequence?: Sequence | number;
 }
@@ -148,6 +155,7 @@ export function drawParameters(seed: number, choice: SimOptions = {}): SimParame
     integrity: drawIntegrity(new SeededRandom(Math.imul(seed, 0x27d4eb2f) ^ 0x1d7e)),
     leaderPriorities: random.chance(0.3) ? Array.from({ length: members }, () => random.nextInt(3)) : [],
     heldMs: drawHold(new SeededRandom(Math.imul(seed, 0x85ebca6b) ^ 0x4e1d), simulatedMs),
+    anchors: false,
     recipesUsed: recipeNames,
     families: familyNames,
     drills: [],
@@ -168,6 +176,7 @@ export function drawParameters(seed: number, choice: SimOptions = {}): SimParame
     config: _config,
     membership: _membership,
     operations: _operations,
+    outages: _outages,
     ...given
   } = choice;
   const chosen = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));

@@ -26,6 +26,16 @@ interface Ceiling {
 }
 
 /**
+ * Whether a leader's next entry may include the time of an outage, which the outages world checks against true time. An
+ * only voter counts it in its first stamp, and any other leader before it stamps calls.
+ */
+function countsOutage({ keepsAnchor, engine }: SimMember, lead: Leadership): boolean {
+  const node = engine.replica?.node;
+  if (!keepsAnchor || lead.first !== undefined) return false;
+  return node?.logTimeMs() === undefined || node.cluster.conf.voters.length === 1;
+}
+
+/**
  * Checks that log time never decreases along the log, advances with the clocks of members that have a leader, and
  * pauses without one. A TTL that ends early loses data, and one that never ends leaks it.
  *
@@ -92,7 +102,7 @@ export class LogTimeChecks {
       const versions = this.#stamps.get(index);
       if (versions === undefined) this.#stamps.set(index, [{ term, stampMs }]);
       else versions.push({ term, stampMs });
-      this.#check(member, lead, index, stampMs);
+      if (!countsOutage(member, lead)) this.#check(member, lead, index, stampMs);
       this.#raise(stampMs);
     }
   }
