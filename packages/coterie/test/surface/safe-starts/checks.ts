@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import fs from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { WebSocket } from 'ws';
-import { hello, type End } from '../../../../transport-ws/test/ends.js';
+import { End, hello } from '../../../../transport-ws/test/ends.js';
 import { showsSecret } from './mistakes.js';
 
 export const clusterId = 'shop';
@@ -39,7 +39,11 @@ export async function acceptsAnyone(port: number, path = '/'): Promise<boolean> 
 /** The sender of a request need not be a listed member, so only authentication decides. */
 function welcomes(url: string): Promise<boolean> {
   const socket = new WebSocket(url, { rejectUnauthorized: false });
-  const request = hello({ id: 0, name: 'visitor' }, { id: 0, name: '' } as End, { clusterId, lane: 'request' });
+  const request = hello({ id: 0, name: 'visitor' }, new End(0), {
+    clusterId,
+    lane: 'request',
+    to: { id: 0, name: '' },
+  });
   return new Promise<boolean>((resolve) => {
     socket.on('open', () => socket.send(request));
     socket.on('message', () => resolve(true));
