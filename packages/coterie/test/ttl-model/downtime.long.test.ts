@@ -115,6 +115,11 @@ function writtenCases(layout: SoloLayout): Record<string, Step[][]> {
       [startReleased, ...writeAll(minuteMs), backUp('released'), stop],
       [wait(hourMs), restore, backUp('released'), wait(hourMs), restore, start],
     ],
+    'an item outlives a start with a slow clock': [
+      [start, ...writeAll(30 * dayMs), { do: 'crash' }],
+      [wait(3 * dayMs), start, { do: 'crash' }],
+      [reboot(-365 * dayMs), start],
+    ],
     'an early end by a fast clock': [
       [start, ...writeAll(minuteMs), ...writeAll(dayMs, 1), stop],
       [wait(hourMs), reboot(0), { do: 'start', build: 'current', shared: true }, stop],
