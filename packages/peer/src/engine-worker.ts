@@ -1,4 +1,4 @@
-// The program of the worker that `openPeer({ dataDir: ':memory:', thread: true })` starts.
+// The program of the worker that `openPeer({ thread: true })` starts.
 import { runEngineWorker } from './thread/worker-main.js';
 
 runEngineWorker();
