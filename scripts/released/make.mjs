@@ -5,9 +5,10 @@
 //
 // - `build.br`: the packages as they run
 // - `data.br`: data directories and backups that they wrote, with what they read of them
+// - `documented.txt`: the exported names that its user docs mention
 // - `manifest.json`: the commit, its version and its feature level
 //
-// With `--build-only`, it repacks `build.br` and keeps the other two. With `--check`, it writes nothing, and fails if
+// With `--build-only`, it repacks `build.br` and keeps the other files. With `--check`, it writes nothing, and fails if
 // `build.br` differs from the commit's build.
 import { execFileSync, spawnSync } from 'node:child_process';
 import fs from 'node:fs';
@@ -19,6 +20,7 @@ import { filesBelow, pack, unpack } from '@coterie/test-support/archive';
 import { packagesIn } from '@coterie/test-support/exported-names';
 import { checkout, fixture, linkDependencies } from '../../packages/coterie/test/released/released-build.mjs';
 import { buildFiles } from './build-files.mjs';
+import { documentedNames } from './documented-names.mjs';
 
 /** @param {string[]} args */
 const git = (...args) => execFileSync('git', ['-C', checkout, ...args], { encoding: 'utf8' }).trim();
@@ -137,6 +139,7 @@ async function make(given, name, flags) {
     fs.mkdirSync(fixture(release, ''), { recursive: true });
     fs.writeFileSync(fixture(release, 'build.br'), pack(files));
     fs.writeFileSync(fixture(release, 'data.br'), pack(data));
+    fs.writeFileSync(fixture(release, 'documented.txt'), `${documentedNames(commit, modules).join('\n')}\n`);
     fs.writeFileSync(fixture(release, 'manifest.json'), `${JSON.stringify(manifest, null, 2)}\n`);
     const bytes = [...filesBelow(fixture(release, '')).values()].reduce((sum, { length }) => sum + length, 0);
     console.log(`packages/coterie/test/released/${release}: ${Math.round(bytes / 1024)} KiB`);

@@ -5,20 +5,9 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { filesBelow } from '@coterie/test-support/archive';
 import { compileFaults, programFaults } from './compile-programs.js';
 import { exportedNames, goneNames, type ExportedNames } from '@coterie/test-support/exported-names';
-import { checkout, installRelease, releasesWithBuilds } from './released-build.mjs';
+import { checkout, fixture, installRelease, releasesWithBuilds } from './released-build.mjs';
 
 const today = path.join(checkout, 'node_modules');
-
-const sameBuildProgram = `
-import type { RecipeMeter } from '@coterie/kv';
-import { ClientDesk, ClientHandler, HostedMember, type PeerEngine, type Rights } from '@coterie/peer/parts';
-export const serve = (engine: PeerEngine, rights?: Rights) => [new ClientDesk(engine, rights), engine.replica?.line];
-export const handle = (engine: PeerEngine, rights?: Rights) => new ClientHandler(engine, rights);
-export const host = (parts: ConstructorParameters<typeof HostedMember>[0], meter: RecipeMeter) =>
-  new HostedMember({ ...parts, meter });
-export const read = (engine: PeerEngine) =>
-  engine.fresh('a get', { consistency: 'lease' }, {}, engine.fresh('a get', { consistency: 'serializable' }, {}));
-`;
 
 /** The upgrade steps of the changelog, as edits of a release's declarations. A program that has taken them compiles. */
 const upgradeSteps = [
@@ -36,6 +25,18 @@ function takeUpgradeSteps(modules: string): void {
   }
 }
 
+/** Only programs that follow the user docs are promised to keep working. */
+function documented(release: string, exported: ExportedNames): ExportedNames {
+  const mentioned = new Set(fs.readFileSync(fixture(release, 'documented.txt'), 'utf8').split(/\s+/));
+  const entries = Object.entries(exported).filter(([entry]) => !entry.endsWith('/parts'));
+  return Object.fromEntries(
+    entries.map(([entry, names]) => [
+      entry,
+      Object.fromEntries(Object.entries(names).filter(([name]) => mentioned.has(name))),
+    ]),
+  );
+}
+
 describe.each(releasesWithBuilds)('programs written for %s', (release) => {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-programs-'));
   const released = path.join(folder, 'node_modules');
@@ -44,11 +45,11 @@ describe.each(releasesWithBuilds)('programs written for %s', (release) => {
     installRelease(release, folder);
     takeUpgradeSteps(released);
     fs.symlinkSync(path.join(today, '@types'), path.join(released, '@types'), 'junction');
-    was = exportedNames(released);
+    was = documented(release, exportedNames(released));
   });
   afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
 
-  test('find every exported name and member', () => {
+  test('find every documented name and its members', () => {
     expect(Object.values(was).flatMap(Object.keys).length).toBeGreaterThan(400);
     const now = exportedNames(today);
     expect(goneNames(was, now)).toEqual([]);
@@ -71,16 +72,7 @@ describe.each(releasesWithBuilds)('programs written for %s', (release) => {
   });
 
   test('compile: every function, class and option still accepts the types that it accepted', () => {
-    // These take a `PeerEngine`, a `Replica` or a `RecipeMeter`, which have private fields: a program can only pass one
-    // of the same build.
-    const takeOwnClasses = ['ClientDesk new()', 'ClientHandler new()', 'PeerEngine fresh()', 'HostedMember new()'];
-    expect(programFaults(sameBuildProgram, today)).toEqual([]);
-    const entry = '@coterie/peer/parts';
-    const parts = Object.entries(was[entry] ?? {}).map(
-      ([name, members]) => [name, members.filter((member) => !takeOwnClasses.includes(`${name} ${member}`))] as const,
-    );
-    const compared = { ...was, [entry]: Object.fromEntries(parts) };
-    expect(compileFaults(released, compared, today)).toEqual([]);
+    expect(compileFaults(released, was, today)).toEqual([]);
 
     // It would notice an option that takes less than it took.
     const changed = [...filesBelow(released)].filter(([file, text]) => {
