@@ -96,7 +96,7 @@ test('a single member grows with --join, and a removed member exits', async () =
   const second = serve(`--name b --listen ${new URL(b).host} --join ${a} --zone west`);
   let logged = '';
   second.child.stderr.on('data', (chunk) => (logged += String(chunk)));
-  await expect.poll(() => logged, { timeout: 30_000 }).toContain("Restart 'a' with its data and cluster.join (--join)");
+  await expect.poll(() => logged, { timeout: 30_000 }).toContain("Restart 'a' with its data and --join");
   await stop(alone);
   await ready(serve(`--name a --advertise ${a} --join ${b}`, {}, cwd));
   await ready(second);

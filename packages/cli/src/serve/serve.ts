@@ -1,6 +1,6 @@
 import type { Logger } from '@coterie/kv';
 import { createHttpHandler, openPeer, type Peer } from '@coterie/peer';
-import { monotonicNow, onStopRequest, stopSignals } from '@coterie/system';
+import { monotonicNow, onStopRequest, pause, stopSignals } from '@coterie/system';
 import type { Command } from '../command.js';
 import { exitCodes, report } from '../errors.js';
 import { environment, exitCodeOfSignal } from '../system-process.js';
@@ -16,6 +16,9 @@ import { planOf, type Plan } from './plan.js';
 import type { Settings } from './settings.js';
 import { readSettings } from './sources.js';
 import { openStandIn } from './stand-in.js';
+
+/** The pause after `ready()` has failed. */
+const readyRetryMs = 1000;
 
 /** What must be closed, in the order in which it was opened. */
 type Opened = { close(): Promise<void> }[];
@@ -74,20 +77,31 @@ async function start(settings: Settings, logger: Logger, opened: Opened, script:
   const served = { name: peer.name, url: plan.peer.advertise, http, etcd, consoles };
   logger.info(served, 'listening');
   if (backups !== undefined) void scheduleWhenReady(peer, backups, logger);
-  peer.ready().then(
-    async () => {
-      await applyQuota(peer, plan.quotaBytes).catch((error: unknown) => {
-        logger.error({ error }, `${settings.origin('quota-backend-bytes')} could not be applied`);
-      });
-      const url = served.url ?? peer.status().members.find(({ name }) => name === peer.name)?.url;
-      process.stdout.write(greeting({ ...served, url }, plan, script));
-    },
-    // The member keeps running: `peer.closed` reports a failure that it cannot recover from.
-    (error: unknown) => {
-      if (peer.status().state !== 'closed') logger.warn({}, inTermsOfFlags(String(error), settings));
-    },
-  );
+  void becomesReady(peer, (error) => logger.warn({}, inTermsOfFlags(error, settings))).then(async (isReady) => {
+    if (!isReady) return;
+    await applyQuota(peer, plan.quotaBytes).catch((error: unknown) => {
+      logger.error({ error }, `${settings.origin('quota-backend-bytes')} could not be applied`);
+    });
+    const url = served.url ?? peer.status().members.find(({ name }) => name === peer.name)?.url;
+    process.stdout.write(greeting({ ...served, url }, plan, script));
+  });
   return peer;
+}
+
+/** A member whose join is refused keeps asking, and is admitted once the operator has fixed the cause. */
+async function becomesReady(peer: Peer, warn: (error: string) => void): Promise<boolean> {
+  for (let isFirst = true; ; isFirst = false) {
+    try {
+      await peer.ready();
+      return true;
+    } catch (error) {
+      const { state } = peer.status();
+      if (isFirst && state !== 'closed') warn(String(error));
+      // `peer.closed` reports a failure that the member cannot recover from.
+      if (['closed', 'failed', 'removed'].includes(state)) return false;
+      await pause(readyRetryMs, { ref: false });
+    }
+  }
 }
 
 async function openMember({ peer: options, standIn }: Plan, logger: Logger, opened: Opened): Promise<Peer> {

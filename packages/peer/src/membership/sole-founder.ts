@@ -12,7 +12,7 @@ import { isSameUrl } from './member-url.js';
 export function needsJoin(founder: string, url: string): string {
   return (
     `the options of '${founder}' list no other member, so it would bootstrap a second cluster if it lost its disk. ` +
-    `Restart '${founder}' with its data and cluster.join (--join), which lists the new voters, such as ${url}`
+    `Restart '${founder}' with its data and cluster.join, which lists the new voters, such as ${url}`
   );
 }
 
