@@ -2,7 +2,16 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { loadBuilds, type BuildName, type Builds } from './builds.js';
 import { FakeSystem, type ClockError } from './fake-system.js';
-import { dayMs, historyText, hourMs, kinds, minuteMs, randomHistory, secondMs } from './history.js';
+import {
+  dayMs,
+  historyText,
+  hourMs,
+  kinds,
+  minuteMs,
+  randomClusterHistory,
+  randomHistory,
+  secondMs,
+} from './history.js';
 import type { History, SoloLayout, Step } from './history.js';
 import { replay, shrink } from './replay.js';
 
@@ -139,4 +148,17 @@ test('TTLs follow the model in the written cases', { timeout: shrinkMsMax }, asy
     }
   }
   expect(rareEvents.filter((event) => !reached.includes(event))).toEqual([]);
+});
+
+const clusterSeeds = Math.ceil(seeds / 6);
+
+test('TTLs follow the model in a cluster', { timeout: shrinkMsMax + clusterSeeds * historyMsMax }, async () => {
+  const events = new Set<string>();
+  const steps = [start, ...writeAll(minuteMs), ...writeAll(dayMs, 1), stop, wait(hourMs), reboot(0), start];
+  await check('an outage', { layout: 'cluster', hasBootId: true, steps }, events);
+  expect([...events]).toContain('an expiry in the downtime of a cluster');
+  expect([...events]).toContain('a lease outlives an outage');
+  for (let seed = firstSeed; seed < firstSeed + clusterSeeds; seed++) {
+    await check(`COTERIE_TTL_SEED=${seed} COTERIE_TTL_SEEDS=1`, randomClusterHistory(seed));
+  }
 });
