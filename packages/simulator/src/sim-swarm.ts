@@ -6,7 +6,7 @@ import type { ChannelParameters } from './channels/draw-channels.js';
 import { familyNames, type DrillName, type FamilyName } from './faults/fault-names.js';
 import type { MembershipParameters } from './membership/membership-parameters.js';
 import type { OperationsParameters } from './operations/operations-parameters.js';
-import type { OutageParameters } from './outages/draw-outages.js';
+import type { OutageParameters } from './outages/outage-parameters.js';
 import { recipeNames, type RecipeName } from './recipes/recipe-names.js';
 import type { Sequence } from './sequences/sequence.js';
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { outageKinds } from '../src/outages/draw-outages.js';
+import { outageKinds } from '../src/outages/outage-parameters.js';
 import { runSeed } from '../src/sim-run.js';
 
 const plain = { clocks: 'correct', oldBuilds: false, interruptions: true, burstKeys: 0 } as const;

@@ -3,7 +3,7 @@ import { shuffled } from '../faults/fault-family.js';
 import { runUntil } from '../run-until.js';
 import { epochMs, type SimMember } from '../sim-member.js';
 import type { SimWorld } from '../sim-world.js';
-import { outageKinds, type OutageKind, type OutageParameters } from './draw-outages.js';
+import { outageKinds, type OutageKind, type OutageParameters } from './outage-parameters.js';
 
 const wrongByMs = [700, 3000, 20_000, 3_600_000, 400 * 86_400_000];
 const closeLimitMs = 60_000;

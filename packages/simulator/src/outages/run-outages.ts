@@ -6,8 +6,9 @@ import type { SimMember } from '../sim-member.js';
 import { reportOf, type SimReport } from '../sim-report.js';
 import type { SimOptions } from '../sim-swarm.js';
 import { SimWorld } from '../sim-world.js';
-import { drawOutages, type OutageKind, type OutageParameters } from './draw-outages.js';
+import { drawOutages } from './draw-outages.js';
 import { OutageFaults } from './outage-faults.js';
+import type { OutageKind, OutageParameters } from './outage-parameters.js';
 import { TtlLedger } from './ttl-ledger.js';
 
 const waitLimitMs = 120_000;
