@@ -17,6 +17,7 @@ export class OutageFaults {
   readonly #offsetsMs = new Map<string, number>();
   /** The number of entries that a recovering leader may still apply before it is killed. */
   #interruptAfter = Infinity;
+  #outages = 0;
 
   constructor(world: SimWorld, random: SeededRandom, parameters: OutageParameters) {
     this.#world = world;
@@ -35,6 +36,8 @@ export class OutageFaults {
     const world = this.#world;
     const members = shuffled(this.#random, world.alive);
     world.counts.add(kind);
+    this.#outages++;
+    this.#interruptAfter = Infinity;
     if (kind === 'partition') world.network.partition(...[...world.links.values()].map((link) => [link]));
     // A demotion may have left one voter less.
     else if (kind === 'lost majority') this.#kill(members.slice(Math.max(1, (world.names.length - 1) >> 1)));
@@ -52,7 +55,7 @@ export class OutageFaults {
     for (const member of world.alive) this.#setClock(member);
     world.network.heal();
     this.#interruptAfter = this.#parameters.interruptions && random.chance(0.7) ? random.nextInt(4) : Infinity;
-    for (const name of names) world.time.schedule(random.nextInt(random.pick([1, 50, 2000])), () => this.boot(name));
+    for (const name of names) this.#bootLater(name, random.nextInt(random.pick([1, 50, 2000])));
   }
 
   boot(name: string): void {
@@ -61,6 +64,14 @@ export class OutageFaults {
     if (isOld) this.#world.counts.add('old build');
     this.#world.machines.get(name)!.keepsAnchor = !isOld;
     this.#world.boot(name);
+  }
+
+  /** A start that is still pending must not end the next outage. */
+  #bootLater(name: string, ms: number): void {
+    const outages = this.#outages;
+    this.#world.time.schedule(ms, () => {
+      if (outages === this.#outages) this.boot(name);
+    });
   }
 
   #kill(members: readonly SimMember[]): void {
@@ -103,7 +114,7 @@ export class OutageFaults {
       if (member.dead) return;
       counts.add('leader killed in a recovery');
       this.#kill([member]);
-      time.schedule(this.#random.pick([0, 500]), () => this.boot(member.name));
+      this.#bootLater(member.name, this.#random.pick([0, 500]));
     });
   }
 }

@@ -100,11 +100,9 @@ class OutageRun {
 
   async #writeKeys(): Promise<readonly string[]> {
     const { alive, leader } = this.#world;
-    const { burstKeys, clocks, absences } = this.#parameters;
+    const { burstKeys } = this.#parameters;
     const random = this.#random;
-    // The others overrule a slow leader, unless they have missed something.
-    const isOverruled = clocks === 'wrong minority' && !absences;
-    const underCorrectClock = isOverruled || !this.#faults.isBehind(leader?.name ?? '');
+    const underCorrectClock = !this.#faults.isBehind(leader?.name ?? '');
     const keys: string[] = [];
     const count = keysPerRound + (random.chance(0.4) ? burstKeys : 0);
     let open = count;
