@@ -7,19 +7,17 @@ import { standAlonePackages } from '../install/workspace.mjs';
 import { checkout, installRelease, lastRelease } from '../../packages/coterie/test/released/released-build.mjs';
 
 /**
- * The public names that the next release adds, as `import path: name`. Each is a promise, so add only what users need.
+ * The public names that the next release adds, as `import path: name`. Add only what users or other packages need.
  * Empty the list when that release is stored.
  */
-const additions: string[] = [
-  '@coterie/mvcc: LeaseExpiry',
-  '@coterie/mvcc: TimeAnchor',
-  '@coterie/mvcc: chargeRestored',
-  'coterie/mvcc: LeaseExpiry',
-  'coterie/mvcc: TimeAnchor',
-  'coterie/mvcc: chargeRestored',
-  '@coterie/transport-ws: checkTlsOptions',
-  'coterie/transport-ws: checkTlsOptions',
-];
+const additions: string[] = Object.entries({
+  mvcc: [
+    ...['LeaseExpiry', 'MachineClocks', 'TimeAnchor', 'chargeRestored', 'expiryCommands', 'sparingCommands'],
+    ...['checkBump', 'checkDirectory', 'checkDirectoryOrMemory', 'inMemory', 'pacingRetries'],
+  ],
+  raft: ['OutagePort'],
+  'transport-ws': ['checkTlsOptions'],
+}).flatMap(([entry, names]) => names.flatMap((name) => [`@coterie/${entry}: ${name}`, `coterie/${entry}: ${name}`]));
 
 /** The names in the packages that users install. */
 function publicNames(all: ExportedNames): string[] {
