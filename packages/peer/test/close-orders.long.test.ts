@@ -68,9 +68,8 @@ async function shutDown(lists: readonly (readonly Name[])[], workerMs = 30) {
 }
 
 test.each(orders(names).map((order) => [order.join(', '), order] as const))(
-  'stores close after the server and the worker, and nothing else moves: %s',
+  'the server and the worker close before the stores, and nothing else moves: %s',
   async (_, order) => {
-    const lastUser = order.findLastIndex(isUser);
     // One list, and each way to split it between two calls.
     for (let split = 0; split < order.length; split++) {
       const lists = [order.slice(0, split), order.slice(split)];
@@ -83,7 +82,7 @@ test.each(orders(names).map((order) => [order.join(', '), order] as const))(
       for (const list of lists)
         for (const [at, first] of list.entries())
           for (const then of list.slice(at + 1)) {
-            const mayMove = isStore(first) && !isStore(then) && order.indexOf(then) <= lastUser;
+            const mayMove = isUser(then) && !isUser(first) && list.slice(0, at + 1).some(isStore);
             if (!mayMove) expectOrder(first, then);
           }
     }

@@ -56,7 +56,7 @@ export class CloseInOrder implements Neighbor {
     this.#drainMs = Math.min(drainMs, timeoutMs * drainShareMax);
     this.#downloadMs = downloadMs;
     this.#logger = logger;
-    this.#things = storesAfterWork(things.map(itemOf));
+    this.#things = workBeforeStores(things.map(itemOf));
     this.workDone = new Promise((resolve) => (this.#endWork = resolve));
     this.drains = drainMs === 0 ? [] : this.#things.flatMap(({ tracker }) => tracker?.drain ?? []);
     for (const { thing } of this.#things)
@@ -206,16 +206,14 @@ function itemOf(listed: Closing, index: number): Item {
 const doesWork = ({ role }: Item): boolean => role === 'server' || role === 'worker';
 
 /**
- * A store that closed before a server or a worker would release the locks under which those still work. It moves no
- * further than behind the last of them, because its own hooks and jobs may use what is listed later, such as a database.
+ * A store that closed before a server or a worker would release the locks under which those still work, so they move
+ * ahead of it. Other items stay behind the store, because its own hooks and jobs may use them, such as a database.
  */
-function storesAfterWork(items: readonly Item[]): readonly Item[] {
-  const early = items.slice(0, items.findLastIndex(doesWork) + 1);
-  return [
-    ...early.filter(({ role }) => role !== 'store'),
-    ...early.filter(({ role }) => role === 'store'),
-    ...items.slice(early.length),
-  ];
+function workBeforeStores(items: readonly Item[]): readonly Item[] {
+  const firstStore = items.findIndex(({ role }) => role === 'store');
+  if (firstStore === -1) return items;
+  const later = items.slice(firstStore);
+  return [...items.slice(0, firstStore), ...later.filter(doesWork), ...later.filter((item) => !doesWork(item))];
 }
 
 const nextPoll = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, pollMs));
