@@ -209,7 +209,7 @@ describe('roles', () => {
   it.each([
     [{ name: 'ann', roles: ['admin'] }, 400, 'authenticate().roles must be an object'],
     [{ name: 'ann', roles: null }, 400, 'authenticate().roles must be an object'],
-    [{ name: 'ann', roles: { '': 'readwrite' } }, 400, 'must be read, write, admin'],
+    [{ name: 'ann', roles: { '': 'readwrite' } }, 400, 'must be one of read, write, admin'],
     [{ name: 'ann', roles: { 'a/': 'read' }, allow: () => true }, 400, 'needs either roles'],
     [{ name: 'ann', role: 'admin' }, 400, 'needs either roles'],
     ['', 401, 'not signed in'],

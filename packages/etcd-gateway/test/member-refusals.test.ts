@@ -16,14 +16,17 @@ function member(id: number, state: Partial<TrackedMember> = {}): TrackedMember {
 
 /** A call whose changes go to the leader's planner. A real cluster would wait before it refuses them. */
 function callWith(members: TrackedMember[]): Call {
-  const change = (kind: 'remove' | 'promote') => (name: string) => {
+  const change = (kind: 'remove' | 'promote', name: string) => {
     const plan = planChange({ kind, name }, members, []);
     return 'refusal' in plan ? Promise.reject(plan.refusal) : Promise.resolve();
   };
   return {
     user: () => ({}),
-    engine: { roster: () => Promise.resolve({ result: { members }, position: {} }) },
-    peer: { members: { remove: change('remove'), promote: change('promote') } },
+    engine: {
+      roster: () => Promise.resolve({ result: { members }, position: {} }),
+      promote: ({ name }: { name: string }) => change('promote', name),
+    },
+    peer: { members: { remove: (name: string) => change('remove', name) } },
   } as unknown as Call;
 }
 
