@@ -102,6 +102,7 @@ class TestPeer {
     const { world, directory } = this;
     directory.apply(identity.founders!.map((founder, i) => ({ id: i + 1, data: encodeMember(founder) })));
     this.#manager = new MembershipManager({
+      diverged: () => expect.fail('the member was stopped'),
       directory,
       identity,
       status: () => ({ id: identity.memberId, role: 'follower', leader: 0, applied: 5, conf, progress: [] }) as never,

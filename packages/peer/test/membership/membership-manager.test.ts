@@ -38,6 +38,7 @@ function managerOf(
   let removed = 0;
   const replaced: string[] = [];
   const manager = new MembershipManager({
+    diverged: () => expect.fail('the member was stopped'),
     directory: directoryOf('c', members),
     identity: { format: 1, clusterId: 'x', name: 'c', incarnation: 'c2', uid: 7, memberId: 57, founders: [] },
     status: () =>
@@ -139,6 +140,7 @@ test('a discovered founder that never answers does not keep the cluster below fe
     const conf = { ...nobody, voters: [1, 2, 3] };
     let raised: number | undefined;
     const manager = new MembershipManager({
+      diverged: () => expect.fail('the member was stopped'),
       directory: directoryOf('c', []),
       identity: { format: 1, clusterId: 'x', name: 'c', incarnation: 'c1', uid: 7, memberId: 3, founders },
       status: () => ({ id: 3, role: 'leader', leader: 3, applied: 1, commit: 1, conf, progress: [] }) as never,
