@@ -169,6 +169,22 @@ const setUps: readonly SetUp[] = [
     optional: ['peer-trusted-ca-file'],
     ofEtcd: true,
   },
+  {
+    title: "etcd's certificates for peers and clients",
+    sources: [flags, variables('ETCD_'), yaml],
+    settings: {
+      'peer-cert-file': certFile,
+      'peer-key-file': keyFile,
+      'peer-trusted-ca-file': caFile,
+      'listen-client-urls': 'https://127.0.0.1:0',
+      'cert-file': certFile,
+      'key-file': keyFile,
+      'trusted-ca-file': caFile,
+    },
+    needed: ['cert-file', 'key-file'],
+    optional: ['peer-trusted-ca-file', 'trusted-ca-file'],
+    ofEtcd: true,
+  },
 ];
 
 /** A start that loses its directory, or takes a blank for a path, writes below the working directory. */
