@@ -129,6 +129,20 @@ function writtenCases(layout: SoloLayout): Record<string, Step[][]> {
       [wait(3 * dayMs), start, { do: 'crash' }],
       [reboot(-365 * dayMs), start],
     ],
+    'an item outlives a start with a fast clock': [
+      [start, ...writeAll(dayMs), ...writeAll(30 * dayMs, 1), stop],
+      [{ do: 'set clock', error: 5 * dayMs }, start],
+    ],
+    'a restore of an online backup of the current build': [
+      [start, ...writeAll(30 * dayMs), stop],
+      [reboot(-5 * dayMs), start, ...writeAll(hourMs, 1), backUp('current'), stop],
+      [reboot(0), restore, start],
+    ],
+    'a restore of an offline backup of the current build': [
+      [start, ...writeAll(30 * dayMs), stop],
+      [reboot(-5 * dayMs), start, ...writeAll(hourMs, 1), stop],
+      [reboot(0), backUp('current'), restore, start],
+    ],
     'an early end by a fast clock': [
       [start, ...writeAll(minuteMs), ...writeAll(dayMs, 1), stop],
       [wait(hourMs), reboot(0), { do: 'start', build: 'current', shared: true }, stop],
