@@ -11,6 +11,17 @@ it.each(outageKinds)('expires keys, and no lease, in an outage by %s', { timeout
   expect(counts['lease outlived its TTL']).toBeGreaterThan(0);
 });
 
+it.each([1, 2, 3])(
+  'expires no key early if half of the clocks are ahead (seed %d)',
+  { timeout: 120_000 },
+  async (seed) => {
+    const outages = { ...plain, kinds: ['reboot'], clocks: 'wrong minority', rounds: 12 } as const;
+    const { problems, counts } = await runSeed(seed, { members: 2, outages });
+    expect(problems).toEqual([]);
+    expect(counts['clock ahead']).toBeGreaterThan(0);
+  },
+);
+
 it('replays a run with wrong clocks exactly', { timeout: 120_000 }, async () => {
   const options = { members: 3, outages: { clocks: 'wrong minority', burstKeys: 0 } } as const;
   const report = await runSeed(2, options);
