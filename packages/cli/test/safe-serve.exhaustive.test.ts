@@ -1,5 +1,5 @@
-// Every setting of `coterie serve` on which security or durability depends, as a flag, a variable and a key of the file,
-// and there as unset, empty, blank and misspelt. Each start is refused, or is as safe as the complete one.
+// Every setting of `coterie serve` on which security or durability depends, as a flag, a variable and a key of the
+// file, and there as unset, empty, blank and misspelt. Each start is refused, or is as safe as the complete one.
 import { freePorts } from '@coterie/examples/free-ports';
 import { openPeer } from '@coterie/peer';
 import { temporaryDirectory, temporaryPaths } from '@coterie/test-support/temporary-paths';

@@ -11,7 +11,7 @@ import { lasting, subjectsOn } from './subjects.js';
 const waitingMs = 20;
 const rounds = 5;
 
-/** Whether a loop that repeats the call whenever it fails, or a stream whenever it ends, keeps other callbacks from running. */
+/** Whether a loop that repeats the call at each failure, or a stream at each end, keeps other callbacks waiting. */
 async function starves<S>([rule, start]: Row<S>, subjects: S): Promise<boolean> {
   const isStream = [rules.observer, rules.listener, rules.worker].some((each) => each === rules[rule]);
   const repeats = (): Promise<boolean> | false => {
