@@ -134,15 +134,19 @@ export class KvLease implements Lease {
     if (this.#abort?.signal.aborted === false) this.#abort.abort(notFound(this.id, this.#lost));
   }
 
-  renew(opts?: CallOptions): Promise<void> {
-    return this.#keeper.refusals.run(async () => {
+  async renew(opts?: CallOptions): Promise<void> {
+    const { refusals } = this.#keeper;
+    const { turn } = refusals;
+    try {
       const control = callControl(opts, 'lease.renew');
       if (!this.held) throw notFound(this.id, 'it has ended, or may have expired');
       // A handle that only observes its lease may lack the permission, which only a command of its own reports.
       const shares = this.#closeRevokes && control.signal === undefined && control.timeoutMs === undefined;
       await (shares ? this.#keeper.renewWithOthers(this) : this.#keeper.renew([this], control));
       if (!this.held) throw notFound(this.id, 'it has ended, or may have expired');
-    });
+    } catch (error) {
+      return refusals.fail(error, turn);
+    }
   }
 
   keys(opts?: CallOptions): Promise<readonly string[]> {
