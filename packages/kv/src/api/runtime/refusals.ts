@@ -20,7 +20,7 @@ export class Refusals {
   }
 
   /** Records that a call has failed. */
-  note(): void {
+  #note(): void {
     this.turn ??= new Promise((resolve) =>
       this.#scheduler.defer(() => {
         this.turn = undefined;
@@ -31,7 +31,7 @@ export class Refusals {
 
   /** Fails a call. Return the result from an async function: without a `turn`, it throws at once. */
   fail(error: unknown, turn: Turn): Promise<never> {
-    this.note();
+    this.#note();
     if (turn === undefined) throw error;
     return turn.then(() => Promise.reject(error as Error));
   }
