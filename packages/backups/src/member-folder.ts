@@ -14,13 +14,12 @@ export type MemberFolder = NonNullable<BackupStatus['folders']>[number];
  * @returns undefined if the destination is no directory
  */
 export async function folderOf(
-  peer: Pick<Peer, 'diagnostics'>,
+  peer: Pick<Peer, 'backup'> & Partial<Pick<Peer, 'diagnostics'>>,
   { checkMounted, prefix }: Destination,
   signal: AbortSignal,
 ): Promise<MemberFolder | undefined> {
   if (checkMounted === undefined) return undefined;
-  // The host of a shared peer reports none while it still runs release 0.9.0.
-  const { incarnation }: { incarnation?: string } = await peer.diagnostics({ signal });
+  const incarnation = (await peer.diagnostics?.({ signal }))?.incarnation;
   return incarnation === undefined ? undefined : { incarnation, path: prefix };
 }
 

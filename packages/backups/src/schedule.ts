@@ -33,7 +33,7 @@ export interface Backups extends Closable {
   run(opts?: CallOptions): Promise<StoredBackup>;
 }
 
-type Source = AnyKv & Pick<Peer, 'backup' | 'diagnostics'>;
+type Source = AnyKv & Pick<Peer, 'backup'>;
 
 /** The name of the cron job and of the mutex. */
 const recipeName = 'coterie-backups';
@@ -54,10 +54,10 @@ const schedules = (shared[Symbol.for('coterie.backups')] ??= new WeakMap<object,
  * @throws CoterieError ERR_INVALID_ARGUMENT, also for a missing library or another `to`; the errors of any write
  */
 export async function scheduleBackups(
-  peer: AnyKv & Pick<Peer, 'backup' | 'diagnostics'>,
+  peer: AnyKv & Pick<Peer, 'backup'>,
   opts: ScheduleBackupsOptions,
 ): Promise<Backups> {
-  checkObject(peer, 'peer', ['backup', 'diagnostics', 'withEncoding']);
+  checkObject(peer, 'peer', ['backup', 'withEncoding']);
   return startBackups(peer, await planBackups(opts));
 }
 

@@ -110,8 +110,11 @@ export interface RebuildStatus {
 
 /** Internal metrics of one peer, for tests, benchmarks and support. */
 export interface PeerDiagnostics {
-  /** Random, and drawn when the data directory is created. It tells a restarted member from a replaced one. */
-  readonly incarnation: string;
+  /**
+   * Random, and drawn when the data directory is created. It tells a restarted member from a replaced one. Undefined
+   * while the host of a shared peer runs release 0.9.0.
+   */
+  readonly incarnation?: string | undefined;
   /** A hash chain over all applied entries. It is equal on all members at the same index. */
   readonly stateHash: {
     readonly index: number;
