@@ -75,7 +75,7 @@ const steps = {
   backup: () => Promise.all([peer.backup(fs.createWriteStream(backupFile)), overwrite()]),
   async restore() {
     const { name, dataDir, cluster } = options;
-    await restoreBackup(fs.createReadStream(backupFile), { name, dataDir: dataDir!, cluster: { id: cluster.id } });
+    await restoreBackup(fs.createReadStream(backupFile), { name, dataDir, cluster: { id: cluster.id } });
   },
   async count() {
     assert.equal(await count(), keys);
