@@ -67,7 +67,7 @@ export class Hosting {
           throw new CoterieError('ERR_STORAGE', { message: this.#whyOnlyAttach });
         if (monotonicNow() >= sinceMs + timeoutMs) {
           const cure = cureFor(this.#dialError, this.#options.dataDir);
-          const message = `the data directory ${this.#options.dataDir} is in use by ${holderOf(this.#options.dataDir)}, which has not accepted a connection for ${timeoutMs} ms (${String(this.#dialError?.message)}): stop that process, or ${cure}`;
+          const message = `the data directory ${this.#options.dataDir} is in use by ${holderOf(this.#options.dataDir)}, which has not accepted a connection for ${timeoutMs} ms (${String(this.#dialError?.message)}). If that process is still starting, for example because it deletes very many expired keys, raise openTimeoutMs. Otherwise stop that process, or ${cure}`;
           throw new CoterieError('ERR_DATA_DIR_IN_USE', { message });
         }
         await pause(pollMs, { ref: false });

@@ -155,7 +155,11 @@ describe('openSharedPeer', () => {
     const dataDir = temporaryFolder();
     const holder = await openPeer({ ...solo, dataDir });
     await holder.put('k', 'v');
-    expect(await failure(open({ dataDir, openTimeoutMs: 50 }))).toMatchObject({ code: 'ERR_DATA_DIR_IN_USE' });
+    // A host that is still starting looks the same: it has the lock, and no socket.
+    expect(await failure(open({ dataDir, openTimeoutMs: 50 }))).toMatchObject({
+      code: 'ERR_DATA_DIR_IN_USE',
+      message: expect.stringContaining('expired keys, raise openTimeoutMs') as unknown,
+    });
     const opening = open({ dataDir });
     await holder.put('k', 'w');
     await holder.close();
