@@ -71,7 +71,7 @@ function copyAsCrashed(dir: string, copy: string): void {
 const hoursTo1970 = -Date.now() / hourMs + 1;
 const inHours = (ms: number | undefined | null): number => Math.round(Number(ms) / hourMs);
 
-describe.each(Object.entries(ways))('the downtime of %s', (_, way) => {
+describe.each(Object.entries(ways))('the downtime of %s', (opener, way) => {
   async function put(dir: string, key: string): Promise<void> {
     await using kv = await way.open(dir);
     await kv.put(key, 'v', { ttlMs: 10 * hourMs });
@@ -139,11 +139,21 @@ describe.each(Object.entries(ways))('the downtime of %s', (_, way) => {
       await using kv = await way.open(dir);
       await kv.put('held', 'v', { lease: await kv.lease({ ttlMs: hourMs, keepAlive: false }) });
     }
-    setClocks(8_760 * hourMs);
+    setClocks(8_760 * hourMs, 8_765 * hourMs);
     await using kv = await way.open(dir);
     expect(await Promise.all([kv.get('k'), kv.get('held')])).toEqual([undefined, undefined]);
     const mutex = createLocks(kv).mutex('m');
     expect(await mutex.run(() => 'ran')).toBe('ran');
+  });
+
+  it('counts a reboot for leases only if no other machine can hold them', async () => {
+    const dir = await prepared();
+    {
+      await using kv = await way.open(dir);
+      await kv.put('held', 'v', { lease: await kv.lease({ ttlMs: 5 * hourMs, keepAlive: false }) });
+    }
+    reboot(3);
+    expect([await hoursLeft(dir), await hoursLeft(dir, 'held')]).toEqual([7, opener === 'openStore' ? 2 : 5]);
   });
 
   it.each([
@@ -236,7 +246,7 @@ describe.each(Object.entries(ways))('the downtime of %s', (_, way) => {
         await kv.put('token', 'v', { ttlMs: 4 * hourMs });
         await kv.put('leased', 'v', { lease: await kv.lease({ ttlMs: 3 * hourMs, keepAlive: false }) });
       }
-      reboot(1);
+      setClocks(hourMs, 6 * hourMs);
       const file = await backedUp(dir);
       reboot(3);
       await way.restore(fs.createReadStream(file), restored);
@@ -246,7 +256,7 @@ describe.each(Object.entries(ways))('the downtime of %s', (_, way) => {
         expect(await kv.get('token')).toBeUndefined();
         expect([inHours(await kv.ttl('k')), inHours(await kv.ttl('leased'))]).toEqual([4, 2]);
       }
-      reboot(7);
+      setClocks(7 * hourMs, hourMs);
       expect([await hoursLeft(restored), await hoursLeft(restored, 'leased')]).toEqual([3, 1]);
     });
 
@@ -316,15 +326,17 @@ describe('the downtime of a shared peer', () => {
     expect(inHours(await kv.ttl('k'))).toBe(left);
   });
 
-  it('does not count in a cluster of several members', async () => {
+  it('counts for keys in a cluster of several members', async () => {
     const hosts = await hostOptions(3);
     setClocks(0);
     const before = await Promise.all(hosts.map((each) => openSharedPeer(each)));
     await before[0]!.put('k', 'v', { ttlMs: 10 * hourMs });
+    // A member keeps its anchor once it has applied a stamp.
+    await Promise.all(before.map((each) => each.get('k')));
     await Promise.all(before.map((each) => each.close()));
     setClocks(3 * hourMs);
     const after = await Promise.all(hosts.map((each) => openSharedPeer(each)));
     const leftMs = await after[0]!.ttl('k').finally(() => Promise.all(after.map((each) => each.close())));
-    expect(leftMs).toBeGreaterThan(9 * hourMs);
+    expect(inHours(leftMs)).toBe(7);
   });
 });

@@ -164,6 +164,20 @@ test('TTLs follow the model in the written cases', { timeout: shrinkMsMax }, asy
   expect(rareEvents.filter((event) => !reached.includes(event))).toEqual([]);
 });
 
+test.for([true, false])(
+  'no clock ends the lease of a peer (boot id: %s)',
+  { timeout: shrinkMsMax },
+  async (hasBootId) => {
+    const lease: Step = { do: 'write', kind: 'lease', id: 0, ttlMs: minuteMs };
+    for (const writes of [[lease], writeAll(minuteMs)]) {
+      for (const error of [3 * secondMs, 2 * minuteMs]) {
+        const steps: Step[] = [start, ...writes, { do: 'crash' }, reboot(error), start, stop, start];
+        await check('a move to a fast clock', { layout: 'peer', hasBootId, steps });
+      }
+    }
+  },
+);
+
 const clusterSeeds = Math.ceil(seeds / 6);
 
 test('TTLs follow the model in a cluster', { timeout: shrinkMsMax + clusterSeeds * historyMsMax }, async () => {

@@ -85,7 +85,7 @@ export interface Backup {
  * within one boot. Other downtime may count.
  *
  * A lease from `lease()` keeps its time from a backup until the restored directory starts. It also keeps it during a
- * cluster's outage, after which it may have its whole TTL again.
+ * cluster's outage and a peer's reboot, after which it may have its whole TTL again. No clock shortens a peer's lease.
  */
 export class ExpiryModel {
   readonly #clocks: Clocks;
@@ -181,12 +181,19 @@ export class ExpiryModel {
     if (downtime !== undefined) {
       const mustCount = build === 'current' && this.#mustCount(downtime);
       const uncountedMs = span.toMs - downtime.fromMs + (downtime.crashed ? lostByCrashMsMax : 0);
+      const { hasBootId } = this.#clocks;
+      const rebooted = build === 'current' && !downtime.restored && contents.moved;
+      const mustSpare = layout === 'cluster' || (rebooted && hasBootId && !downtime.released);
+      // Without a boot id, a step of the clock looks like a reboot.
+      const maySpare = mustSpare || rebooted || (!hasBootId && (this.#disturbed || downtime.released));
       for (const item of this.items.values()) {
-        const keepsTime = item.kind === 'lease' && (downtime.restored || layout === 'cluster');
-        item.latestMs += uncountedMsMax + (mustCount && !keepsTime ? 0 : uncountedMs);
+        const isShared = item.kind === 'lease' && layout !== 'store';
+        const keepsTime = (item.kind === 'lease' && downtime.restored) || (isShared && mustSpare);
+        const mayRenew = isShared && maySpare;
+        item.latestMs += uncountedMsMax + (mustCount && !keepsTime && !mayRenew ? 0 : uncountedMs);
         if (keepsTime) item.earliestMs += span.fromMs - downtime.sparedFromMs;
-        else if (build === 'current') item.doubtMs += this.#permittedLossMs(item);
-        if (keepsTime && layout === 'cluster') item.latestMs = Math.max(item.latestMs, span.toMs + item.ttlMs);
+        else if (build === 'current' && !isShared) item.doubtMs += this.#permittedLossMs(item);
+        if (mayRenew) item.latestMs = Math.max(item.latestMs, span.toMs + item.ttlMs);
       }
       contents.distrustedUntilMs += uncountedMsMax + (mustCount && !downtime.restored ? 0 : uncountedMs);
     }

@@ -39,6 +39,9 @@ export class Running {
   readonly identity: Identity;
   readonly #host: RunningHost;
   #member: Member | undefined;
+  /** A failure of the node from before the member began. */
+  #earlyFailure: RaftEvent | undefined;
+  #interruptOpen = (): void => undefined;
 
   constructor(host: RunningHost, identity: Identity) {
     this.#host = host;
@@ -73,12 +76,13 @@ export class Running {
 
   /**
    * Opens the replica and starts participating.
-   * @returns the replica, or undefined if the peer was stopped meanwhile
+   * @returns the replica, or undefined if this stage has ended meanwhile
    * @throws the errors of {@link Replica.open}
    */
   async open(): Promise<Replica | undefined> {
     const host = this.#host;
     const { parts, transport } = host;
+    const interrupted = new Promise<void>((resolve) => (this.#interruptOpen = resolve));
     const replica = await Replica.open({
       ...parts,
       transport,
@@ -96,6 +100,8 @@ export class Running {
         if (host.isCurrent(this)) this.#onNotice(notice);
       },
     });
+    // Neither calls nor other members reach the replica yet, so none of them sees an expired key.
+    await Promise.race([replica.endOverdueLeases(), interrupted]);
     if (!host.isCurrent(this)) {
       await replica.close(closedError());
       return undefined;
@@ -106,7 +112,8 @@ export class Running {
       await replica.close(closedError());
       throw error;
     }
-    return replica;
+    if (this.#earlyFailure !== undefined) this.#onEvent(this.#earlyFailure);
+    return host.isCurrent(this) ? replica : undefined;
   }
 
   /** @throws CoterieError ERR_CORRUPT for an unreadable member record */
@@ -149,6 +156,7 @@ export class Running {
   }
 
   leave(): void {
+    this.#interruptOpen();
     for (const timer of this.#member?.timers ?? []) this.#host.parts.ports.clock.clearInterval(timer);
     this.#member?.integrity.close();
   }
@@ -165,7 +173,13 @@ export class Running {
     const host = this.#host;
     const { view, parts } = host;
     if (event.type === 'failed') {
-      const damage = this.replica?.machine.damage;
+      if (this.#member === undefined) {
+        // The next stage takes over the replica and the members' addresses, so it waits for the end of the open.
+        this.#earlyFailure = event;
+        this.#interruptOpen();
+        return;
+      }
+      const { damage } = this.#member.replica.machine;
       // The stage changes before the observer is notified.
       if (damage === undefined) host.failed(this, event.error);
       else host.damaged(this, damage);

@@ -1,5 +1,5 @@
 import { expiryCommands, sparingCommands, type MvccStateMachine, type TimeAnchor } from '@coterie/mvcc';
-import type { Clock, OutagePort, WallClock } from '@coterie/raft';
+import type { Clock, LoadedLog, OutagePort, WallClock } from '@coterie/raft';
 
 /** A stamp is recent if the leader's wall clock in its entry is this close to the member's. */
 const skewMsMax = 1_000;
@@ -20,17 +20,19 @@ interface Run {
 }
 
 /**
- * Keeps the anchor of one of several members, and gives its Raft node what it needs to count an outage.
+ * Gives a member's Raft node what it needs to count an outage or a stop.
  *
- * The anchor follows the stamps that the member applies, and only while its own clock confirms the leader's. An old
- * stamp, which it finds in its log or receives after an absence, would make it count too little. A leader's slow clock
- * would make it count too much.
+ * Among several voters, the anchor follows the stamps that the member applies, and only while its own clock confirms
+ * the leader's. An old stamp, which it finds in its log or receives after an absence, would make it count too little. A
+ * leader's slow clock would make it count too much.
  */
 export class MemberOutages implements OutagePort {
   readonly #anchor: TimeAnchor;
   readonly #machine: MvccStateMachine;
   readonly #clock: Clock;
   readonly #wall: WallClock;
+  /** This start has already counted the time since a backup, and has spared the leases. */
+  readonly #isRestored: boolean;
   #stampMs = 0;
   #run: Run | undefined;
 
@@ -38,7 +40,9 @@ export class MemberOutages implements OutagePort {
     anchor: TimeAnchor,
     machine: MvccStateMachine,
     ports: { readonly clock: Clock; readonly wall: WallClock },
+    { start, entries }: LoadedLog,
   ) {
+    this.#isRestored = entries.length === 0 && anchor.projectRestored(start.index) !== undefined;
     this.#anchor = anchor;
     this.#machine = machine;
     this.#clock = ports.clock;
@@ -71,6 +75,17 @@ export class MemberOutages implements OutagePort {
 
   project(): number | undefined {
     return this.#anchor.project();
+  }
+
+  reliesOnWallClock(): boolean {
+    return !this.#isRestored && this.#anchor.isFromAnotherBoot;
+  }
+
+  /** Returns the log time at which an only voter continues. A stop counts here only if it may count for leases. */
+  resume(logTimeMs: number): number {
+    if (!this.reliesOnWallClock()) return this.#anchor.resume(logTimeMs);
+    this.#anchor.reset(logTimeMs);
+    return logTimeMs;
   }
 
   /** Without a key that has a TTL of its own, nothing would gain from the jump, and leases would be extended. */

@@ -26,7 +26,7 @@ export interface NodeParts {
    * Called before a leader's first stamp. It may return a later log time, to count time that passed without a leader.
    */
   readonly resumeLogTime?: ((term: number, logTimeMs: number) => number) | undefined;
-  /** Lets a cluster of several voters count the time of an outage. Without it, log time pauses. */
+  /** Lets a cluster count the time of an outage. Without it, log time pauses. */
   readonly outage?: OutagePort | undefined;
   readonly storage: LogStorage;
   readonly machine: StateMachine;

@@ -64,11 +64,13 @@ export class OutageRecovery {
   /**
    * After an outage, a member's log time is behind until it has had a read answered. So it is also behind if the last
    * leader died during its recovery, but not after an ordinary election.
+   *
+   * An only voter may count its stop for leases too, unless a wrong clock could then end one that is still held.
    */
   roleChanged(role: Role): void {
     if (role === 'follower' || role === 'preCandidate') this.#reports.clear();
-    const suspects = role === 'leader' && this.#logTime.behind && !this.#core.isOnlyVoter;
-    this.#port = suspects ? this.#parts.outage : undefined;
+    const port = role === 'leader' && this.#logTime.behind ? this.#parts.outage : undefined;
+    this.#port = !this.#core.isOnlyVoter || port?.reliesOnWallClock() === true ? port : undefined;
     this.#progress = undefined;
     this.#core.holdReads(this.#port !== undefined);
   }
@@ -98,7 +100,8 @@ export class OutageRecovery {
     const countedMs = Math.max(stampMs + 1, this.#logTime.note(stampMs).logTimeMs);
     this.#reports.record(id, this.project());
     const agreedMs = this.#reports.agreedMs(id, conf);
-    if (!this.#logTime.isOutage(agreedMs - countedMs) && !port.hasOverdue(stampMs)) return undefined;
+    const wasDown = this.#core.isOnlyVoter ? agreedMs > countedMs : this.#logTime.isOutage(agreedMs - countedMs);
+    if (!wasDown && !port.hasOverdue(stampMs)) return undefined;
     return { offsetMs: Math.max(countedMs, agreedMs) - clock.now(), lastIndex: 0, spareAtMs: -Infinity };
   }
 

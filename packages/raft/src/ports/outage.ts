@@ -7,6 +7,8 @@ export interface OutagePort {
    * outlast the process. Undefined if that is unknown.
    */
   project(): number | undefined;
+  /** Whether the wall clock alone gives that projection, as after a reboot. An only voter then recovers too. */
+  reliesOnWallClock(): boolean;
   /**
    * The commands of one entry that makes up for its own jump of log time, wherever an outage must not count.
    *
