@@ -83,18 +83,16 @@ test.skipIf(lacks('signals', 'shell'))(
 );
 
 test('keep-alive outlasts an outage that is shorter than its TTL, and ends with its lease', async () => {
-  const port = await freePort();
-  const url = `ws://127.0.0.1:${port}`;
-  const open = () =>
-    openPeer({
-      name: 'a',
-      dataDir: path.join(folder, 'a'),
-      listen: { port },
-      cluster: { id: 'one', peers: { a: url } },
-    });
-  await using before = await open();
+  const ports = { a: await freePort(), b: await freePort() };
+  const peers = { a: `ws://127.0.0.1:${ports.a}`, b: `ws://127.0.0.1:${ports.b}` };
+  const open = (name: 'a' | 'b') =>
+    openPeer({ name, dataDir: path.join(folder, name), listen: { port: ports[name] }, cluster: { id: 'two', peers } });
+  // Without a quorum, a lease loses no time. An only voter would count its stop, and its restart would race the TTL.
+  await using other = await open('b');
+  await using before = await open('a');
+  await other.ready();
   const { id } = await before.lease({ ttlMs: 12_000, keepAlive: false });
-  const renewing = start({ COTERIE_URLS: url, COTERIE_CLUSTER: 'one' }, [
+  const renewing = start({ COTERIE_URLS: peers.a, COTERIE_CLUSTER: 'two' }, [
     'lease',
     'keep-alive',
     `${id}`,
@@ -106,7 +104,7 @@ test('keep-alive outlasts an outage that is shorter than its TTL, and ends with 
   await before.close();
   // Longer than the handle of the command counts as held.
   await sleep(11_000);
-  await using after = await open();
+  await using after = await open('a');
   await renewing.saw(line + line);
   await (await after.attachLease(id)).revoke();
   expect(await renewing.ended).toMatchObject({ code: 1, err: expect.stringContaining('ERR_LEASE_NOT_FOUND') });

@@ -151,7 +151,7 @@ test('members with the same join list warn only of a missing quorum, and report 
   expect(warnings).toEqual([expect.stringMatching(/^COTERIE_NO_QUORUM .*not a member of a cluster yet/)]);
   const ofSeeds = async () => (await kv.status()).problems?.filter(({ name }) => cluster.join.includes(name)) ?? [];
   await expect.poll(ofSeeds, patient).toContainEqual(expect.objectContaining({ reason: 'not-admitted' }));
-  await site.other(2, { cluster: { peers: { [site.names[2]!]: cluster.join[2] } } });
+  await site.other(2, { dataDir: ':memory:', cluster: { peers: { [site.names[2]!]: cluster.join[2] } } });
   await kv.ready();
   expect(await ofSeeds()).toEqual([]);
 });

@@ -45,6 +45,15 @@ class Peers implements AsyncDisposable {
     return peers;
   }
 
+  /** Starts a cluster of one, and restarts it with the `cluster.join` that lets further voters in. */
+  async bootstrap(name: string): Promise<Peer> {
+    const [first] = await this.ready(name, listOf(name));
+    await first!.close();
+    const url = `memory://${name}`;
+    const [again] = await this.ready(name, { cluster: { peers: { [name]: url }, join: [url] } });
+    return again!;
+  }
+
   /** To the others, the peer has crashed. */
   async disconnect(peer: Peer): Promise<void> {
     await this.#transports.get(peer)!.close();
@@ -98,9 +107,9 @@ describe('autopilot replaces a dead member that has no static peer list', () => 
       dataDir: peers.dir('a'),
       cluster: { id: 'x' },
     });
-    const [a] = await peers.ready('a', listOf('a'));
+    const a = await peers.bootstrap('a');
     const [b] = await peers.ready('bcd', through('a'));
-    await peers.kill(a!);
+    await peers.kill(a);
     await untilRoster(b!, 'b c d');
   });
 
@@ -139,10 +148,10 @@ describe('a member that is killed during leave()', () => {
 
   test('is removed by autopilot', async () => {
     await using peers = new Peers({ autopilot: { deadAfterMs } });
-    const [a] = await peers.ready('a', listOf('a'));
+    const a = await peers.bootstrap('a');
     const [, c] = await peers.ready('bc', through('a'));
     await peers.killWhileLeaving(c!);
-    await untilRoster(a!, 'a b');
+    await untilRoster(a, 'a b');
   });
 
   test.each(['before', 'after'])('returns as a learner if it was demoted %s the kill', async (when) => {
@@ -165,7 +174,7 @@ describe('with autopilot, a member that is needed as a voter is ready only when 
 
   test.each([3, 5])('if it replaces a killed voter under a new name (%i voters wanted)', async (voters) => {
     await using peers = new Peers({ autopilot: { voters, minVoters: 3, deadAfterMs: 600_000 } });
-    await peers.ready('a', listOf('a'));
+    await peers.bootstrap('a');
     const [b, c] = await peers.ready('bc', through('a'));
     await peers.disconnect(b!);
     const [d] = await peers.ready('d', through('a'));
@@ -177,10 +186,10 @@ describe('with autopilot, a member that is needed as a voter is ready only when 
 
   test('if it restarts after it gave up its vote in close()', async () => {
     await using peers = new Peers({ autopilot: { voters: 3, minVoters: 1 }, closeTimeoutMs: 20_000 });
-    const [a] = await peers.ready('a', listOf('a'));
+    const a = await peers.bootstrap('a');
     const [, c] = await peers.ready('bc', through('a'));
     await c!.close();
-    await untilRoster(a!, 'a b c?');
+    await untilRoster(a, 'a b c?');
     const [again] = await peers.ready('c', through('a'));
     expect(roster(again!)).toBe('a b c');
   });
@@ -188,7 +197,7 @@ describe('with autopilot, a member that is needed as a voter is ready only when 
 
 test('a peer with learner: true finishes its join as a learner, although a voter is down', async () => {
   await using peers = new Peers({ autopilot: { deadAfterMs: 600_000 } });
-  await peers.ready('a', listOf('a'));
+  await peers.bootstrap('a');
   const [b] = await peers.ready('bc', through('a'));
   await peers.disconnect(b!);
   const [d] = await peers.ready('d', { ...through('a'), learner: true });
@@ -197,14 +206,14 @@ test('a peer with learner: true finishes its join as a learner, although a voter
 
 test('after 129 removals, members that autopilot dropped can rejoin, but a removed one cannot', async () => {
   await using peers = new Peers({ autopilot: { voters: 1, deadAfterMs } });
-  const [a] = await peers.ready('a', listOf('a'));
+  const a = await peers.bootstrap('a');
   const [early, late, removed] = await peers.ready('bcd', through('a'));
   await Promise.all([peers.kill(early!), peers.kill(removed!)]);
-  await a!.members.remove('d');
-  await untilRoster(a!, 'a c?');
-  for (let count = 0; count < 129; count++) await a!.members.remove(`other-${count}`);
+  await a.members.remove('d');
+  await untilRoster(a, 'a c?');
+  for (let count = 0; count < 129; count++) await a.members.remove(`other-${count}`);
   await peers.kill(late!);
-  await untilRoster(a!, 'a');
+  await untilRoster(a, 'a');
   await peers.ready('bc', through('a'));
   await expect(peers.ready('d', through('a'))).rejects.toMatchObject({ code: 'ERR_REMOVED' });
 });
