@@ -164,7 +164,7 @@ async function upgrade(cluster: PeerCluster, name: string, producer: Producer): 
 }
 
 // The rise from the lower level changes how apply recognizes a job.
-test.each([featureLevels.jobRecords - 1, newestFeatureLevel])(
+test.each([featureLevels.jobRecords - 1, featureLevels.leasePages])(
   'a rolling upgrade from the last release at level %i loses no job of its clients',
   { timeout: 300_000 },
   async (level) => {

@@ -233,6 +233,7 @@ function checkClaim(range: KeyRange, { limit, lease }: JobClaim): void {
 
 function checkAddition(operation: AddOperation): void {
   if (operation.ttlMs !== undefined) checkTtl(operation.ttlMs);
+  else if (operation.restartTtl) throw invalidWrite('restartTtl', 'needs ttlMs');
   for (const name of ['delta', 'min', 'max'] as const) {
     const value = operation[name];
     if (name !== 'delta' && value === undefined) continue;

@@ -15,6 +15,7 @@ import type { CommandOutcome, Refusal } from '../command/refusal.js';
 import type { RawBatch, RawEvent, WatchRequest } from '../engine/engine.js';
 import type { BinaryKey, DeleteReason, KeyRange } from '../command/binary-key.js';
 import { inRange } from '../command/key-range.js';
+import { featureLevels, newestFeatureLevel } from '../features.js';
 import { NaiveLeases, Stop } from './naive-leases.js';
 
 /** One change of one key. `after` undefined: deleted; `before` undefined: created. */
@@ -51,10 +52,12 @@ export class NaiveModel {
   /** Every change there ever was, compacted ones too. */
   readonly history: NaiveChange[] = [];
   leases = new NaiveLeases();
+  /** The feature level whose rules apply. */
+  featureLevel = newestFeatureLevel;
 
   /** Applies one command atomically. A refused command changes nothing. */
   execute(request: KeyRequest): CommandOutcome {
-    const work = new Work(this.live, this.revision, this.leases.copy());
+    const work = new Work(this);
     try {
       const outcome = request.kind === 'compact' ? this.#compact(request.revision) : work.command(request);
       this.#take(work);
@@ -86,7 +89,7 @@ export class NaiveModel {
     this.leases.nowMs = Math.max(this.leases.nowMs, nowMs);
     const over = this.leases.all.filter(({ deadlineMs }) => deadlineMs <= this.leases.nowMs);
     for (const { id } of over) {
-      const work = new Work(this.live, this.revision, this.leases.copy());
+      const work = new Work(this);
       work.endLease(id, 'expired');
       this.#take(work);
     }
@@ -211,13 +214,15 @@ class Work {
   readonly leases: NaiveLeases;
   /** The leases that puts may refer to. Those that the same command creates are excluded. */
   readonly #leasesBefore: NaiveLeases;
+  readonly #featureLevel: number;
 
-  constructor(before: readonly RawEntry[], revision: number, leases: NaiveLeases) {
-    this.leases = leases;
+  constructor({ live, revision, leases, featureLevel }: NaiveModel) {
+    this.leases = leases.copy();
     this.#leasesBefore = leases.copy();
-    this.before = before;
-    this.now = before;
+    this.before = live;
+    this.now = live;
     this.#revision = revision;
+    this.#featureLevel = featureLevel;
   }
 
   /** The new revision as soon as something has changed. */
@@ -350,16 +355,21 @@ class Work {
     return prev && before !== undefined ? { kind: 'put', prev: before } : { kind: 'put' };
   }
 
-  /** An add with a TTL does not continue a key whose own TTL has run out. */
-  #counter(state: readonly RawEntry[], { key, ttlMs }: AddOperation): RawEntry | undefined {
+  /** An add with a TTL does not continue a key whose own TTL has run out, unless it only restarts that. */
+  #counter(state: readonly RawEntry[], { key, delta, ttlMs, restartTtl }: AddOperation): RawEntry | undefined {
     const entry = find(state, key);
+    if (restartTtl && delta === 0) return entry;
     const lease = ttlMs === undefined ? undefined : this.leases.find(entry?.lease ?? 0);
     return lease?.own === true && lease.deadlineMs <= this.leases.nowMs ? undefined : entry;
   }
 
   #add(add: AddOperation, value: number): Extract<OperationResult, { kind: 'add' }> {
     const { key, ttlMs } = add;
-    const id = this.#counter(this.now, add)?.lease ?? (ttlMs === undefined ? 0 : this.leases.grant(0, ttlMs, true).id);
+    const old = this.#counter(this.now, add);
+    let id = old?.lease ?? 0;
+    const isRefunded = this.#featureLevel >= featureLevels.counterTtls && id === 0 && numberOf(old) <= 0;
+    const getsTtl = old === undefined || isRefunded || add.restartTtl;
+    if (ttlMs !== undefined && getsTtl) id = this.leases.grant(0, ttlMs, true).id;
     this.#set(key, new TextEncoder().encode(String(value)), id);
     if (ttlMs === undefined || id === 0) return { kind: 'add', value };
     const leftMs = this.leases.get(id).deadlineMs - this.leases.nowMs;

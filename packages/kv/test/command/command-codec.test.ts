@@ -12,9 +12,16 @@ import {
   encodeWrite,
   readdress,
 } from '../../src/command/encode.js';
-import { aJobRequest, aLeaseRequest, anExpiringAdd, aRequest as aPlainRequest, aSetting } from './request-arbitrary.js';
+import {
+  aCounterRequest,
+  aJobRequest,
+  aLeaseRequest,
+  anExpiringAdd,
+  aRequest as aPlainRequest,
+  aSetting,
+} from './request-arbitrary.js';
 
-const aRequest = fc.oneof(aPlainRequest, aLeaseRequest, anExpiringAdd, aJobRequest);
+const aRequest = fc.oneof(aPlainRequest, aLeaseRequest, anExpiringAdd, aCounterRequest, aJobRequest);
 const aLease = fc.record({ id: fc.maxSafeNat(), generation: fc.maxSafeNat() });
 
 const aNumber = fc.integer({ min: 0, max: 2 ** 48 - 1 });

@@ -200,6 +200,27 @@ export const anExpiringAdd: fc.Arbitrary<KeyRequest> = fc
     return alone ? add : { kind: 'txn', compare: [], success: [add, { kind: 'get', key: add.key }], failure: [] };
   });
 
+/** Adds to two counters, with and without a TTL, some of which restart it. They need feature level 10. */
+export const aCounterRequest: fc.Arbitrary<KeyRequest> = fc
+  .tuple(
+    fc.record({
+      kind: fc.constant('add' as const),
+      key: fc.constantFrom('n', 'm'),
+      delta: fc.integer({ min: -3, max: 2 }),
+    }),
+    fc.oneof(
+      fc.constant({}),
+      fc.record({ ttlMs: aTtl }),
+      fc.record({ ttlMs: aTtl, restartTtl: fc.constant(true as const) }),
+    ),
+    fc.constantFrom({}, {}, { min: 0 }, { max: -1 }),
+    fc.boolean(),
+  )
+  .map(([addition, expiry, bound, alone]): KeyRequest => {
+    const add = { ...addition, ...expiry, ...bound };
+    return alone ? add : { kind: 'txn', compare: [], success: [add, { kind: 'get', key: add.key }], failure: [] };
+  });
+
 const aQueue = fc.constantFrom('a/', 'q/');
 const aJobKey = (state: fc.Arbitrary<JobState>) =>
   fc

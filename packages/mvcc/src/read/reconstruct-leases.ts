@@ -17,13 +17,11 @@ export async function reconstructLeases(request: WriteRequest, after: StoreView)
     const lease = (await after.get(key))?.lease;
     if (lease !== undefined) own.set(key, lease);
   }
-  const remaining = new Set(own.values());
   return {
     count: 0,
     ownCount: 0,
     keyBytes: 0,
-    // An add replaces a key's lease only if that was the key's own and had run out.
-    usage: (id) => ({ ...emptyLease, own: !remaining.has(id) }),
+    usage: () => emptyLease,
     keysOf: () => [],
     isJob: () => false,
     nextGeneration: (key, last) => (key === undefined ? undefined : own.get(key)) ?? last + 1,
@@ -36,7 +34,7 @@ export function makesLeases(request: WriteRequest): boolean {
 }
 
 function keysWithTtl(request: WriteRequest | Operation): readonly BinaryKey[] {
-  if (request.kind === 'put' || request.kind === 'add') return request.ttlMs === undefined ? [] : [request.key];
+  if (request.kind === 'put') return request.ttlMs === undefined ? [] : [request.key];
   if (request.kind !== 'txn') return [];
   return [...request.success, ...request.failure].flatMap(keysWithTtl);
 }

@@ -1,4 +1,5 @@
 import {
+  type AddOperation,
   type CommandOutcome,
   featureLevels,
   type KeyRequest,
@@ -56,6 +57,7 @@ export class Oracle {
     const { model } = this;
     const before = { live: model.live, leases: model.leases, revision: model.revision };
     if (request.kind === 'revokeLease') this.#noteEnd(request.id, context);
+    model.featureLevel = context.level;
     const expected = model.execute(request);
     const events = model.history.pop()?.events ?? [];
     const ran = request.kind === 'txn' && expected.kind === 'txn' ? [...operationsRun(request, expected)] : [];
@@ -73,6 +75,14 @@ export class Oracle {
     const found = sum(ran, keysFound);
     check(context.level < featureLevels.jobRecords || found <= limits.scanKeys, 'ranges visit at most scanKeys', found);
     this.#noteCrossings(before.live, events, context);
+    if (request.kind === 'add' && request.ttlMs !== undefined && events[0]?.before !== undefined)
+      this.#noteCounter(request, events[0].before, context);
+  }
+
+  #noteCounter({ restartTtl }: AddOperation, { lease, value }: RawEntry, { level }: Context): void {
+    if (restartTtl) this.#note(lease === 0 ? 'restartTtl sets a TTL' : 'restartTtl replaces a lease');
+    else if (lease === 0 && Number(Buffer.from(value).toString()) <= 0)
+      this.#note(`a refunded counter ${level < featureLevels.counterTtls ? 'stays permanent' : 'gets a TTL'}`);
   }
 
   /** @param ended whether apply ended the lease, which it may defer */

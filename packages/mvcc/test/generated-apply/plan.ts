@@ -72,8 +72,7 @@ class Planner {
   constructor(readonly seed: number) {
     this.#random = new SeededRandom(seed);
     const any = 1 + this.#below(newestFeatureLevel);
-    // Apply is the same at these two levels.
-    const recent = this.#pick([featureLevels.jobRecords, newestFeatureLevel]);
+    const recent = this.#pick([featureLevels.jobRecords, featureLevels.leasePages, newestFeatureLevel]);
     this.#level = this.#pick([any, featureLevels.counters, recent]);
   }
 
@@ -86,6 +85,7 @@ class Planner {
     });
     if (this.#oneIn(2)) entries.splice(this.#below(entries.length), 0, ...this.#endHeadOfRange());
     if (this.#oneIn(4)) entries.push(...this.#deleteThenRead());
+    entries.splice(this.#below(entries.length), 0, ...this.#counterLife());
     return { seed: this.seed, level, onDisk: this.seed % 16 === 0, entries };
   }
 
@@ -107,6 +107,17 @@ class Planner {
     const puts = [...keys, 'd/z'].map((key) => ({ kind: 'put', key, value: { $bytes: 1 }, prev: false }));
     const read = { ...this.#read(), range: prefixRange('d/'), limit: 1 };
     return entriesOf([[txn(puts)], [txn(keys.map((key) => remove(key))), txn([read])]]);
+  }
+
+  /** Hits and refunds of one counter. Random adds rarely meet on a key that holds a number. */
+  #counterLife(): PlannedEntry[] {
+    const add = (more: Template) => ({ kind: 'add', key: 'c', delta: this.#pick([-1, 0, 1]), ...more });
+    const hit = () => add({ ttlMs: this.#ttl(), ...(this.#oneIn(2) && { restartTtl: true }) });
+    // A build that cannot decode a transaction does not count its ranges toward the limits of the entry.
+    const readAll = () => ({ ...this.#read(), range: prefixRange(''), limit: 0 });
+    const scans = () => [txn([hit(), readAll(), readAll()]), txn([readAll()])];
+    const steps = this.#list(2, 4, () => (this.#oneIn(4) ? scans() : [hit()]));
+    return entriesOf([[add({})], ...steps]).map((entry) => ({ ...entry, waitMs: this.#pick([0, 0, 600]) }));
   }
 
   #entry(): PlannedCommand[] {
@@ -311,8 +322,9 @@ class Planner {
   }
 
   #add(): Template {
-    const more = this.#pick([{}, {}, { min: 0 }, { max: 2 }, { ttlMs: this.#ttl() }]);
-    return { kind: 'add', key: this.#key(), delta: this.#pick([1, -1, 99, Number.MAX_SAFE_INTEGER]), ...more };
+    const ttl = { ttlMs: this.#ttl() };
+    const more = this.#pick([{}, {}, { min: 0 }, { max: 2 }, ttl, { ...ttl, restartTtl: true }]);
+    return { kind: 'add', key: this.#key(), delta: this.#pick([1, -1, 0, 99, Number.MAX_SAFE_INTEGER]), ...more };
   }
 
   #comparison(): Template {

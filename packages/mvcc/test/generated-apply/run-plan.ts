@@ -1,4 +1,4 @@
-import type { WriteRequest } from '@coterie/kv/commands';
+import { featureLevels, type Operation, type WriteRequest } from '@coterie/kv/commands';
 import type { CommittedEntry } from '@coterie/raft';
 import { pageLimits } from '@coterie/store';
 import type { MvccStateMachine } from '../../src/machine.js';
@@ -50,6 +50,20 @@ function* entriesOf(plan: Plan, { state }: CheckedReplica): Generator<PlannedEnt
   for (const { id } of [...state.leases.all()]) yield* inSession(write({ kind: 'revokeLease', id, generation: 0 }));
 }
 
+/** The highest level of the last release. */
+const releasedLevel = featureLevels.leasePages;
+
+function atReleasedLevel(saved: Saved): Saved {
+  return { ...saved, state: { ...saved.state, featureLevel: Math.min(saved.state.featureLevel, releasedLevel) } };
+}
+
+/** Above its level, the last release can still judge every request but these. */
+function differsFromRelease(request: WriteRequest | Operation | undefined): boolean {
+  if (request?.kind === 'txn') return [...request.success, ...request.failure].some(differsFromRelease);
+  if (request?.kind === 'raiseLevel') return request.level > releasedLevel;
+  return request?.kind === 'add' && request.ttlMs !== undefined;
+}
+
 /** Applies a plan to every kind of replica. Throws at the first broken rule. */
 export async function runPlan(plan: Plan, Released: typeof MvccStateMachine, coverage?: Coverage): Promise<void> {
   const note = coverage?.note ?? (() => undefined);
@@ -64,10 +78,13 @@ export async function runPlan(plan: Plan, Released: typeof MvccStateMachine, cov
     const applied = warm.apply(entry, requests);
     const cold = applyAfterRestart(saved, entry, 'cold');
     checkSame(cold, applied, 'a restarted, cold replica agrees with a warm one');
-    // The release starts from this build's checkpoint, as it does after a rollback.
-    const released = applyAfterRestart(saved, entry, 'warm', Released);
-    checkSame(applied, released, 'an entry has the outcome that it has in the last release');
     const level = warm.state.featureLevel;
+    if (level <= releasedLevel || !requests.some(differsFromRelease)) {
+      // The release starts from this build's checkpoint, as it does after a rollback.
+      const released = applyAfterRestart(atReleasedLevel(saved), entry, 'warm', Released);
+      const expected = { ...applied, saved: atReleasedLevel(applied.saved) };
+      checkSame(expected, released, 'an entry has the outcome that it has in the last release');
+    }
     note(level > saved.state.featureLevel && entry.index > 2 ? `rise to level ${level}` : `level ${level}`);
     coverage?.probe(saved, entry, requests, applied);
     if (coverage) coverage.commands += commands.length;

@@ -12,7 +12,13 @@ import {
   firstFeatureLevel,
 } from '@coterie/kv/commands';
 import { crc32c } from '@coterie/wal';
-import { aJobRequest, aLeaseRequest, aRequest, aSetting } from '../../../kv/test/command/request-arbitrary.js';
+import {
+  aCounterRequest,
+  aJobRequest,
+  aLeaseRequest,
+  aRequest,
+  aSetting,
+} from '../../../kv/test/command/request-arbitrary.js';
 import { cluster, Replica } from '../machine/replica.js';
 
 /**
@@ -136,6 +142,17 @@ export function drawGoldenLog(level: number): GoldenLog {
     const revoke = fc.constantFrom(1, 2).map((id) => ({ kind: 'revokeLease', id, generation: 0 }) as const);
     const jobs = fc.sample(fc.oneof({ weight: 6, arbitrary: aJobRequest }, revoke), { numRuns: 120, seed: level });
     const writes = jobs.map((request, at) => encodeWrite(session, at + 4, at + 1, request));
+    while (writes.length > 0) entries.push(writes.splice(0, 4));
+  }
+  if (level >= featureLevels.counterTtls) {
+    const session = clusterIndex + entries.length + 1;
+    entries.push([encodeOpenSession('f'.repeat(16))]);
+    // The quotas drawn so far could refuse every add.
+    const unlimited = { kind: 'removeQuota', prefix: '' } as const;
+    // Deletes let the counters start again without a TTL.
+    const remove = fc.constant({ kind: 'delete', range: { start: 'm', end: 'o' }, prev: false } as const);
+    const drawn = fc.sample(fc.oneof({ weight: 5, arbitrary: aCounterRequest }, remove), { numRuns: 200, seed: level });
+    const writes = [unlimited, ...drawn].map((request, at) => encodeWrite(session, at + 1, at + 1, request));
     while (writes.length > 0) entries.push(writes.splice(0, 4));
   }
   entries.push([Uint8Array.of(9, 9, 9)], [encodeEndSession(sessions[0]!), encodeEndSession(sessions[1]!)]);

@@ -9,7 +9,13 @@ import {
   type WriteResult,
 } from '@coterie/kv/commands';
 import { NaiveModel } from '@coterie/kv/testing';
-import { aJobRequest, aLeaseRequest, anExpiringAdd, aRequest } from '../../../kv/test/command/request-arbitrary.js';
+import {
+  aCounterRequest,
+  aJobRequest,
+  aLeaseRequest,
+  anExpiringAdd,
+  aRequest,
+} from '../../../kv/test/command/request-arbitrary.js';
 import { readSetOf } from '../../src/apply/txn/read-set.js';
 import { LogWriter } from '../machine/log-writer.js';
 import { Replica } from '../machine/replica.js';
@@ -25,7 +31,7 @@ const stepOf = (request: fc.Arbitrary<KeyRequest>): fc.Arbitrary<Step> =>
     waitMs: fc.oneof(fc.constant(0), fc.integer({ min: 0, max: 300 })),
     requests: fc.array(request, { maxLength: 4 }),
   });
-const aStep = stepOf(fc.oneof({ weight: 3, arbitrary: aLeaseRequest }, aRequest, anExpiringAdd));
+const aStep = stepOf(fc.oneof({ weight: 3, arbitrary: aLeaseRequest }, aRequest, anExpiringAdd, aCounterRequest));
 const aJobStep = stepOf(fc.oneof({ weight: 8, arbitrary: aJobRequest }, aLeaseRequest, aRequest));
 
 function valid(request: KeyRequest): boolean {

@@ -1,9 +1,17 @@
 import { CoterieError } from '@coterie/errors';
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodeCommand, keptForm, newestFeatureLevel, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
+import {
+  decodeCommand,
+  featureLevels,
+  keptForm,
+  levelOf,
+  newestFeatureLevel,
+  type WriteRequest,
+  type WriteResult,
+} from '@coterie/kv/commands';
 import { MvccStateMachine } from '../../src/machine.js';
-import { anExpiringAdd, aRequest } from '../../../kv/test/command/request-arbitrary.js';
+import { aCounterRequest, anExpiringAdd, aRequest } from '../../../kv/test/command/request-arbitrary.js';
 import { NaiveModel } from '@coterie/kv/testing';
 import { LogWriter } from './log-writer.js';
 import { MemoryStore } from './memory-store.js';
@@ -13,19 +21,21 @@ test("a write's result is reconstructed from history, or fails with ERR_RESULT_G
   let recalled = 0;
   await fc.assert(
     fc.asyncProperty(
-      fc.array(fc.oneof({ weight: 4, arbitrary: aRequest }, anExpiringAdd), {
+      fc.array(fc.oneof({ weight: 4, arbitrary: aRequest }, anExpiringAdd, { weight: 2, arbitrary: aCounterRequest }), {
         minLength: 1,
         maxLength: 30,
         size: 'max',
       }),
-      async (requests) => {
+      fc.constantFrom(featureLevels.leasePages, newestFeatureLevel),
+      async (requests, level) => {
         const writer = new LogWriter();
-        writer.write({ kind: 'raiseLevel', level: newestFeatureLevel, members: [] });
+        writer.write({ kind: 'raiseLevel', level, members: [] });
         const store = new MemoryStore();
         const machine = new MvccStateMachine({ store, clock: new VirtualClock(), scheduler: new ManualScheduler() });
         const model = new NaiveModel();
         const done: { request: WriteRequest; result: WriteResult }[] = [];
-        for (const request of requests) {
+        model.featureLevel = level;
+        for (const request of requests.filter((each) => levelOf(each) <= level)) {
           const outcome = model.execute(request);
           const command = decodeCommand(writer.write(request).commands[0]!);
           if (outcome.kind === 'refused' || command.kind !== 'write') continue;
@@ -80,4 +90,20 @@ test('an add with a TTL restarts its counter at the deadline, and its result can
   }
   expect(machine.revision).toBe(results[3]![1]!.revision);
   for (const [, result] of results) expect(await machine.recall(txn, keptForm(result!) as WriteResult)).toEqual(result);
+});
+
+test('an add of 0 with restartTtl keeps the value of a key whose deadline has passed', () => {
+  const writer = new LogWriter();
+  writer.write({ kind: 'raiseLevel', level: newestFeatureLevel, members: [] });
+  const add = (key: string, delta: number) => ({ kind: 'add', key, delta, ttlMs: 1_000, restartTtl: true }) as const;
+  writer.write(add('kept', 7), add('counted', 7));
+  writer.stampMs += 1_000;
+  writer.write(add('kept', 0), add('counted', 1));
+  const store = new MemoryStore();
+  const machine = new MvccStateMachine({ store, clock: new VirtualClock(), scheduler: new ManualScheduler() });
+  for (const entry of writer.log) {
+    machine.prepare(entry, () => undefined);
+    machine.apply(entry);
+  }
+  expect(['kept', 'counted'].map((key) => Buffer.from(store.lookup(key)!.value).toString())).toEqual(['7', '1']);
 });

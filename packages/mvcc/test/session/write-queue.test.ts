@@ -97,6 +97,20 @@ test('a write that needs feature level 7 is sent once an upgraded cluster raises
   expect(names()).toEqual(['add']);
 });
 
+test('an optional add does not wait for its level, and does not use up the wait of other writes', async () => {
+  let level = 9;
+  const { said, write, pass, names } = setUp({ featureLevel: () => level });
+  const add = { kind: 'add', key: 'n', delta: 0, ttlMs: 1_000, restartTtl: true } as const;
+  write({ kind: 'txn', compare: [], success: [{ ...add, optional: true }], failure: [] });
+  write(add);
+  await pass(0);
+  await pass(1_000);
+  expect([names(), said]).toEqual([[], ['txn ERR_FEATURE_LEVEL not-applied']]);
+  level = 10;
+  await pass(10);
+  expect(names()).toEqual(['add']);
+});
+
 describe('writes that wait for capacity', () => {
   test('are submitted in call order, and a new write does not overtake them', async () => {
     const { taken, said, way, line, write, pass, names } = setUp();

@@ -46,7 +46,7 @@ export const expiry: SuiteTests = {
     await kv.delete('own');
   }),
 
-  'add: sets ttlMs only on a key that it creates, and reports the time left': extended(async (kv) => {
+  'add: sets ttlMs on a key that it creates, and reports the time left': extended(async (kv) => {
     const first = await kv.add('n', 1, { ttlMs: longMs });
     assert.deepEqual(first, { ok: true, revision: first.revision, value: 1, remainingMs: longMs });
     await kv.add('plain', 1);
@@ -59,6 +59,38 @@ export const expiry: SuiteTests = {
     assert.equal((await kv.add('none', 2, { max: 1, ttlMs: longMs })).ok, false);
     assert.equal(await kv.ttl('none'), undefined);
     for (const ttlMs of [0, 99, 100.5, Infinity]) await rejection(kv.add('n', 1, { ttlMs }), 'ERR_INVALID_ARGUMENT');
+  }),
+
+  'add: sets ttlMs on a counter that has no expiry and is at or below 0': extended(async (kv) => {
+    await kv.add('refunded', -1);
+    await kv.add('zero', 0);
+    await kv.add('expiring', -1, { ttlMs: 4 * longMs });
+    assert.equal((await kv.add('refunded', 3, { ttlMs: longMs })).value, 2);
+    await kv.txn({ success: ['zero', 'expiring'].map((key) => kv.op.add(key, 1, { ttlMs: longMs })) });
+    assert.ok((await kv.ttl('refunded'))! < 2 * longMs && (await kv.ttl('zero'))! < 2 * longMs);
+    assert.ok((await kv.ttl('expiring'))! > 2 * longMs);
+  }),
+
+  'add: restartTtl replaces any expiry, unless a bound refuses the add': extended(async (kv) => {
+    const lease = await kv.lease({ ttlMs: 4 * longMs });
+    await kv.put('leased', '5', { lease });
+    await kv.put('expiring', '5', { ttlMs: 4 * longMs });
+    await kv.put('plain', '5');
+    const restart = { ttlMs: longMs, restartTtl: true };
+    assert.equal((await kv.add('plain', 1, { ...restart, max: 5 })).ok, false);
+    assert.equal(await kv.ttl('plain'), Infinity);
+    const added = await kv.add('plain', 1, restart);
+    assert.deepEqual(added, { ok: true, revision: added.revision, value: 6, remainingMs: longMs });
+    const keys = ['leased', 'expiring', 'new'];
+    const { results } = await kv.txn({ success: keys.map((key) => kv.op.add(key, 1, restart)) });
+    assert.deepEqual(
+      results.map(({ value }) => value),
+      [6, 6, 1],
+    );
+    await lease.revoke();
+    for (const key of [...keys, 'plain']) assert.ok((await kv.ttl(key))! < 2 * longMs, key);
+    for (const bad of [{ restartTtl: true }, { ttlMs: longMs, restartTtl: 1 as never }])
+      await rejection(kv.add('plain', 1, bad), 'ERR_INVALID_ARGUMENT');
   }),
 
   'expire: sets, replaces and removes a TTL, and keeps the stored bytes': extended(async (kv) => {

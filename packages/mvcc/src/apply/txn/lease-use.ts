@@ -49,10 +49,10 @@ export class LeaseUse {
   }
 
   /** The `remainingMs` of an add's result. Only an add with `ttlMs` has it, so that older levels' data is unchanged. */
-  remaining({ ttlMs }: AddOperation, before: KeyRecord | undefined): { readonly remainingMs: number } | undefined {
+  remaining({ ttlMs }: AddOperation, kept: KeyRecord | undefined): { readonly remainingMs: number } | undefined {
     if (ttlMs === undefined) return undefined;
-    if (before === undefined) return { remainingMs: ttlMs };
-    const lease = this.#view.usage(before.lease);
+    if (kept === undefined) return { remainingMs: ttlMs };
+    const lease = this.#view.usage(kept.lease);
     return lease && { remainingMs: Math.max(0, Math.round(lease.deadlineMs - this.#state.logTimeMs)) };
   }
 
