@@ -178,6 +178,16 @@ test.for([true, false])(
   },
 );
 
+test.for(['peer', 'cluster'] as const)(
+  'daily reboots do not renew a long lease (%s)',
+  { timeout: shrinkMsMax },
+  async (layout) => {
+    const writes: Step[] = [{ do: 'write', kind: 'lease', id: 0, ttlMs: 36 * hourMs }, ...writeAll(30 * dayMs, 1)];
+    const night = [stop, wait(dayMs), reboot(0), start];
+    await check('daily reboots', { layout, hasBootId: true, steps: [start, ...writes, ...night, ...night] });
+  },
+);
+
 const clusterSeeds = Math.ceil(seeds / 6);
 
 test('TTLs follow the model in a cluster', { timeout: shrinkMsMax + clusterSeeds * historyMsMax }, async () => {

@@ -10,6 +10,9 @@ const lostByCrashMsMax = 60_000;
 /** How long a process may take to notice that the clock was set. */
 const noticeMsMax = 1_000;
 
+/** A longer lease is charged for an outage as a key is. */
+const sparedTtlMsMax = 3_600_000;
+
 /** The true times at which a call began and ended. It took effect in between. */
 export interface Span {
   readonly fromMs: number;
@@ -84,8 +87,9 @@ export interface Backup {
  * Running time always counts. Downtime must count if the clock was correct at both of its ends, or was not touched
  * within one boot. Other downtime may count.
  *
- * A lease from `lease()` keeps its time from a backup until the restored directory starts. It also keeps it during a
- * cluster's outage and a peer's reboot, after which it may have its whole TTL again. No clock shortens a peer's lease.
+ * A lease from `lease()` keeps its time from a backup until the restored directory starts. One of up to an hour also
+ * keeps it during a cluster's outage and a peer's reboot, after which it may have its whole TTL again. No clock
+ * shortens such a lease on a peer. For a longer one, that time may count, and must if a key has a TTL of its own.
  */
 export class ExpiryModel {
   readonly #clocks: Clocks;
@@ -186,11 +190,15 @@ export class ExpiryModel {
       const mustSpare = layout === 'cluster' || (rebooted && hasBootId && !downtime.released);
       // Without a boot id, a step of the clock looks like a reboot.
       const maySpare = mustSpare || rebooted || (!hasBootId && (this.#disturbed || downtime.released));
+      const hasTtlKeys = [...this.items.values()].some(
+        ({ kind, earliestMs, doubtMs }) => kind !== 'lease' && earliestMs - doubtMs > downtime.sparedFromMs,
+      );
       for (const item of this.items.values()) {
-        const isShared = item.kind === 'lease' && layout !== 'store';
+        const isShared = item.kind === 'lease' && layout !== 'store' && item.ttlMs <= sparedTtlMsMax;
         const keepsTime = (item.kind === 'lease' && downtime.restored) || (isShared && mustSpare);
         const mayRenew = isShared && maySpare;
-        item.latestMs += uncountedMsMax + (mustCount && !keepsTime && !mayRenew ? 0 : uncountedMs);
+        const mayPause = item.kind === 'lease' && layout !== 'store' && maySpare && !hasTtlKeys;
+        item.latestMs += uncountedMsMax + (mustCount && !keepsTime && !mayRenew && !mayPause ? 0 : uncountedMs);
         if (keepsTime) item.earliestMs += span.fromMs - downtime.sparedFromMs;
         else if (build === 'current' && !isShared) item.doubtMs += this.#permittedLossMs(item);
         if (mayRenew) item.latestMs = Math.max(item.latestMs, span.toMs + item.ttlMs);

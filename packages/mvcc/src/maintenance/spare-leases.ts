@@ -14,8 +14,8 @@ const { renewalsPerCommand, sessions: sessionsMax } = replicatedLimits;
 const nonce = 'sparing leases..';
 
 /**
- * The commands of an entry that restarts the countdown of every write session, and of every lease that is not a key's
- * own. Its stamp may then jump without cost to them. Every release applies these commands.
+ * The commands of an entry that restarts the countdown of every write session, and of every lease that is to be
+ * spared. Its stamp may then jump without cost to them. Every release applies these commands.
  *
  * A renewal needs a session, whose id is the index of the entry that opens it. So the entry opens, uses and closes one.
  *
@@ -30,10 +30,10 @@ export function sparingCommands(
   if (sessions.find(nonce) !== undefined) return undefined;
   const commands = time.sessionIds().map((session) => encodeTouch(session, 0));
   commands.push(encodeOpenSession(nonce));
-  const granted = time.granted();
+  const spared = time.spared();
   let sequence = 1;
-  for (let at = 0; at < granted.length; at += renewalsPerCommand, sequence++) {
-    const leases = granted.slice(at, at + renewalsPerCommand);
+  for (let at = 0; at < spared.length; at += renewalsPerCommand, sequence++) {
+    const leases = spared.slice(at, at + renewalsPerCommand);
     commands.push(encodeWrite(index, sequence, sequence, { kind: 'renewLeases', leases }));
   }
   commands.push(encodeCloseSession(index, sequence, sequence));

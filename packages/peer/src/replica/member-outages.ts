@@ -73,6 +73,11 @@ export class MemberOutages implements OutagePort {
     return Math.floor(Math.min(this.#clock.now() + this.#run.offsetMs, this.#wall.wallMs() - stampOriginMs));
   }
 
+  /** The log time of an only voter that recovers from a reboot. Its start may be cut short before it stamps. */
+  get recoveredMs(): number | undefined {
+    return this.reliesOnWallClock() ? this.unpausedMs : undefined;
+  }
+
   project(): number | undefined {
     return this.#anchor.project();
   }
@@ -94,7 +99,7 @@ export class MemberOutages implements OutagePort {
   }
 
   hasOverdue(logTimeMs: number): boolean {
-    return this.#machine.time.hasOverdueKeys(logTimeMs);
+    return this.#machine.time.hasOverdueUnspared(logTimeMs);
   }
 
   expiring(logTimeMs: number): readonly Uint8Array[] {

@@ -1,6 +1,6 @@
 import { newestFeatureLevel } from '@coterie/kv/commands';
 import { diskPorts } from '@coterie/mvcc';
-import { systemWall } from '@coterie/system';
+import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
 import { afterEach, describe, expect, test } from 'vitest';
 import { PortStorage } from '../../src/data-dir/port-storage.js';
 import type { PeerParts } from '../../src/lifecycle/peer-parts.js';
@@ -18,7 +18,8 @@ function voter(laterMs: number, bootId: string): Partial<PeerParts> {
   const wallMs = (): number => systemWall.wallMs() + laterMs;
   const read = () => ({ wallMs: wallMs(), uptimeMs: systemClocks.read().uptimeMs + laterMs, bootId });
   const storage = new PortStorage({ ...cluster.machines.a!.ports(), clocks: { wallMs, read } });
-  return { storage, peers: { a: cluster.peers.a! } };
+  const ports = { clock: new SystemClock(), turns: systemTurns, wall: { wallMs }, random: systemRandom };
+  return { storage, ports, peers: { a: cluster.peers.a! } };
 }
 
 /** Leaves `a` stopped, with the key `token` in its checkpoint. The key has a TTL of an hour. */
@@ -69,5 +70,30 @@ describe.each([
     expect(await closed.stopped(null, {})).toEqual({ reason: 'closed' });
     await cluster.open('a', voter(2 * hourMs, bootId));
     expect([await cluster.get('a', 'token'), await cluster.get('a', 'key-3')]).toEqual([undefined, 'v3']);
+  });
+
+  test.for(['before', 'after'])('counts later stops if it died %s it applied the later time', async (when) => {
+    await stopVoter(['a']);
+    const { files } = cluster.machines.a!.disk;
+    const readAnchor = () => Buffer.from(files.readFile('data/ANCHOR'));
+    for (const startMs of when === 'before' ? [hourMs / 2] : [hourMs / 4, hourMs / 2, (3 * hourMs) / 4]) {
+      const anchors = [readAnchor()];
+      const observer: PeerParts['observer'] = (event) => {
+        if (event.type === 'applied') anchors.push(readAnchor());
+      };
+      await cluster.open('a', { ...voter(startMs, bootId.replace('second', `boot at ${startMs}`)), observer });
+      const atDeath = anchors.at(when === 'before' ? 0 : -1)!;
+      // The next start has a key to delete.
+      await cluster
+        .engine('a')
+        .write({ kind: 'put', key: 'brief', value: Buffer.alloc(1), prev: false, ttlMs: 60_000 }, {});
+      await cluster.engine('a').close();
+      // A close would let the start finish, so the anchor is put back to what a crash would have left.
+      const file = files.open('data/ANCHOR', 'write', 'fail');
+      files.write(file, atDeath, 0);
+      files.close(file);
+    }
+    await cluster.open('a', voter(hourMs + 60_000, bootId));
+    expect(await cluster.get('a', 'token')).toBeUndefined();
   });
 });

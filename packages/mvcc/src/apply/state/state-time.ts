@@ -4,6 +4,12 @@ import type { ReplicatedState } from './replicated-state.js';
 
 type Stamp = Pick<CommittedEntry, 'stampMs' | 'wallMs'>;
 
+/**
+ * An outage counts for a longer lease, as for a key's own TTL. Sparing restores the full TTL, so a lease of a week
+ * would never end on a machine that is switched off each night.
+ */
+const sparedTtlMsMax = 3_600_000;
+
 /** What counting a stop needs of the replicated state. Apply depends on none of it. */
 export class StateTime {
   readonly #state: ReplicatedState;
@@ -48,9 +54,10 @@ export class StateTime {
     return this.#state.leases.lastDeadlineMs;
   }
 
-  /** The leases that are not a key's own. */
-  granted(): readonly LeaseHandle[] {
-    return this.#state.leases.granted().map(({ id, generation }) => ({ id, generation }));
+  /** The leases that an outage must cost nothing. */
+  spared(): readonly LeaseHandle[] {
+    const spared = this.#state.leases.granted().filter(({ ttlMs }) => ttlMs <= sparedTtlMsMax);
+    return spared.map(({ id, generation }) => ({ id, generation }));
   }
 
   /** @see LeaseTable.hasOverdue */
@@ -58,9 +65,11 @@ export class StateTime {
     return this.#state.leases.hasOverdue(logTimeMs);
   }
 
-  /** @see LeaseTable.hasOverdueKeys */
-  hasOverdueKeys(logTimeMs: number): boolean {
-    return this.#state.leases.hasOverdueKeys(logTimeMs);
+  /** Whether anything for which an outage counts is overdue. */
+  hasOverdueUnspared(logTimeMs: number): boolean {
+    const { leases } = this.#state;
+    if (leases.hasOverdueKeys(logTimeMs)) return true;
+    return leases.granted().some(({ ttlMs, deadlineMs }) => ttlMs > sparedTtlMsMax && deadlineMs <= logTimeMs);
   }
 
   /** Whether any key has a TTL of its own, as a delayed job has too. */
