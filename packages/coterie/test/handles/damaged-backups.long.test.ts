@@ -5,20 +5,23 @@ import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { streamBackup } from '@coterie/client';
+import type { Consistency } from '@coterie/kv';
 import { readBackup } from '@coterie/mvcc';
+import { MemoryNetwork } from '@coterie/raft';
 import { ClassicLevel } from 'classic-level';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { run } from '../../../cli/test/command.js';
 import { scheduleBackups } from '../../src/backups.js';
 import { createConsole } from '../../src/console.js';
 import { serveEtcd } from '../../src/etcd.js';
-import type { Peer } from '../../src/index.js';
+import { openPeer, type Peer } from '../../src/index.js';
 import { secret, Site, type Handle, type Kind } from './handles.js';
 
 /** Every way to take a backup, on stores whose records all pass their own checksums but are not the right ones. */
 
 const keys = Array.from({ length: 300 }, (_, at) => `orders/${String(at).padStart(3, '0')}`);
 const deleted = 'orders/deleted';
+const hidden = keys[150]!;
 const stored = (key: string): string => `k${key}`;
 
 type Level = ClassicLevel<string, Buffer>;
@@ -30,15 +33,19 @@ const revived =
   (level, earlier) =>
     level.put(stored(key), earlier.get(stored(key))!);
 
+const hide = (level: Level): Promise<void> => level.del(stored(hidden));
+
 const damages: Readonly<Record<string, Damage>> = {
-  'one record is hidden': (level) => level.del(stored(keys[150]!)),
+  'one record is hidden': hide,
   'the rest of the range is hidden': (level) => level.clear({ gte: stored(keys[200]!), lte: stored(keys.at(-1)!) }),
   'an older version is visible': revived(keys[0]!),
   'a deleted key is visible': revived(deleted),
 };
 
 async function withLevel<T>(site: Site, use: (level: Level) => Promise<T>): Promise<T> {
-  const level: Level = new ClassicLevel(`${site.options(0).dataDir}/store/store-1/kv`, { valueEncoding: 'buffer' });
+  const store = `${site.options(0).dataDir}/store`;
+  const current = fs.readFileSync(`${store}/CURRENT`, 'utf8').trim();
+  const level: Level = new ClassicLevel(`${store}/${current}/kv`, { valueEncoding: 'buffer' });
   await level.open({ createIfMissing: false });
   return use(level).finally(() => level.close());
 }
@@ -62,6 +69,7 @@ interface Place {
   readonly site: Site;
   readonly handle: Handle;
   readonly folder: string;
+  readonly consistency?: Consistency;
 }
 
 interface Way {
@@ -74,17 +82,20 @@ interface Way {
   readonly offline?: true;
   /** Coterie names the files, so a failure must leave them as they were. */
   readonly ownsFiles?: true;
+  /** The caller cannot choose the consistency. */
+  readonly fixedConsistency?: true;
 }
 
-async function toStream({ handle, folder }: Place): Promise<Uint8Array> {
-  await handle.backup(fs.createWriteStream(`${folder}/backup`));
+async function toStream({ handle, folder, consistency }: Place): Promise<Uint8Array> {
+  await handle.backup(fs.createWriteStream(`${folder}/backup`), { consistency });
   return fs.readFileSync(`${folder}/backup`);
 }
 
 function command(kind: Kind, flags: (site: Site) => readonly string[]): Way {
-  const take = async ({ site, folder }: Place): Promise<Uint8Array> => {
+  const take = async ({ site, folder, consistency }: Place): Promise<Uint8Array> => {
     const env = { COTERIE_CLUSTER: 'handles', COTERIE_SECRET: secret };
-    const { code, err } = await run(env, ['backup', `${folder}/backup`, ...flags(site)]);
+    const chosen = consistency === undefined ? [] : ['--consistency', consistency];
+    const { code, err } = await run(env, ['backup', `${folder}/backup`, ...flags(site), ...chosen]);
     if (code !== 0) throw new Error(err);
     return fs.readFileSync(`${folder}/backup`);
   };
@@ -125,9 +136,9 @@ async function fromConsole({ handle }: Place): Promise<Uint8Array> {
   return new Uint8Array(await response.arrayBuffer());
 }
 
-function throughClient({ handle }: Place): Promise<Uint8Array> {
+function throughClient({ handle, consistency = 'linearizable' }: Place): Promise<Uint8Array> {
   const { signal } = new AbortController();
-  return buffer(streamBackup(handle, { consistency: 'linearizable', signal }));
+  return buffer(streamBackup(handle, { consistency, signal }));
 }
 
 const ways: Readonly<Record<string, Way>> = {
@@ -137,10 +148,10 @@ const ways: Readonly<Record<string, Way>> = {
   'a shared host': { kind: 'shared host', take: toStream },
   'a shared worker': { kind: 'shared worker', take: toStream },
   'a client': { kind: 'client', take: throughClient },
-  'a schedule': { kind: 'peer', take: scheduled, ownsFiles: true },
-  'the etcd gateway': { kind: 'peer', take: fromGateway, failure: /"error"/ },
+  'a schedule': { kind: 'peer', take: scheduled, ownsFiles: true, fixedConsistency: true },
+  'the etcd gateway': { kind: 'peer', take: fromGateway, failure: /"error"/, fixedConsistency: true },
   // The status was sent with the first bytes, so the download breaks off.
-  'the console': { kind: 'peer', take: fromConsole, failure: /terminated/ },
+  'the console': { kind: 'peer', take: fromConsole, failure: /terminated/, fixedConsistency: true },
   'the command with a URL': command('peer', (site) => ['--urls', Object.values(site.peers)[0]!]),
   'the command beside a shared peer': command('shared host', dataDirFlag),
   'the offline command on a peer': { ...command('peer', (site) => ['--offline', ...dataDirFlag(site)]), offline: true },
@@ -170,6 +181,31 @@ const filesIn = (folder: string): [string, string][] =>
 /** The store or the member that has the data. A shared peer opens a new one after a failure. */
 const holderOf = ({ site, handle }: Place): Pick<Peer, 'closed'> => site.server ?? handle.peer ?? handle;
 
+const local = { consistency: 'serializable' } as const;
+const refusal = { code: 'ERR_CORRUPT' };
+const patiently = { timeout: 30_000, interval: 100 };
+const others = keys.filter((key) => key !== hidden);
+
+/** The keys of the member's own copy. */
+async function exported(kv: Pick<Peer, 'range'>): Promise<string[]> {
+  return (await kv.range({ prefix: 'orders/' }, local)).entries.map(({ key }) => key);
+}
+
+/** Also checks that nothing is left that looks like a complete backup. */
+async function expectFailure(way: Way, place: Place): Promise<void> {
+  if (way.ownsFiles) fs.writeFileSync(`${place.folder}/backup`, 'an earlier backup');
+  const before = filesIn(place.folder);
+  const outcome = await way.take(place).then(
+    () => 'success',
+    (error: unknown) => `${(error as { code?: string }).code} ${String(error)}`,
+  );
+  expect(outcome).toMatch(way.failure ?? /ERR_CORRUPT/);
+  if (way.ownsFiles) expect(filesIn(place.folder)).toEqual(before);
+  else
+    for (const [, partial] of filesIn(place.folder))
+      await expect(ordersIn(Buffer.from(partial, 'latin1'))).rejects.toThrow('truncated');
+}
+
 describe.each(Object.entries(ways))('a backup through %s', (_name, way) => {
   test('has all keys of an intact store', async () => {
     await using site = await Site.of(1);
@@ -177,25 +213,35 @@ describe.each(Object.entries(ways))('a backup through %s', (_name, way) => {
     expect(await ordersIn(await way.take(await placeFor(site, way)))).toEqual(keys);
   });
 
-  test.each(Object.entries(damages))('fails, but leaves the store open for an export, if %s', async (_what, damage) => {
+  const effect = way.offline ? 'leaves the directory usable' : 'stops the only copy, which reopens';
+  test.each(Object.entries(damages))(`fails and ${effect} for an export, if %s`, async (_what, damage) => {
     await using site = await Site.of(1);
     await prepare(site, way.kind, damage);
     const place = await placeFor(site, way);
-    if (way.ownsFiles) fs.writeFileSync(`${place.folder}/backup`, 'an earlier backup');
-    const before = filesIn(place.folder);
+    const holder = way.offline ? undefined : holderOf(place);
     const stops: unknown[] = [];
-    if (!way.offline) void holderOf(place).closed.then((stop) => stops.push(stop));
-    const outcome = await way.take(place).then(
-      () => 'success',
-      (error: unknown) => `${(error as { code?: string }).code} ${String(error)}`,
-    );
-    expect(outcome).toMatch(way.failure ?? /ERR_CORRUPT/);
-    if (!way.offline) expect((await place.handle.get(keys[1]!))?.value).toHaveLength(1_000);
+    void holder?.closed.then((stop) => stops.push(stop));
+    await expectFailure(way, place);
+    if (holder !== undefined) {
+      await expect.poll(() => stops, patiently).toMatchObject([{ reason: 'failed', error: refusal }]);
+      await place.handle.close();
+      await site.server?.close();
+    }
+    const reopened = await site.open(way.kind === 'store' ? 'store' : 'peer', { logger: false });
+    expect(await exported(reopened)).toEqual(expect.arrayContaining(keys.slice(0, 150)));
+  });
+
+  if (way.offline || way.fixedConsistency) return;
+  test('fails, but leaves the store open, if it is serializable', async () => {
+    await using site = await Site.of(1);
+    await prepare(site, way.kind, hide);
+    const place = { ...(await placeFor(site, way)), ...local };
+    const stops: unknown[] = [];
+    void holderOf(place).closed.then((stop) => stops.push(stop));
+    await expectFailure(way, place);
+    await place.handle.put('still', 'writable');
+    expect(await exported(place.handle)).toEqual(others);
     expect(stops).toEqual([]);
-    if (way.ownsFiles) expect(filesIn(place.folder)).toEqual(before);
-    else
-      for (const [, partial] of filesIn(place.folder))
-        await expect(ordersIn(Buffer.from(partial, 'latin1'))).rejects.toThrow('truncated');
   });
 });
 
@@ -208,26 +254,154 @@ test('a failed backup does not displace the one that a schedule keeps', async ()
   await intact.handle.close();
   const before = filesIn(intact.folder);
   expect(before).toHaveLength(1);
-  await withLevel(site, (level) => level.del(stored(keys[150]!)));
-  await expect(way.take(await placeFor(site, way))).rejects.toMatchObject({ code: 'ERR_CORRUPT' });
+  await withLevel(site, hide);
+  await expect(way.take(await placeFor(site, way))).rejects.toMatchObject(refusal);
   expect(filesIn(intact.folder)).toEqual(before);
 });
 
-test.each([0, 2])('a member whose backup misses a key keeps the others, with %i of 3 members down', async (down) => {
-  await using site = await Site.of(3);
-  const [first, ...others] = await Promise.all([site.other(0), site.other(1), site.other(2)]);
+// The stop writes no checkpoint, so the next start replays these writes on the damaged store.
+test.each(['store', 'peer'] as const)('a stopped %s refuses calls, and reopens with its last writes', async (kind) => {
+  await using site = await Site.of(1);
+  await prepare(site, kind, (level) => level.clear({ gte: stored(keys[150]!), lte: stored(keys[152]!) }));
+  let kv = await site.open(kind, { logger: false });
+  await Promise.all([kv.put(keys[151]!, 'again'), kv.delete(keys[152]!), kv.delete(keys[0]!)]);
+  const before = await kv.range({ all: true });
+  for (const consistency of ['linearizable', 'lease'] as const) {
+    await expect(kv.backup(new WritableStream(), { consistency })).rejects.toMatchObject(refusal);
+    await expect(kv.get(hidden, local)).rejects.toMatchObject(refusal);
+    await expect(kv.put(hidden, 'new')).rejects.toMatchObject(refusal);
+    await kv.close();
+    kv = await site.open(kind, { logger: false });
+    expect((await kv.range({ all: true })).entries).toEqual(before.entries);
+  }
+});
+
+/** Writes the keys, and restarts the first member without one of them. */
+async function withHiddenKey(site: Site, first: Peer, changes = {}): Promise<Peer> {
   await Promise.all(keys.map((key) => first.put(key, 'v')));
   await first.compact((await first.put('last', '')).revision, { physical: true });
   await first.close();
-  await withLevel(site, (level) => level.del(stored(keys[150]!)));
-  const peer = await site.other(0);
+  await withLevel(site, hide);
+  const peer = await site.other(0, changes);
   await peer.ready();
-  for (const other of others.slice(0, down)) await other.close();
-  const consistency = 'serializable';
-  for (let attempt = 0; attempt < 2; attempt++) {
-    await expect(peer.backup(new WritableStream(), { consistency })).rejects.toThrow(
-      'the backup found the store damaged',
+  return peer;
+}
+
+/** Starts all members. The first lacks a key. */
+async function damagedCluster(site: Site): Promise<[Peer, ...Peer[]]> {
+  const [first, ...rest] = await Promise.all(site.names.map((_, at) => site.other(at)));
+  return [await withHiddenKey(site, first!), ...rest];
+}
+
+function placeOf(site: Site, peer: Peer): Place {
+  return { site, handle: peer as unknown as Handle, folder: fs.mkdtempSync(`${site.dir}/backups-`) };
+}
+
+/** From now on, the member refuses the hidden key or has it. In the end, its backup is complete. */
+async function expectRebuild(site: Site, peer: Peer): Promise<void> {
+  const read = (): Promise<unknown> =>
+    peer.get(hidden, local).then(
+      (entry) => entry?.value ?? 'missing',
+      (error: unknown) => (error as { code?: string }).code,
     );
-    expect((await peer.range({ prefix: 'orders/' }, { consistency })).entries).toHaveLength(keys.length - 1);
-  }
+  const answers = new Set<unknown>();
+  await expect.poll(async () => answers.add(await read()), patiently).toContain('v');
+  expect(['ERR_CORRUPT', 'v']).toEqual(expect.arrayContaining([...answers]));
+  await peer.ready();
+  expect(await ordersIn(await toStream(placeOf(site, peer)))).toEqual(keys);
+}
+
+/** Restarts a member that waits for a copy, and then reads its store as the manual describes. */
+async function rescued(site: Site, peer: Peer, changes = {}): Promise<string[]> {
+  await expect.poll(() => peer.status().rebuild?.attempts, patiently).toBeGreaterThan(0);
+  await peer.close();
+  const restarted = await site.other(0, changes);
+  await expect(restarted.get(hidden, local)).rejects.toMatchObject(refusal);
+  await restarted.close();
+  const dataDir = `${site.dir}/rescue`;
+  fs.cpSync(site.options(0).dataDir, dataDir, { recursive: true });
+  fs.rmSync(`${dataDir}/REBUILD`);
+  await using copy = await openPeer({
+    name: peer.name,
+    dataDir,
+    transport: new MemoryNetwork().transport(),
+    advertise: 'memory://rescue',
+    cluster: { id: 'handles', join: ['memory://rescue'] },
+    logger: false,
+  });
+  return await exported(copy);
+}
+
+describe('a member whose backup misses a key', () => {
+  test.each(['a peer', 'a schedule', 'the etcd gateway', 'the console', 'the command with a URL'])(
+    'rebuilds, if the backup is taken through %s',
+    async (name) => {
+      await using site = await Site.of(3);
+      const [peer, ...rest] = await damagedCluster(site);
+      await peer.transferLeadership({ to: peer.name });
+      await expectFailure(ways[name]!, placeOf(site, peer));
+      await expectRebuild(site, peer);
+      for (const other of rest) expect(await exported(other)).toEqual(keys);
+    },
+  );
+
+  test.each([2, 3])('rebuilds although the quorum needs it, in a cluster of %i', async (size) => {
+    await using site = await Site.of(size);
+    const [peer, , third] = await damagedCluster(site);
+    await third?.close();
+    await expectFailure(ways['a peer']!, placeOf(site, peer));
+    await expectRebuild(site, peer);
+  });
+
+  test.each([0, 2])('keeps serving if the backup is serializable, with %i of 3 members down', async (down) => {
+    await using site = await Site.of(3);
+    const [peer, ...rest] = await damagedCluster(site);
+    for (const other of rest.slice(0, down)) await other.close();
+    for (let attempt = 0; attempt < 2; attempt++) {
+      await expect(peer.backup(new WritableStream(), local)).rejects.toThrow('the backup found the store damaged');
+      expect(await exported(peer)).toEqual(others);
+    }
+  });
+
+  test('keeps serving without a quorum, when the console and the gateway send its own copy', async () => {
+    await using site = await Site.of(3);
+    const [peer, ...rest] = await damagedCluster(site);
+    for (const other of rest) await other.close();
+    await expect.poll(() => peer.status().state, patiently).not.toBe('ready');
+    for (const name of ['the console', 'the etcd gateway']) {
+      await expectFailure(ways[name]!, placeOf(site, peer));
+      expect(await exported(peer)).toEqual(others);
+    }
+  });
+
+  test('keeps its store if the others are lost during the backup, and rebuilds when one returns', async () => {
+    await using site = await Site.of(3);
+    const [peer, ...rest] = await damagedCluster(site);
+    const write = async (): Promise<void> => {
+      await Promise.all(rest.map((other) => other.close()));
+    };
+    await expect(peer.backup(new WritableStream({ write }))).rejects.toMatchObject(refusal);
+    expect(await rescued(site, peer)).toEqual(others);
+    const [restarted] = await Promise.all([site.other(0), site.other(1)]);
+    await expectRebuild(site, restarted);
+  });
+
+  test.each(['up', 'down'])('rebuilds from a learner that is %s, if it is the only voter', async (state) => {
+    await using site = await Site.of(2);
+    const url = site.peers[site.names[0]!]!;
+    const alone = { cluster: { peers: { [site.names[0]!]: url } } };
+    const joining = { learner: true, cluster: { peers: undefined, join: [url] } };
+    const first = await site.other(0, alone);
+    const learner = await site.other(1, joining);
+    await learner.ready();
+    let peer = await withHiddenKey(site, first, alone);
+    await learner.get(hidden);
+    if (state === 'down') await learner.close();
+    await expectFailure(ways['a peer']!, placeOf(site, peer));
+    if (state === 'down') {
+      expect(await rescued(site, peer, alone)).toEqual(others);
+      [peer] = await Promise.all([site.other(0, alone), site.other(1, joining)]);
+    }
+    await expectRebuild(site, peer);
+  });
 });

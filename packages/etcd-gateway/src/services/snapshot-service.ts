@@ -1,6 +1,7 @@
 import { Writable } from 'node:stream';
 import { SnapshotTrailer } from '@coterie/mvcc';
 import { hasCode } from '@coterie/errors';
+import type { Consistency } from '@coterie/kv';
 import type { Call, MessageStream, User } from '../call.js';
 import { gatewayError } from '../wire/status.js';
 
@@ -23,22 +24,28 @@ export class SnapshotService {
     }
     this.#running.set(stream, rights);
     try {
-      await this.#catchUp(call, stream.signal);
-      await this.#send(call, stream);
+      await this.#send(call, stream, await this.#bestConsistency(call, stream.signal));
     } finally {
       this.#running.delete(stream);
     }
   }
 
-  /** Without a quorum, the local state is the best backup that exists, and the one that etcd sends. */
-  async #catchUp({ peer, engine }: Call, signal: AbortSignal): Promise<void> {
-    if (peer.status().state !== 'ready') return;
-    await engine.position({ consistency: 'linearizable' }, { signal }).catch((error: unknown) => {
-      if (!hasCode(error, 'ERR_NO_LEADER') && !hasCode(error, 'ERR_TIMEOUT')) throw error;
-    });
+  /**
+   * Without a quorum, the local state is the best backup that exists, and the one that etcd sends. With one, the backup
+   * must not be serializable, or a member with wrong keys would keep serving.
+   */
+  async #bestConsistency({ peer, engine }: Call, signal: AbortSignal): Promise<Consistency> {
+    if (peer.status().state !== 'ready') return 'serializable';
+    try {
+      await engine.position({ consistency: 'linearizable' }, { signal });
+      return 'linearizable';
+    } catch (error) {
+      if (hasCode(error, 'ERR_NO_LEADER') || hasCode(error, 'ERR_TIMEOUT')) return 'serializable';
+      throw error;
+    }
   }
 
-  async #send({ peer }: Call, stream: MessageStream<unknown>): Promise<void> {
+  async #send({ peer }: Call, stream: MessageStream<unknown>, consistency: Consistency): Promise<void> {
     const trailer = new SnapshotTrailer();
     const send = async (bytes: Uint8Array): Promise<void> => {
       trailer.add(bytes);
@@ -55,6 +62,6 @@ export class SnapshotService {
       },
     });
     // Reads a page only when the previous one was sent, and gives up on a client that stalls.
-    await peer.backup(sink, { consistency: 'serializable', signal: stream.signal });
+    await peer.backup(sink, { consistency, signal: stream.signal });
   }
 }

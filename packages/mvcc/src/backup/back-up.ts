@@ -19,6 +19,9 @@ export interface BackupOptions extends CallOptions {
   /**
    * `'linearizable'` (default) includes every write acknowledged before the call. `'serializable'` backs up this peer's
    * local state.
+   *
+   * A backup that finds keys missing or outdated fails with ERR_CORRUPT. Unless it is `'serializable'`, it also stops
+   * the peer or store. A member of a cluster then rebuilds.
    */
   readonly consistency?: Consistency | undefined;
 }

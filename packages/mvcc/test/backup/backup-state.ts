@@ -20,6 +20,7 @@ export async function headOf(source: Source): Promise<Extract<BackupPart, { kind
 export async function* backupWith(empty: Source, counters: Partial<StoreState>): AsyncGenerator<Uint8Array> {
   const { header, state } = await headOf(empty);
   const view = { scan: () => [], close: () => undefined } as unknown as StoreView;
-  const stream = backupStream({ origin: header, state: { ...state, ...counters }, view, defer: setImmediate });
+  const rest = { consistency: 'serializable', defer: setImmediate, stop: () => undefined } as const;
+  const stream = backupStream({ origin: header, state: { ...state, ...counters }, view, ...rest });
   for (let chunks; (chunks = await stream.next()) !== undefined;) yield* chunks.map(({ bytes }) => bytes);
 }

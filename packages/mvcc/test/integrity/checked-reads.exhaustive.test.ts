@@ -292,9 +292,7 @@ describe.each([
         await bed.flip(place);
         const store = await open(bed.ports);
         await expect(call(store), place).rejects.toMatchObject({ code: 'ERR_CORRUPT' });
-        // A backup that only misses a key leaves the store open, so that the others can be exported.
-        if (place === 'sequence') expect(await store.get(keys[0]!)).toBeDefined();
-        else expect(await store.closed, place).toMatchObject({ reason: 'failed', error: { code: 'ERR_CORRUPT' } });
+        expect(await store.closed, place).toMatchObject({ reason: 'failed', error: { code: 'ERR_CORRUPT' } });
         await store.close();
       }
     },

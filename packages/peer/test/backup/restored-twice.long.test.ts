@@ -16,7 +16,7 @@ function clusterOf(names: readonly string[]): SmallCluster {
 
 async function backupOf(cluster: SmallCluster, name: string): Promise<readonly Uint8Array[]> {
   await cluster.put(name, 'k', 'saved');
-  const stream = cluster.engine(name).replica!.backup();
+  const stream = cluster.engine(name).replica!.backup({ consistency: 'linearizable' });
   const chunks: Uint8Array[] = [];
   for (let next = await stream.next(); next !== undefined; next = await stream.next())
     chunks.push(...next.map(({ bytes }) => bytes));
