@@ -80,6 +80,7 @@ const requests: Readonly<Record<string, readonly [Right, (kv: Kv, prefix: string
   'put with ttl': ['write', (kv, p) => kv.put(`${p}t`, 'v', { ttlMs: 60_000 })],
   'put if absent': ['write', (kv, p) => kv.put(`${p}k`, 'v', { ifRevision: 0 })],
   add: ['write', (kv, p) => kv.add(`${p}n`, 1)],
+  'add with restartTtl': ['write', (kv, p) => kv.add(`${p}n`, 1, { ttlMs: 60_000, restartTtl: true })],
   delete: ['write', (kv, p) => kv.delete(`${p}gone`)],
   'delete a range': ['write', (kv, p) => kv.delete({ prefix: `${p}gone/` })],
   'txn that reads': ['read', (kv, p) => kv.txn({ success: [op.get(`${p}k`)] })],

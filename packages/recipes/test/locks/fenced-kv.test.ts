@@ -11,10 +11,11 @@ test('lease() through a released lock fails with ERR_LOCK_LOST', async () => {
   expect((await failure(lock.kv.lease({ ttlMs: 1_000 }))).code).toBe('ERR_LOCK_LOST');
 });
 
-test('an add through a lock keeps its ttlMs', async () => {
+test('an add through a lock keeps its ttlMs and restartTtl', async () => {
   const { kv, clock } = new World().process('a');
   await using lock = await createLocks(kv, { clock }).mutex('x').acquire();
   expect(await lock.kv.add('n', 1, { ttlMs: 1_000 })).toMatchObject({ ok: true, value: 1, remainingMs: 1_000 });
+  expect(await lock.kv.add('n', 0, { ttlMs: 2_000, restartTtl: true })).toMatchObject({ remainingMs: 2_000 });
 });
 
 test("a timeout error states the call's timeout in whole milliseconds", async () => {

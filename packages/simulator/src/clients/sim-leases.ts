@@ -23,6 +23,9 @@ interface Root {
   readonly lifecycle: KvLifecycle;
 }
 
+/** A client's additions take turns: a plain hit, one that restarts the TTL, and one after a refund. */
+const addKinds = ['hit', 'restart', 'refunded'] as const;
+
 /** Clients that grant, renew and abandon leases and attach keys to them, through the public API. */
 export class SimLeases {
   readonly world: SimWorld;
@@ -107,6 +110,7 @@ class LeaseClient {
   readonly #shared: SimLeases;
   #handles: { readonly handle: Lease; readonly member: ClientHost }[] = [];
   #sequence = 0;
+  #adds = 0;
   readonly #waitLimitMs: number;
 
   constructor(name: string, random: SeededRandom, shared: SimLeases) {
@@ -179,11 +183,15 @@ class LeaseClient {
 
   async #addOwn(member: ClientHost): Promise<void> {
     const ttlMs = this.random.pick(timesToLive);
-    const key = `leased/counter/${ttlMs}`;
-    const { world } = this.#shared;
-    const { value, remainingMs } = await this.#shared.kv(member).add(key, 1, { ttlMs, timeoutMs: this.#waitLimitMs });
-    if (remainingMs === undefined || remainingMs > ttlMs || (value === 1 && remainingMs < ttlMs))
-      world.report(`lease: the counter ${key} is at ${value}, and has ${remainingMs} ms left`);
+    const kv = this.#shared.kv(member);
+    const timeoutMs = this.#waitLimitMs;
+    const kind = addKinds[this.#adds++ % addKinds.length];
+    const key = `leased/${kind === 'refunded' ? kind : 'counter'}/${ttlMs}`;
+    if (kind === 'refunded') await kv.add(key, -1, { timeoutMs });
+    const { value, remainingMs } = await kv.add(key, 1, { ttlMs, restartTtl: kind === 'restart', timeoutMs });
+    const isNewTtl = kind === 'restart' || (kind === 'hit' && value === 1);
+    if (remainingMs === undefined || remainingMs > ttlMs || (isNewTtl && remainingMs < ttlMs))
+      this.#shared.world.report(`lease: the counter ${key} is at ${value}, and has ${remainingMs} ms left`);
   }
 
   async #putBurst(member: ClientHost): Promise<void> {
