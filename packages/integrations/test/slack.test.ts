@@ -96,6 +96,15 @@ test('a damaged key blocks no other, and one without a TTL is repaired', async (
   expect(logger.error).toHaveBeenCalledExactlyOnceWith(expect.anything(), expect.stringContaining('cannot commit'));
 });
 
+test.each(['0', '-5'])('a counter at %s without a TTL ends with the window of its next hit', async (value) => {
+  const [kv] = twoViews();
+  const store = storeOn(kv, { slack: 0, windowMs: 1_000 });
+  await kv.put(`${store.prefix}k`, value);
+  expect(await store.hit('k')).toBe(Number(value) + 1);
+  await cluster.advance(2_000);
+  expect(await store.hit('k')).toBe(1);
+});
+
 test('gives new keys no slack while 100,000 keys are in memory, until their windows end', async () => {
   const [kv] = twoViews();
   const store = storeOn(kv, { windowMs: 1_000 });

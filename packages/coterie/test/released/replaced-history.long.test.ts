@@ -230,7 +230,7 @@ test('a peer of the last release that joins a recovered member gets the same sta
   const peers = { a: `ws://127.0.0.1:${ports.a}`, b: `ws://127.0.0.1:${ports.b}` };
   const open = async (build: Build, name: 'a' | 'b', dir: string): Promise<current.Peer> => {
     const where = { dataDir: path.join(root, dir), listen: { port: ports[name] } };
-    const peer = await build.openPeer({ name, ...where, cluster: { ...cluster, peers } });
+    const peer = await build.openPeer({ name, ...where, cluster: { ...cluster, peers }, featureLevelMax: 9 });
     opened.push(peer);
     return peer;
   };

@@ -17,7 +17,10 @@ beforeAll(async () => {
   const { tryHostPeer } = await importInstalled<Build>(folder, '@coterie/peer');
   const { openSharedPeer } = await importInstalled<Build>(folder, 'coterie');
   builds.set('host', { ...currentBuild, tryHostPeer });
-  builds.set('reader', { ...currentBuild, openSharedPeer });
+  // The reader can take over only at a feature level that it supports.
+  const heldHost: Build['tryHostPeer'] = (options, signal) =>
+    currentBuild.tryHostPeer({ ...options, featureLevelMax: 9 }, signal);
+  builds.set('reader', { tryHostPeer: heldHost, openSharedPeer });
 });
 afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
 

@@ -2,6 +2,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { freePorts } from '@coterie/examples/free-ports';
+import { featureLevels } from '@coterie/kv/commands';
 import type { Peer } from '../../src/index.js';
 import type { Build } from './builds.js';
 import type { Layout, SoloLayout } from './history.js';
@@ -10,6 +11,8 @@ import type { Layout, SoloLayout } from './history.js';
 export type Handle = Awaited<ReturnType<Build['openStore'] | Build['openSharedPeer']>> | Peer;
 
 const id = 'shop';
+/** Any history may roll back to the last release, so the level is held at its highest. */
+const common = { logger: false, featureLevelMax: featureLevels.leasePages } as const;
 const names = ['a', 'b', 'c'] as const;
 export const electionTimeoutMs = 500;
 
@@ -52,12 +55,12 @@ export class Site {
       return 'a cluster';
     }
     if (this.layout === 'store') {
-      this.#handles.push(await build.openStore({ dir: this.#dir, logger: false }));
+      this.#handles.push(await build.openStore({ dir: this.#dir, ...common }));
       return 'openStore';
     }
     const open = shared ? 'openSharedPeer' : 'openPeer';
     const cluster = { id, solo: true } as const;
-    this.#handles.push(await build[open]({ name: names[0], cluster, dataDir: this.#dir, logger: false }));
+    this.#handles.push(await build[open]({ name: names[0], cluster, dataDir: this.#dir, ...common }));
     return open;
   }
 
@@ -67,7 +70,7 @@ export class Site {
     for (const [at, name] of names.entries()) {
       const own = { name, dataDir: path.join(this.#data, name), listen: { port: ports[at]! } };
       const timeouts = { electionTimeoutMs, requestTimeoutMs: 60_000 };
-      this.#handles.push(await build.openPeer({ ...own, ...timeouts, cluster: { id, peers }, logger: false }));
+      this.#handles.push(await build.openPeer({ ...own, ...timeouts, cluster: { id, peers }, ...common }));
     }
   }
 
