@@ -29,6 +29,8 @@ const addKinds = ['hit', 'restart', 'refunded'] as const;
 /** Clients that grant, renew and abandon leases and attach keys to them, through the public API. */
 export class SimLeases {
   readonly world: SimWorld;
+  /** Whether additions also restart TTLs and follow refunds. Like bursts, they are limited to one seed in five. */
+  readonly variesAdds: boolean;
   readonly #roots = new Map<ClientHost, Root>();
   /** Leases that any client has made, the newest last. */
   readonly #ids: number[] = [];
@@ -42,6 +44,7 @@ export class SimLeases {
     this.#noted = new NotedLeases(world);
     // A burst changes the course of the whole run, so only one seed in five has them.
     this.#bursts = [6, 7].includes(seed % 10) ? 2 : 0;
+    this.variesAdds = [0, 9].includes(seed % 10);
     const { leaseClients, simulatedMs } = world.parameters;
     for (let i = 0; i < leaseClients; i++) {
       this.#keepActing(new LeaseClient(`l${i}`, new SeededRandom(Math.imul(seed, 0x2545f491) ^ (0x1ea5e + i)), this));
@@ -185,7 +188,7 @@ class LeaseClient {
     const ttlMs = this.random.pick(timesToLive);
     const kv = this.#shared.kv(member);
     const timeoutMs = this.#waitLimitMs;
-    const kind = addKinds[this.#adds++ % addKinds.length];
+    const kind = this.#shared.variesAdds ? addKinds[this.#adds++ % addKinds.length] : 'hit';
     const key = `leased/${kind === 'refunded' ? kind : 'counter'}/${ttlMs}`;
     if (kind === 'refunded') await kv.add(key, -1, { timeoutMs });
     const { value, remainingMs } = await kv.add(key, 1, { ttlMs, restartTtl: kind === 'restart', timeoutMs });
