@@ -80,7 +80,7 @@ test.skipIf(process.platform === 'win32').each([false, true])(
   },
 );
 
-test('queue workers started in one tick coexist, and later ones replace them unless replace is false', async () => {
+test('the queue workers of a shared peer coexist, until one replaces the others', async () => {
   using warnings = collectWarnings();
   await using site = await Site.of(1);
   const queue = createQueue(await site.open('shared host'), { name: 'q' });
@@ -89,12 +89,13 @@ test('queue workers started in one tick coexist, and later ones replace them unl
     void queue.process(() => name, { replace }).closed.then(() => closed.push(name));
   for (const name of ['old', 'old']) start(name);
   await queue.counts();
-  start('beside', false);
+  start('beside');
   await queue.counts();
   expect([closed, warnings]).toEqual([[], []]);
-  for (const name of ['new', 'new']) start(name);
+  start('new', true);
+  start('new');
   await expect.poll(() => closed.sort(), patient).toEqual(['beside', 'old', 'old']);
-  await expect.poll(() => warnings, patient).toEqual([expect.stringContaining('replace: false')]);
+  expect(warnings).toEqual([]);
 });
 
 test('a lazy client starts from the fallback file, and follows the member once it is back', async () => {

@@ -125,7 +125,7 @@ it('an instance is drained', async () => {
 
 it.each([
   ['', 'small', 'small'],
-  ['', 'x'.repeat(5_000), undefined],
+  ['', 'x'.repeat(5_000), 'ERR_RESULT_GONE'],
   ['~recipes/queue/q/results/', 'small', 'ERR_RESULT_GONE'],
 ])("a full quota on '%s' does not keep a job with a result from completing, %#", async (prefix, value, expected) => {
   const { peer, fill } = await open();

@@ -124,7 +124,8 @@ const results: Scenario = async (run) => {
         continue;
       }
       const isRefused = id === 'huge' || (run.fault === 'ERR_NO_SPACE' && status.error !== undefined);
-      const expected = id === 'invalid' ? 'JOB_FAILED' : isRefused || id === 'effects' ? undefined : runs.get(id);
+      const returned = id === 'effects' ? undefined : runs.get(id);
+      const expected = id === 'invalid' ? 'JOB_FAILED' : isRefused ? 'ERR_RESULT_GONE' : returned;
       run.check(result === expected, `the result of '${id}' is ${expected}, not ${result}`);
       const progress = isDeferred && id === 'invalid' ? undefined : runs.get(id);
       run.check(status.progress === progress, `'${id}' keeps the progress of its last run`);
@@ -207,6 +208,33 @@ const successors: Scenario = async (run) => {
   };
 };
 
+/** The worker's lease outlasts an outage, in which its calls take longer than their default timeout. */
+const longLease: Scenario = async (run) => {
+  const jobs = ['good', 'flaky', 'bad'];
+  const hooks: string[] = [];
+  const signals: AbortSignal[] = [];
+  const hook = ({ id }: { id: string }) => hooks.push(id);
+  await queueOf(run, run.b).addBulk(jobs.map((id) => ({ id, data: id })));
+  const handler: Handler = async ({ id, attempt, signal }) => {
+    signals.push(signal);
+    await run.sleep(100);
+    if (id === 'bad') throw new coterie.UnrecoverableError('no user');
+    if (id === 'flaky' && attempt === 1) throw new Error('bug in the job');
+  };
+  const options = { ttlMs: 7 * session.ttlMs, onCompleted: hook, onFailed: hook };
+  const drained = await startWorker(run, () => [handler, options]);
+  await run.sleep(1_000);
+  return async () => {
+    // These faults end the worker or its lease, defer a failure, or destroy an answer instead of delaying it.
+    if (run.a.isClosing || /clock ahead|ERR_|unknown/.test(run.fault ?? '')) return;
+    await drained();
+    await run.sleep(1_000);
+    run.check(!run.a.logged.join().includes('lost a job'), 'no job is reported as lost');
+    run.check(!signals.some(({ aborted }) => aborted), 'no signal aborts');
+    run.check(hooks.toSorted().join() === jobs.toSorted().join(), `each end has its hook: ${hooks.join()}`);
+  };
+};
+
 /** A backlog, and later a burst of jobs for idle workers. `b` has a worker too if `isShared`. */
 function throttled(isShared: boolean): Scenario {
   return async (run) => {
@@ -270,6 +298,7 @@ const permits: Scenario = async (run) => {
 };
 
 export const resultScenarios: Scenarios = {
+  'createQueue: a lease that outlasts an outage': longLease,
   'createQueue: results, progress and hooks': results,
   'createQueue: a waiting result, and get': waiting,
   'createQueue: a successor under the same id': successors,

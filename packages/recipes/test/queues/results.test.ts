@@ -193,7 +193,8 @@ describe('result', () => {
     const queue = keeping(a, { logger: log });
     queue.process(() => value);
     const { id } = await queue.add(1);
-    expect(await queue.result(id)).toBeUndefined();
+    const message = expect.stringContaining(`has completed, but the result was refused: ${code}`);
+    expect(await failure(queue.result(id))).toMatchObject({ code: 'ERR_RESULT_GONE', message });
     expect(await queue.get(id)).toMatchObject({ state: 'completed', error: expect.stringContaining(code) });
     await world.settle();
     expect(log.warn.mock.calls.map(([, message]) => message)).toEqual(['a job has ended without its result']);
@@ -267,7 +268,7 @@ describe('progress', () => {
 });
 
 describe('the end of a job', () => {
-  it('comes at once for an UnrecoverableError of any copy of the package, but not for its name', async () => {
+  it('comes at once for an UnrecoverableError of any copy of the package, or of another library', async () => {
     const { world, a } = threeProcesses();
     const hostile = new Proxy({} as Error, { has: () => expect.unreachable() });
     const thrown: Error[] = [
@@ -282,7 +283,7 @@ describe('the end of a job', () => {
     queue.process(({ data }) => Promise.reject(thrown[data]!));
     await world.pass(200);
     const failed = await queue.failed();
-    expect(failed.map(({ attempts }) => attempts)).toEqual([1, 1, 1, 3, 3]);
+    expect(failed.map(({ attempts }) => attempts)).toEqual([1, 1, 1, 1, 3]);
     expect(failed[0]!.error).toBe('UnrecoverableError: no user');
   });
 
@@ -336,13 +337,12 @@ describe('the end of a job', () => {
 describe('typical mistakes', () => {
   it("explain BullMQ's add(name, data, options), its limiter, and a forgotten await", async () => {
     const { a } = threeProcesses();
-    const log = logger();
-    const queue = queueIn(a, { logger: log });
+    const queue = queueIn(a);
     const add = queue.add.bind(queue) as (...args: unknown[]) => Promise<unknown>;
-    await add('email', { id: '7' }, { delay: 5 });
-    expect(log.warn.mock.calls).toMatchObject([[{ remedy: expect.stringContaining('add(data, options)') }, /third/]]);
+    expect((await failure(add('email', { id: '7' }, { delay: 5 }))).message).toContain('add(data, options)');
     expect((await failure(add('email', { to: 'ann' }))).message).toContain('add(data, options)');
-    expect(() => queue.process(vi.fn(), { limiter: { max: 1, duration: 1 } as never })).toThrow(/createRateLimiter/);
+    for (const limiter of [{ max: 1, duration: 1 }, { take: vi.fn() }] as never[])
+      expect(() => queue.process(vi.fn(), { limiter })).toThrow(/createRateLimiter/);
     expect(() => queue.process(vi.fn(), { onFailed: 1 as never })).toThrow(/onFailed/);
     expect(() => createQueue(Promise.resolve(a.kv) as never, { name: 'q' })).toThrow(/a promise: await it/);
     for (const resultRetentionMs of [0, Infinity, '1' as never])

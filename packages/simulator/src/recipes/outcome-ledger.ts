@@ -191,8 +191,10 @@ export class OutcomeLedger {
       return { get: { ...status, state: 'active', attempt: job.used! + 1, progress }, result: 'waits' };
     if (outcome === undefined) return noAnswers;
     const ended = { ...status, attempt: outcome.attempt, progress: outcome.progress, error: outcome.error };
-    if (job.completedAt !== undefined)
-      return { get: { ...ended, state: 'completed', result: outcome.result }, result: outcome.result };
+    if (job.completedAt !== undefined) {
+      const result = outcome.error === undefined ? outcome.result : 'ERR_RESULT_GONE';
+      return { get: { ...ended, state: 'completed', result: outcome.result }, result };
+    }
     return { get: job.state === 'failed' ? { ...ended, state: 'failed' } : undefined, result: 'JOB_FAILED' };
   }
 
