@@ -215,6 +215,12 @@ describe('services', () => {
   });
 });
 
+it('shows the next run of a cron job in the zone that is stored with it', async () => {
+  await peer.put('~recipes/cron/j/state', '{"expression":"0 3 * * *","zone":"Asia/Tokyo","last":0,"running":[]}');
+  const [job] = (await page.read('jobs')).items;
+  expect([job!.tz, new Date(job!.nextAt!).getUTCHours()]).toEqual(['Asia/Tokyo', 18]);
+});
+
 it('lists recipes whose records were damaged by hand', async () => {
   await peer.put('~recipes/service/s/1', '{"id":{},"address":7}');
   await peer.put('~recipes/service/s/2', 'not JSON');

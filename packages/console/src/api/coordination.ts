@@ -104,7 +104,7 @@ async function jobOf(user: User, scope: string, name: string): Promise<Job | und
   const runs = ended?.entries.flatMap((each) => recordOf<RunRecord>(each)?.value ?? []) ?? [];
   const running = (Array.isArray(state.running) ? state.running : []) as readonly (Partial<RunRecord> | null)[];
   const runOf = (run: Partial<RunRecord> | null) => ({ at: Number(run?.at), by: fieldText(run?.by) });
-  const [expression, tz] = [fieldText(state.expression), fieldText(state.tz) || undefined];
+  const [expression, tz] = [fieldText(state.expression), fieldText(state.tz ?? state.zone) || undefined];
   const times = await timesOf(expression, tz).catch(() => undefined);
   return {
     name,

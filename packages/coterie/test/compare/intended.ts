@@ -26,7 +26,14 @@ type Row = [Intended['releases'], Intended['cell'], Intended['what'], Intended['
  *
  *     'A lock is released in one write': [[['0.9.0'], /^createLocks: mutexes/, /^close: writes$/, 1]],
  */
-const table: Readonly<Record<string, readonly Row[]>> = {};
+const table: Readonly<Record<string, readonly Row[]>> = {
+  'A cron run whose function has read `run.signal`': [
+    [['0.9.0'], /^createCron: a long run/, /^keys (left|at the hook)$/, /^~recipes\/cron\/a\/state; ~recipes\/cron\/b/],
+    [['0.9.0'], /^createCron: a long run/, /^older hook of [ab]$/, '[]'],
+  ],
+  // The jobs before this step start later, and the first reads of one fall into it.
+  'costs `schedule()` one more read': [[['0.9.0'], /^createCron: options/, /^step 1, .*: reads$/, 3]],
+};
 
 export const intended: readonly Intended[] = Object.entries(table).flatMap(([changelog, rows]) =>
   rows.map(([releases, cell, what, now]) => ({ changelog, releases, cell, what, now })),

@@ -1,3 +1,4 @@
+import { freePorts } from '@coterie/examples/free-ports';
 import { featureLevels, newestFeatureLevel } from '@coterie/kv/commands';
 import { fork, type ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -8,7 +9,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { PeerCluster } from '../../../peer/test/e2e/processes/peer-cluster.js';
 import { childFile, endProcesses } from '../../../peer/test/e2e/processes/peer-process.js';
-import type * as current from '../../src/index.js';
+import * as current from '../../src/index.js';
 import { importRelease, type Build } from './import-release.js';
 import { lastRelease } from './released-build.mjs';
 
@@ -138,6 +139,21 @@ async function suspects(producer: Producer, newWorker: () => WorkerProcess): Pro
   }
 }
 
+/** A worker of this build, which shares the queue `load` with the released ones. @returns the ids of its jobs */
+function workBeside(kv: current.Kv): { worker: current.QueueWorker; ids: string[] } {
+  const ids: string[] = [];
+  const limiter = current.createRateLimiter(kv, { name: 'smtp', rate: 1_000, logger: false });
+  const worker = current.createQueue(kv, { name: 'load', logger: false }).process(
+    async (job) => {
+      if (job.data === 'throws once' && job.attempt === 1) throw new Error('first attempt');
+      await job.complete({ success: [kv.op.add(`done/load/${job.id}`, 1)] });
+      ids.push(job.id);
+    },
+    { concurrency: 8, ttlMs: acrossMs, limiter },
+  );
+  return { worker, ids };
+}
+
 async function install(): Promise<{ folder: string; build: Build; member: string }> {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-queue-upgrade-'));
   onTestFinished(() => fs.rmSync(folder, { recursive: true, force: true }));
@@ -181,6 +197,8 @@ test.each([featureLevels.jobRecords - 1, featureLevels.leasePages])(
     const producer = new Producer(build, client);
     const [survivor, victim] = [new WorkerProcess(folder, urls, acrossMs), new WorkerProcess(folder, urls, acrossMs)];
     for (const worker of [survivor, victim]) worker.send('complete', 'load');
+    await using newClient = await current.connect({ urls, cluster: { id: 'e2e' }, logger: false });
+    const beside = workBeside(newClient);
     const stop = new AbortController();
     const steps = async (): Promise<void> => {
       for (const name of ['a', 'b']) await upgrade(cluster, name, producer);
@@ -197,6 +215,8 @@ test.each([featureLevels.jobRecords - 1, featureLevels.leasePages])(
 
     for (const name of producer.queues) survivor.send('complete', name);
     for (const name of producer.queues) await producer.reaches(name, {});
+    await beside.worker.close();
+    expect(beside.ids.length, 'the jobs that this build has run').toBeGreaterThan(0);
     const done: string[] = [];
     for await (const { key, value } of client.namespace('done/').iterate({ all: true })) done.push(`${key} ${value}`);
     expect(done.sort()).toEqual(producer.added.map((job) => `${job} 1`).sort());
@@ -207,3 +227,34 @@ test.each([featureLevels.jobRecords - 1, featureLevels.leasePages])(
     for (const name of cluster.names) expect(await cluster.at(name).call('rebuilds'), name).toBe(0);
   },
 );
+
+test('the last release shares a cron job whose time zone is stored, and keeps that zone', async () => {
+  const { build } = await install();
+  const [port] = await freePorts(1);
+  const url = `ws://127.0.0.1:${port!}`;
+  const cluster = { id: 'cron', peers: { a: url } };
+  await using peer = await build.openPeer({ name: 'a', dataDir: ':memory:', listen: { port: port! }, cluster });
+  await using client = await current.connect({ urls: [url], cluster: { id: 'cron' } });
+  const dueMs: number[] = [];
+  const schedule = ({ createCron }: Build, kv: current.Kv) =>
+    createCron(kv).schedule('tick', '* * * * * *', (run) => dueMs.push(run.scheduledAt.getTime()), {
+      misfire: { catchUp: 100 },
+    });
+  const twoRuns = (enough = dueMs.length + 2) => eventually(() => expect(dueMs.length).toBeGreaterThanOrEqual(enough));
+  const states = peer.withEncoding<{ zone?: string }>({ value: 'json' });
+  const storedZone = async () => (await states.get('~recipes/cron/tick/state'))?.value.zone;
+
+  const first = await schedule(build, peer);
+  await twoRuns();
+  expect(await storedZone()).toBeUndefined();
+  const upgraded = await schedule(current, client);
+  await twoRuns();
+  await first.close();
+  await twoRuns();
+  const rolledBack = await schedule(build, peer);
+  await upgraded.close();
+  await twoRuns();
+  await rolledBack.close();
+  expect(await storedZone()).toBe(new Intl.DateTimeFormat().resolvedOptions().timeZone);
+  expect(dueMs).toEqual(dueMs.map((_, at) => dueMs[0]! + at * 1_000));
+});

@@ -11,15 +11,15 @@ import { nextOrder, registerJob } from './local-jobs.js';
 import { removeJob } from './remove-job.js';
 import { RunHistory } from './run-history.js';
 import { ScheduledJob, type CronJob, type CronRun } from './scheduled-job.js';
-import { loadCroner, timesOf } from './times.js';
+import { loadCroner, ownZone, timesOf } from './times.js';
 
 /** A distributed cron scheduler. Each run of a job executes in one process. */
 export interface Cron<T extends AnyKv> {
   /**
    * Schedules a job. Each run executes in one of the processes that scheduled this name.
    *
-   * The live process that scheduled the name last sets the expression and time zone for all. Processes with another
-   * schedule stand by. A schedule that is deleted from the store other than by `remove` is restored.
+   * The live process that scheduled the name last sets the expression and `tz` for all. Processes with another schedule
+   * stand by. A schedule that is deleted from the store other than by `remove` is restored.
    *
    * On a shared peer, this closes an older job of the same name in this process, as hot reload needs. On any other
    * store, both jobs stay and a warning is logged.
@@ -74,6 +74,7 @@ export function createCron<T extends AnyKv>(kv: T, opts?: OrSilent<SessionOption
       checkFunction(fn);
       const policy = policyOf(how);
       const order = nextOrder();
+      const zone = tz === undefined ? ownZone() : undefined;
       await loadCroner();
       // Parsing an expression in a time zone is slow, and an application schedules all its jobs at once.
       await pauseOf(kv);
@@ -83,6 +84,7 @@ export function createCron<T extends AnyKv>(kv: T, opts?: OrSilent<SessionOption
         name,
         expression,
         tz,
+        zone,
         policy,
         times: await timesOf(expression, tz),
         history: new RunHistory(kv, name),

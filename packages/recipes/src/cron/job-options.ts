@@ -4,8 +4,8 @@ import { checkDuration } from '../kernel/arguments.js';
 /** Options of a cron job. */
 export interface JobOptions {
   /**
-   * The expression's time zone, such as `Europe/Berlin`. Default: this process's zone, which may differ between
-   * processes.
+   * The expression's time zone, such as `Europe/Berlin`. Default: the zone that is stored with the job. That is the
+   * `tz` of another live process, or else the own zone of one of the job's processes.
    */
   tz?: string | undefined;
   /**
@@ -26,7 +26,7 @@ export interface JobOptions {
    */
   overlap?: 'forbid' | 'allow' | 'replace' | undefined;
   /**
-   * What happens to a run whose process crashes, or that rejects because its process is closing.
+   * What happens to a run whose process crashes, or that stops early because its process is closing.
    *
    * - `'before'` (default): at most once. The run counts as failed.
    * - `'after'`: at least once. Another process repeats the run with the same id.

@@ -9,7 +9,6 @@ const skewMsMax = 60_000;
 interface SuspensionParts {
   readonly kv: AnyKv;
   readonly name: string;
-  readonly times: Times;
   readonly logger: Logger | undefined;
 }
 
@@ -27,8 +26,8 @@ export class Suspension {
   }
 
   /** @param lastMs the time up to which runs count as done */
-  check(lastMs: number, nowMs: number): void {
-    const { name, times, logger } = this.#parts;
+  check(times: Times, lastMs: number, nowMs: number): void {
+    const { name, logger } = this.#parts;
     if (lastMs <= nowMs || lastMs < (times.next(nowMs) ?? Infinity)) {
       this.end();
       return;

@@ -31,7 +31,8 @@ export class Jobs extends RecipeUse {
         const grant = ledger.granted(queue, { token, kv, held: false }, app);
         await this.context.work(app, grant, random);
       },
-      { claim: jobs[name], timeoutMs: 3000 },
+      // Without `tz`, the machine's zone would be stored, and a seed would differ between machines.
+      { claim: jobs[name], tz: 'UTC', timeoutMs: 3000 },
     );
     this.context.count('part taken in a job');
     await app.rest(random.nextInt(joinMsMax));
