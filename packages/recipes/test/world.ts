@@ -125,7 +125,8 @@ export class Process {
         return { next, close };
       },
     };
-    this.kv = createKv(own, { lifecycle: this.lifecycle, clock: this.clock, member: name });
+    const recipeClock = world.timesRecipes ? this.clock : undefined;
+    this.kv = createKv(own, { lifecycle: this.lifecycle, clock: this.clock, recipeClock, member: name });
   }
 
   async #connected({ signal, timeoutMs }: CallControl): Promise<void> {
@@ -174,6 +175,12 @@ export class World {
   readonly #clock = new Clock();
   readonly engine = new ModelEngine({ clock: this.#clock });
   readonly #processes: Process[] = [];
+  /** Whether recipes use their process's clock without being given it. */
+  readonly timesRecipes: boolean;
+
+  constructor({ timesRecipes = false } = {}) {
+    this.timesRecipes = timesRecipes;
+  }
 
   process(name: string): Process {
     const process = new Process(this, name);
@@ -220,8 +227,8 @@ export class World {
   }
 }
 
-export function threeProcesses() {
-  const world = new World();
+export function threeProcesses(options?: { timesRecipes?: boolean }) {
+  const world = new World(options);
   return { world, a: world.process('a'), b: world.process('b'), c: world.process('c') };
 }
 

@@ -33,6 +33,9 @@ const table: Readonly<Record<string, readonly Row[]>> = {
   ],
   // The jobs before this step start later, and the first reads of one fall into it.
   'costs `schedule()` one more read': [[['0.9.0'], /^createCron: options/, /^step 1, .*: reads$/, 3]],
+  'A topic with `retention` options has up to two more keys': [
+    [['0.9.0'], /^createTopics/, /^keys left$/, /short\/retention\/count \(expires\)/],
+  ],
 };
 
 export const intended: readonly Intended[] = Object.entries(table).flatMap(([changelog, rows]) =>

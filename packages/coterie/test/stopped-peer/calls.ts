@@ -27,6 +27,12 @@ export const rules = {
   listener: { blocks: true, failed: always('pending'), closed: always('resolved') },
   /** A listener that a closed store refuses to start. */
   worker: { blocks: true, failed: always('pending'), closed: { before: 'resolved', after: 'ERR_CLOSED' } },
+  /** It ends on a failed peer as on a closed one. */
+  subscription: {
+    blocks: true,
+    failed: { before: 'resolved', after: 'cause' },
+    closed: { before: 'resolved', after: 'ERR_CLOSED' },
+  },
   /** It has an answer without the cluster. */
   fallback: { blocks: false, failed: always('resolved'), closed: always('ERR_CLOSED') },
   release: { blocks: false, failed: always('cause'), closed: always('resolved') },
@@ -117,7 +123,7 @@ export const calls: Table<Method, Subjects> = {
   'singleton.observe': ['observer', ({ singleton }) => read(singleton.observe())],
 
   'limiter.wait': ['wait', ({ limiter }) => limiter.wait('used')],
-  'limiter.take': ['fallback', ({ limiter }) => limiter.take('new')],
+  'limiter.take': ['request', ({ limiter }) => limiter.take('new')],
   'limiter.wait that allows': ['fallback', ({ allowingLimiter }) => allowingLimiter.wait('new')],
   'limiter.wait with a local share': ['fallback', ({ localLimiter }) => localLimiter.wait('new')],
   'cache.ready': ['request', ({ newCache }) => newCache.ready()],
@@ -155,8 +161,8 @@ export const calls: Table<Method, Subjects> = {
   'job.complete': ['fenced', ({ job }) => job.complete({})],
   'topic.publish': ['write', ({ topic }) => topic.publish(1)],
   'topic.deleteGroup': ['request', ({ topic }) => topic.deleteGroup('none')],
-  'topic.subscribe': ['worker', ({ topic }) => read(topic.subscribe())],
-  'topic.subscribe in a group': ['worker', ({ topic }) => read(topic.subscribe({ group: 'mail' }))],
+  'topic.subscribe': ['subscription', ({ topic }) => read(topic.subscribe())],
+  'topic.subscribe in a group': ['subscription', ({ topic }) => read(topic.subscribe({ group: 'mail' }))],
   'message.ack': ['request', ({ message }) => message.ack()],
   'message.nack': ['request', ({ otherMessage }) => otherMessage.nack()],
 

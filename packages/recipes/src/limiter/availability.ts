@@ -1,5 +1,6 @@
 import { CoterieError, type ErrorCode } from '@coterie/errors';
 import type { AnyKv } from '@coterie/kv';
+import { failureOf } from '../kernel/peer-failure.js';
 import { warn } from '../kernel/report.js';
 import type { LimiterSettings } from './limiter-options.js';
 
@@ -30,6 +31,11 @@ export class Availability {
   constructor(kv: AnyKv, settings: LimiterSettings) {
     this.#kv = kv;
     this.#settings = settings;
+  }
+
+  /** The error that replaces a denial. A peer that has failed or was removed would otherwise deny for ever. */
+  get finalError(): CoterieError | undefined {
+    return this.#settings.onUnavailable === 'deny' ? failureOf(this.#kv) : undefined;
   }
 
   /** Whether to skip the cluster. Starts a probe when one is due. */

@@ -1,6 +1,15 @@
 import type { Watch } from '@coterie/kv';
 import { closedError, revisionIsGone } from '../kernel/errors.js';
-import { beginning, listPositions, messageKeyAt, messagesOf, positionOf, revisionAt, trimmedOf } from './positions.js';
+import {
+  beginning,
+  listPositions,
+  messageKeyAt,
+  messagesOf,
+  positionOf,
+  revisionAt,
+  startOf,
+  trimmedOf,
+} from './positions.js';
 import type { Position } from './positions.js';
 import type { TopicPlace } from './topic-options.js';
 
@@ -9,6 +18,13 @@ export interface StoredMessage {
   readonly position: Position;
   readonly text: string;
 }
+
+/**
+ * @param trimmed the position of the newest deleted message
+ * @param isBehind whether that is before all retained and future messages. It may not be if the topic's keys were
+ *   copied from another store, which has other revisions.
+ */
+type GapListener = (trimmed: Position, isBehind: boolean) => void;
 
 /**
  * Reads a topic's messages in order, on demand, so a slow consumer buffers nothing here.
@@ -21,7 +37,7 @@ export class MessageReader {
   after: Position;
   readonly #place: TopicPlace;
   readonly #signal: AbortSignal;
-  readonly #onGap: (trimmed: Position) => void;
+  readonly #onGap: GapListener;
   /** In reverse order. A listed message has no text yet. */
   #backlog: { readonly position: Position; readonly text?: string }[] = [];
   /** The revision up to which messages are consumed or in the backlog. Undefined if they must be listed. */
@@ -38,7 +54,7 @@ export class MessageReader {
     place: TopicPlace,
     start: { readonly after: Position; readonly live: boolean },
     signal: AbortSignal,
-    onGap: (trimmed: Position) => void,
+    onGap: GapListener,
   ) {
     this.#place = place;
     this.after = start.after;
@@ -96,7 +112,10 @@ export class MessageReader {
     // The cluster was bootstrapped again, so all its messages are new.
     if (revision < this.#reached) this.after = beginning;
     this.#reached = revision;
-    if (trimmed !== undefined && this.after !== beginning && trimmed.value > this.after) this.#onGap(trimmed.value);
+    if (trimmed !== undefined && this.after !== beginning && trimmed.value > this.after) {
+      const oldest = positions[0] ?? startOf(revision + 1);
+      this.#onGap(trimmed.value, trimmed.value < oldest);
+    }
     this.#backlog = positions
       .filter((position) => position > this.after)
       .map((position) => ({ position }))

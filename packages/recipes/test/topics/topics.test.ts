@@ -136,7 +136,7 @@ describe('in a group', () => {
   it("redelivers a killed subscriber's message before any later one, even if retention deleted it", async () => {
     const { world, a, b, c } = threeProcesses();
     await topicIn(a, { retention: { ms: 200 } }).publish(0);
-    await topicIn(a).publish(1);
+    await topicIn(a, { retention: { ms: 60_000 } }).publish(1);
     await next(topicIn(b).subscribe({ group: 'g', ackTimeoutMs: 1_000 }));
     b.blocked = true;
     const received = collect(topicIn(c).subscribe({ group: 'g' }));

@@ -1,0 +1,71 @@
+import fs from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { freePorts } from '@coterie/examples/free-ports';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import * as current from '../../src/index.js';
+import { importRelease } from './import-release.js';
+import { lastRelease } from './released-build.mjs';
+
+const cluster = { id: 'released', secret: 'the secret of this test' };
+const retention = { count: 20_000, ms: 30 * 86_400_000 };
+const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-topics-'));
+const builds = { current, released: current };
+const upTo = (count: number): number[] => [...Array(count).keys()];
+
+beforeAll(async () => {
+  builds.released = await importRelease(lastRelease, folder);
+});
+afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
+
+async function read(subscription: current.TopicSubscription<number>, count: number): Promise<number[]> {
+  const received: number[] = [];
+  for await (const message of subscription) {
+    await message.ack();
+    if (received.push(message.data) === count) break;
+  }
+  return received;
+}
+
+test.each(['current', 'released'] as const)(
+  'no message is lost beside processes of the last release, on a %s member',
+  async (member) => {
+    const [port] = await freePorts(1);
+    const url = `ws://127.0.0.1:${port!}`;
+    const peers = { a: url };
+    const options = { name: 'a', dataDir: ':memory:', listen: { port: port! }, cluster: { ...cluster, peers } };
+    const peer = await builds[member].openPeer(options);
+    onTestFinished(() => peer.close());
+    await peer.ready();
+
+    /** A short-lived process, which trims when it closes. */
+    async function run<T>(
+      build: keyof typeof builds,
+      topicOptions: current.TopicOptions,
+      work: (topic: current.Topic<number>) => Promise<T>,
+    ): Promise<T> {
+      await using client = await builds[build].connect({ urls: [url], cluster });
+      return await work(builds[build].createTopics(client).topic<number>('orders', topicOptions));
+    }
+    let published = 0;
+    const publish = (count: number) => async (topic: current.Topic<number>) => {
+      for (let left = count; left > 0; left -= 500)
+        await Promise.all(upTo(Math.min(left, 500)).map(() => topic.publish(published++)));
+    };
+
+    // This release creates the group, and the last one starts from its cursor.
+    await run('current', {}, (topic) => topic.subscribe({ group: 'g' }).ready);
+    await run('current', { retention }, publish(10));
+    await run('released', { retention }, publish(10_000));
+    await run('current', {}, publish(10));
+    await run('released', { retention }, publish(10));
+
+    const grouped: number[] = [];
+    for (const build of ['released', 'current', 'released', 'current'] as const)
+      grouped.push(...(await run(build, {}, (topic) => read(topic.subscribe({ group: 'g' }), 10))));
+    expect(grouped).toEqual(upTo(40));
+    const replay = await run('released', {}, (topic) => read(topic.subscribe({ from: 'earliest' }), published));
+    expect(replay).toEqual(upTo(published));
+  },
+  180_000,
+);

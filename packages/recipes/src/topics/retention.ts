@@ -1,0 +1,51 @@
+import { invalidWrite } from '@coterie/errors';
+import { isPlainObject, type CallOptions } from '@coterie/kv';
+import { optionsOf } from '../kernel/arguments.js';
+import { storeIsFull } from '../kernel/errors.js';
+import { integerIn, ttlMsMin, yearMs } from '../kernel/numbers.js';
+import type { Retention, TopicOptions, TopicPlace } from './topic-options.js';
+
+// Retention belongs to the topic. A publisher stores the parts that it was given, each in a key of its own. A handle
+// that lacks a part uses the stored one, and never stores that again, so an option that was removed expires.
+
+export const defaultRetention: Required<Retention> = { count: 10_000, ms: 86_400_000 };
+/** Subscribers and trimming sort the keys of all retained messages in memory. */
+const retainedMax = 100_000;
+const parts = ['count', 'ms'] as const;
+
+/** @throws CoterieError ERR_INVALID_ARGUMENT */
+export function retentionOf(opts: TopicOptions | undefined): Retention {
+  const { retention } = optionsOf(opts, ['retention']);
+  if (retention !== undefined && !isPlainObject(retention))
+    throw invalidWrite('retention', 'must be a plain object, such as { count: 1000 }');
+  const { count, ms } = optionsOf(opts?.retention, parts);
+  return {
+    ...(count !== undefined && { count: integerIn(count, 'retention.count', 1, retainedMax) }),
+    ...(ms !== undefined && { ms: integerIn(ms, 'retention.ms', ttlMsMin, yearMs) }),
+  };
+}
+
+/** Adds the stored parts that `given` lacks. */
+export async function completed(place: TopicPlace, given: Retention, opts: CallOptions): Promise<Retention> {
+  if (given.count !== undefined && given.ms !== undefined) return given;
+  const prefix = place.retentionPrefix;
+  const { entries } = await place.kv.range({ prefix }, opts);
+  return {
+    ...Object.fromEntries(entries.map(({ key, value }) => [key.slice(prefix.length), Number(value)])),
+    ...given,
+  };
+}
+
+/** @param ms how long the topic's messages last */
+export async function storeRetention({ kv, retentionPrefix }: TopicPlace, given: Retention, ms: number): Promise<void> {
+  const success = parts
+    .filter((part) => given[part] !== undefined)
+    .map((part) => kv.op.put(retentionPrefix + part, String(given[part]), { ttlMs: ms }));
+  if (success.length === 0) return;
+  try {
+    await kv.txn({ success });
+  } catch (error) {
+    // Trimming must go on, because it frees space.
+    if (!storeIsFull(error)) throw error;
+  }
+}
