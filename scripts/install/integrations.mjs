@@ -61,7 +61,8 @@ test('Fastify, with a rate limit', async () => {
 
 test('two Express servers share a rate limit', async () => {
   const peer = await openPeer(solo);
-  const limiter = () => rateLimit({ windowMs: 60_000, limit: 2, store: new CoterieRateLimitStore(peer) });
+  const limits = () => new CoterieRateLimitStore(peer, { prefix: 'rate-limit/' });
+  const limiter = () => rateLimit({ windowMs: 60_000, limit: 2, store: limits() });
   const servers = [0, 1].map(() => createServer(express().use(limiter(), (request, response) => response.end())));
   await allowsTwo(...(await Promise.all(servers.map(listen))));
   for (const server of servers) server.close();
@@ -169,7 +170,7 @@ import { Server } from 'socket.io';
 const app = fastify();
 app.register(plugin, { routes: true });
 app.register(fastifyRateLimit, { store: createFastifyRateLimitStore(app.coterie) });
-rateLimit({ store: new CoterieRateLimitStore(app.coterie) });
+rateLimit({ store: new CoterieRateLimitStore(app.coterie, { prefix: 'rate-limit/' }) });
 new Server({ adapter: createAdapter(app.coterie) }).adapter(createAdapter(app.coterie));
 // @ts-expect-error This would compile if app.coterie were any.
 app.coterie.missing();

@@ -40,7 +40,7 @@ async function onCoterie(options: StoreOptions) {
   const adapter = createAdapter(kv);
   io.adapter(adapter);
   await adapter.flush();
-  return { store: new CoterieRateLimitStore(kv), close: () => kv.close() };
+  return { store: new CoterieRateLimitStore(kv, { prefix: 'rate-limit/' }), close: () => kv.close() };
 }
 
 async function onRedis(port: number) {

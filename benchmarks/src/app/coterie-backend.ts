@@ -20,7 +20,7 @@ export async function openCoterieBackend(place: CoteriePlace, recommended: boole
   const locks = createLocks(kv);
   return {
     sessions: new CoterieStore(kv, recommended ? { touchAfterMs: 600_000 } : {}),
-    limits: new CoterieRateLimitStore(kv, recommended ? { slack: 10 } : {}),
+    limits: new CoterieRateLimitStore(kv, { prefix: 'rate-limit/', slack: recommended ? 10 : 0 }),
     product: (id) => products.get(id),
     addEmail: (email) => emails.add(email),
     withLock: (name, work) => locks.mutex(name).run(work),

@@ -68,7 +68,11 @@ app.get('/health', async (_req, res) => res.json({ leader: (await kv.status()).l
 app.use(express.json(), sessions);
 
 // A counted request is a replicated write, so limit the routes that need it.
-const logins = rateLimit({ windowMs: 900_000, limit: 10, store: new CoterieRateLimitStore(kv) });
+const logins = rateLimit({
+  windowMs: 900_000,
+  limit: 10,
+  store: new CoterieRateLimitStore(kv, { prefix: 'rate-limit/login/' }),
+});
 app.post('/login/:user', logins, (req, res, next) => {
   // A real shop checks a password here.
   req.session.regenerate((error: unknown) => {
@@ -77,7 +81,7 @@ app.post('/login/:user', logins, (req, res, next) => {
       return;
     }
     req.session.user = encodeURIComponent(req.params.user as string); // It becomes a part of keys.
-    // Saved before the response starts, so that the next request finds the session on any host.
+    // Saved before the response starts, so that a failed save is answered with an error.
     req.session.save((failure: unknown) => (failure ? next(failure) : res.json({ user: req.session.user })));
   });
 });

@@ -11,7 +11,7 @@ test.each([
 ])('every adapter explains %s', (_, kv, remedy) => {
   const explained = { code: 'ERR_INVALID_ARGUMENT', argument: 'kv.get', message: expect.stringContaining(remedy) };
   for (const Adapter of [CoterieStore, KeyvCoterie, CoterieRateLimitStore, CoterieThrottlerStorage])
-    expect(() => new Adapter(kv as never)).toThrow(expect.objectContaining(explained));
+    expect(() => new Adapter(kv as never, undefined as never)).toThrow(expect.objectContaining(explained));
   for (const create of [createFastifyRateLimitStore, coterieDriver])
     expect(() => create(kv as never)).toThrow(expect.objectContaining(explained));
 });

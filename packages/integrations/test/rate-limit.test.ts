@@ -19,7 +19,7 @@ function twoViews() {
 }
 
 function storeOn(kv: ReturnType<typeof twoViews>[number], windowMs = 60_000) {
-  const store = new CoterieRateLimitStore(kv);
+  const store = new CoterieRateLimitStore(kv, { prefix: 'rate-limit/' });
   store.init({ windowMs });
   return store;
 }
@@ -27,13 +27,18 @@ function storeOn(kv: ReturnType<typeof twoViews>[number], windowMs = 60_000) {
 test('bad arguments are refused', async () => {
   const invalid = expect.objectContaining({ code: 'ERR_INVALID_ARGUMENT' });
   const [kv] = twoViews();
-  for (const args of [[undefined], [kv, { prefix: '' }], [kv, { timeoutMs: 0 }], [kv, { windowMs: 1 }]] as [never][]) {
+  for (const args of [[undefined], [kv, { prefix: '' }], [kv, { timeoutMs: 0 }], [kv, { windowMs: 1 }]] as [
+    never,
+    never,
+  ][]) {
     expect(() => new CoterieRateLimitStore(...args)).toThrow(invalid);
     expect(() => new CoterieThrottlerStorage(...args)).toThrow(invalid);
     expect(() => createFastifyRateLimitStore(...args)).toThrow(invalid);
   }
+  for (const options of [undefined, {}, { slack: 1 }, { prefix: undefined }])
+    expect(() => new CoterieRateLimitStore(kv!, options as never)).toThrow(/prefix.*give each limiter its own/);
   expect(() => storeOn(kv!).init({ windowMs: 1 })).toThrow(invalid);
-  await expect(new CoterieRateLimitStore(kv!).increment('k')).rejects.toEqual(invalid);
+  await expect(new CoterieRateLimitStore(kv!, { prefix: 'rate-limit/' }).increment('k')).rejects.toEqual(invalid);
 });
 
 describe('express-rate-limit', () => {
@@ -41,8 +46,12 @@ describe('express-rate-limit', () => {
     const urls = await Promise.all(
       twoViews().map(async (kv) => {
         const app = express();
-        app.use(rateLimit({ windowMs: 60_000, limit: 100, store: new CoterieRateLimitStore(kv) }));
-        app.use(rateLimit({ windowMs: 60_000, limit: 2, store: new CoterieRateLimitStore(kv) }));
+        app.use(
+          rateLimit({ windowMs: 60_000, limit: 100, store: new CoterieRateLimitStore(kv, { prefix: 'rate-limit/' }) }),
+        );
+        app.use(
+          rateLimit({ windowMs: 60_000, limit: 2, store: new CoterieRateLimitStore(kv, { prefix: 'rate-limit/' }) }),
+        );
         const server = app.get('/', (_request, response) => response.end()).listen(0, '127.0.0.1');
         onTestFinished(() => void server.close());
         await once(server, 'listening');
@@ -59,7 +68,7 @@ describe('express-rate-limit', () => {
 
   test('accepts windowMs as a string of digits, and names the option for other strings', async () => {
     const kv = twoViews()[0]!;
-    const store = new CoterieRateLimitStore(kv);
+    const store = new CoterieRateLimitStore(kv, { prefix: 'rate-limit/' });
     rateLimit({ windowMs: '60000' as never, store });
     expect((await store.increment('k')).totalHits).toBe(1);
     await cluster.advance(61_000);
@@ -200,7 +209,7 @@ test('the throttler storage sets a block that a crashed process has not stored',
 });
 
 test('without a quorum, waiting hits fail together, and the store recovers', async () => {
-  const store = new CoterieRateLimitStore(twoViews()[0]!, { timeoutMs: 500 });
+  const store = new CoterieRateLimitStore(twoViews()[0]!, { prefix: 'rate-limit/', timeoutMs: 500 });
   store.init({ windowMs: 60_000 });
   cluster.isolate('a');
   const first = store.increment('k').catch((error: unknown) => error);

@@ -17,7 +17,7 @@ function twoViews() {
 }
 
 function storeOn(kv: Kv, { slack = 5, limit = 100, windowMs = 60_000 } = {}) {
-  const store = new CoterieRateLimitStore(kv, { slack });
+  const store = new CoterieRateLimitStore(kv, { prefix: 'rate-limit/', slack });
   store.init({ windowMs, limit });
   return Object.assign(store, { hit: async (key = 'k') => (await store.increment(key)).totalHits });
 }
@@ -164,7 +164,7 @@ test('gives no new slack just after the end of a window, whose counter may still
 
 test('without a quorum, admits the slack, and fails further hits together with its batch', async () => {
   await using own = await createTestCluster({ size: 3 });
-  const store = new CoterieRateLimitStore(own.peers[0], { slack: 1, timeoutMs: 1_000 });
+  const store = new CoterieRateLimitStore(own.peers[0], { prefix: 'rate-limit/', slack: 1, timeoutMs: 1_000 });
   store.init({ windowMs: 60_000 });
   own.isolate('a');
   expect((await store.increment('k')).totalHits).toBe(1);

@@ -175,7 +175,7 @@ describe.each(kinds)('%s', (kind) => {
       const hasOptions = name !== 'status' || (kind !== 'peer' && kind !== 'thread');
       if (has(kind, name) && hasOptions) await expect(call(), name).rejects.toMatchObject({ argument: 'prev' });
     }
-    const limits = new CoterieRateLimitStore(kv);
+    const limits = new CoterieRateLimitStore(kv, { prefix: 'rate-limit/' });
     await kv.close();
     await limits.decrement('k');
     await new Promise(setImmediate);

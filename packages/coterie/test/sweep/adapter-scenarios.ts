@@ -102,7 +102,7 @@ export const adapterScenarios: Scenarios = {
   },
 
   CoterieRateLimitStore: unique(async ({ kv }) => {
-    const store = new CoterieRateLimitStore(kv);
+    const store = new CoterieRateLimitStore(kv, { prefix: 'rate-limit/' });
     store.init({ windowMs });
     return async () => (await store.increment('k')).totalHits;
   }),

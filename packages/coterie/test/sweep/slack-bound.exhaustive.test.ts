@@ -21,7 +21,7 @@ interface Limiter {
 
 const limiters = {
   express({ kv }: App, { slack, limit, windowMs }: World): Limiter {
-    const store = new CoterieRateLimitStore(kv, { slack });
+    const store = new CoterieRateLimitStore(kv, { prefix: 'rate-limit/', slack });
     store.init({ windowMs, limit });
     return { hit: async (key) => (await store.increment(key)).totalHits, refund: (key) => store.decrement(key) };
   },

@@ -39,7 +39,7 @@ export const storeOptionScenarios: Scenarios = {
   async 'CoterieRateLimitStore: slack'(run) {
     const hits = { sent: 0, answered: 0, admitted: 0 };
     const stores = await run.both(async (app) => {
-      const store = new CoterieRateLimitStore(app.kv, { slack });
+      const store = new CoterieRateLimitStore(app.kv, { prefix: 'rate-limit/', slack });
       store.init({ windowMs: 14_000, limit });
       for (const pauseMs of [250, 1, 1, 250, 1, 250]) {
         hits.sent++;

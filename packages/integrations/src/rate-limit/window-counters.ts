@@ -5,7 +5,7 @@ import { adapterView, storedTtlMs } from '../adapters/text-store.js';
 
 /** Options of the rate-limit stores. */
 export interface RateLimitStoreOptions {
-  /** The prefix of all keys. Default `'rate-limit/'`. */
+  /** The prefix of all keys. Required for Express. Otherwise, the default is `'rate-limit/'`. */
   prefix?: string | undefined;
   /** How long a request waits for each commit, in ms. Default: the `requestTimeoutMs` of the `Kv`. */
   timeoutMs?: number | undefined;

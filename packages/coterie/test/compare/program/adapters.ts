@@ -94,7 +94,7 @@ export const adapterScenarios: Scenarios = {
   },
 
   CoterieRateLimitStore({ kv }) {
-    const store = new CoterieRateLimitStore(kv);
+    const store = new CoterieRateLimitStore(kv, { prefix: 'rate-limit/' });
     store.init({ windowMs: hourMs, limit: 50 });
     return { call: () => store.increment('k'), state: () => store.get('k') };
   },
@@ -200,7 +200,10 @@ export const adapterTours: Tours = {
   },
 
   async 'CoterieRateLimitStore: and the other stores'(app) {
-    const [express, nest] = [new CoterieRateLimitStore(app.kv), new CoterieThrottlerStorage(app.kv)];
+    const [express, nest] = [
+      new CoterieRateLimitStore(app.kv, { prefix: 'rate-limit/' }),
+      new CoterieThrottlerStorage(app.kv),
+    ];
     express.init({ windowMs: 4_000, limit: 2 });
     await app.steps(
       () => express.decrement('k').then(() => express.get('k')),
