@@ -71,7 +71,7 @@ app.post('/login/:user', (req, res, next) => {
       return;
     }
     req.session.user = req.params.user;
-    // Saved before the response starts, so that the next request finds the session on any replica.
+    // Saved before the response starts, so that a failed save is answered with an error.
     req.session.save((failure: unknown) => (failure ? next(failure) : res.json({ user: req.params.user })));
   });
 });
