@@ -80,6 +80,8 @@ function filesIn(folder: string): { readonly files: number; readonly fileBytes: 
     // One that is removed meanwhile does not count.
     const found = fs.statSync(path.join(folder, name), { throwIfNoEntry: false });
     if (found?.isFile() !== true) continue;
+    // The second name of a live table takes no space.
+    if (name.includes('pinned-') && found.nlink > 1) continue;
     files++;
     fileBytes += found.size;
   }

@@ -36,6 +36,8 @@ function measureFiles(folder: string): Pick<Sample, FileKind | 'files'> {
   const visit = (directory: string): void => {
     for (const name of namesIn(directory)) {
       const found = fs.statSync(path.join(directory, name), { throwIfNoEntry: false });
+      // The second name of a live table takes no space.
+      if (name.startsWith('pinned-') && found?.nlink !== 1) continue;
       if (found?.isDirectory() === true) visit(path.join(directory, name));
       else sizes[kinds.find((kind) => fileKinds[kind].test(name))!] += (found?.size ?? 0) / MiB;
       files++;

@@ -23,7 +23,10 @@ export interface MemorySizes {
 
 /** The sizes that follow from a budget. `StoreLimits` describes them. */
 export type MemoryShares = Readonly<
-  Record<`${'cache' | 'scanned' | 'checkpoint' | 'undo' | 'prefetch' | 'unapplied' | 'writeBuffer'}Bytes`, number>
+  Record<
+    `${'cache' | 'scanned' | 'checkpoint' | 'undo' | 'prefetch' | 'unapplied' | 'writeBuffer' | 'tableCopy'}Bytes`,
+    number
+  >
 >;
 
 /** What the parts of a store occupy now, in bytes. */
@@ -54,6 +57,8 @@ export function memoryShares(memoryBytes: number, given?: number): MemoryShares 
     prefetchBytes: share(1 / 16),
     unappliedBytes: Math.min(3 * checkpointBytes, Number.MAX_SAFE_INTEGER),
     writeBufferBytes: Math.max(writeBufferBytesMin, share(3 / 128)),
+    // A small budget has less to spare, because its write buffers are larger than their share.
+    tableCopyBytes: Math.max(writeBufferBytesMin, share(1 / 8) - writeBufferBytesMin),
   };
 }
 

@@ -121,7 +121,7 @@ async function createStore(directory: StoreDirectory, options: Opening): Promise
 
 async function openStore(directory: StoreDirectory, options: Opening, number: number): Promise<Found> {
   options.files.mkdir(directory.storePath(number));
-  const store = await options.ordered.open(directory.orderedPath(number), options.limits.writeBufferBytes);
+  const store = await options.ordered.open(directory.orderedPath(number), options.limits);
   try {
     return { number, store, checkpoint: await recoverCheckpoint(store, directory.storePath(number), options) };
   } catch (error) {

@@ -32,6 +32,8 @@ export interface StoreLimits {
   readonly scannedBytes: number;
   /** Bytes of one of LevelDB's two write buffers. */
   readonly writeBufferBytes: number;
+  /** Bytes of verified copies of the filters and indexes of LevelDB's tables. Beyond it, gets read them again. */
+  readonly tableCopyBytes: number;
   /** Bytes of ranges loaded for entries that will be applied. One range is always taken. */
   readonly prefetchBytes: number;
   /** Bytes of checkpointed history that stay in memory for watches; default 2 MiB. */

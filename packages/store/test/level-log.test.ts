@@ -52,17 +52,23 @@ describe('a LevelDB log file', () => {
   });
 
   it('is refused if a damaged batch precedes a valid one, but not if only its end is torn', async () => {
-    await expect(checkLevelFiles(dir, 0)).resolves.toMatchObject({ tables: expect.any(Map) });
+    await expect(checkLevelFiles(dir, { readBytes: 0, checkedBytes: 0 })).resolves.toMatchObject({
+      tables: expect.any(Map),
+    });
     fs.writeFileSync(
       log,
       bytes.map((byte, at) => (at === levelPieceBytes + 500 ? byte ^ 1 : byte)),
     );
-    await expect(checkLevelFiles(dir, 0)).rejects.toMatchObject({ code: 'ERR_CORRUPT' });
+    await expect(checkLevelFiles(dir, { readBytes: 0, checkedBytes: 0 })).rejects.toMatchObject({
+      code: 'ERR_CORRUPT',
+    });
     // Torn in the last batch: what a crash can leave.
     fs.writeFileSync(
       log,
       bytes.map((byte, at) => (at > bytes.length - 500 ? 0 : byte)),
     );
-    await expect(checkLevelFiles(dir, 0)).resolves.toMatchObject({ tables: expect.any(Map) });
+    await expect(checkLevelFiles(dir, { readBytes: 0, checkedBytes: 0 })).resolves.toMatchObject({
+      tables: expect.any(Map),
+    });
   });
 });

@@ -20,6 +20,7 @@ test('a budget of 512 MiB gives the cache and buffer sizes of release 0.5.0', ()
     prefetchBytes: 32 * MiB,
     unappliedBytes: 192 * MiB,
     writeBufferBytes: 12 * MiB,
+    tableCopyBytes: 60 * MiB,
   });
 });
 
@@ -28,7 +29,7 @@ test.each([64, 100, 511, 512, 1_200, 4_096])(
   (budget) => {
     const limits = resolveStoreLimits({ memoryBytes: budget * MiB });
     const caches = 1.25 * limits.cacheBytes + limits.scannedBytes + limits.undoBytes + limits.prefetchBytes;
-    const used = (caches + 3 * limits.checkpointBytes + 3 * limits.writeBufferBytes) / MiB;
+    const used = (caches + 3 * limits.checkpointBytes + 3 * limits.writeBufferBytes + limits.tableCopyBytes) / MiB;
     expect(used).toBeLessThanOrEqual(budget);
     expect(used).toBeGreaterThan(0.8 * budget);
     // What refuses a call, and the threshold for reopening LevelDB.
@@ -80,7 +81,8 @@ test("LevelDB's write buffer is sized from the memory budget, also when receivin
   const open = vi.spyOn(member.world.ordered, 'open');
   await member.start({ memoryBytes: 64 * MiB });
   await member.run(member.store.receiveSnapshot({ index: 9, term: 1, size: 100, conf }));
-  expect(open.mock.calls.map((call) => call.at(1))).toEqual([4 * MiB, 4 * MiB]);
+  const sizes = { writeBufferBytes: 4 * MiB, tableCopyBytes: 4 * MiB };
+  expect(open.mock.calls.map((call) => call.at(1))).toMatchObject([sizes, sizes]);
 });
 
 test('the cache of scanned ranges stays within scannedBytes', async () => {

@@ -49,12 +49,23 @@ export class DiskMeter {
   }
 }
 
-/** The size of all files below a directory. Files that are deleted meanwhile, or are unreadable, count as empty. */
-async function sizeOf(directory: string): Promise<number> {
+/**
+ * The size of all files below a directory. Files that are deleted meanwhile, or are unreadable, count as empty.
+ *
+ * @param linked the counted files that have several names, as each table of an open store has
+ */
+async function sizeOf(directory: string, linked = new Set<bigint>()): Promise<number> {
   let bytes = 0;
   for (const entry of await fs.readdir(directory, { withFileTypes: true }).catch(() => [])) {
     const path = join(directory, entry.name);
-    bytes += entry.isDirectory() ? await sizeOf(path) : ((await fs.lstat(path).catch(() => undefined))?.size ?? 0);
+    if (entry.isDirectory()) {
+      bytes += await sizeOf(path, linked);
+      continue;
+    }
+    const file = await fs.lstat(path, { bigint: true }).catch(() => undefined);
+    if (file === undefined || linked.has(file.ino)) continue;
+    if (file.nlink > 1) linked.add(file.ino);
+    bytes += Number(file.size);
   }
   return bytes;
 }

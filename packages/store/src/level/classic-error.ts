@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { lacksDescriptor, retryWhileBusy } from '@coterie/system';
+import { isBusy, lacksDescriptor, retryWhileBusy } from '@coterie/system';
 import { existsSync } from 'node:fs';
 
 /**
@@ -50,6 +50,8 @@ export function isOpenBlocked(error: unknown): boolean {
  */
 export function isTableBusy(error: unknown): boolean {
   if (process.platform !== 'win32') return false;
+  // The table could not be opened for its verification.
+  if (isBusy((error as Error).cause)) return true;
   const table = /IO error: (.*\.(?:ldb|sst)): /.exec((error as Error).message)?.[1];
   return table !== undefined && existsSync(table);
 }
@@ -85,4 +87,17 @@ function systemRefusesLocks(message: string): boolean {
 
 function codeOf(error: unknown): string | undefined {
   return typeof error === 'object' && error !== null ? (error as { code?: string }).code : undefined;
+}
+
+/** Passes a promise's result to a callback, and its error as a CoterieError. @param none the value after an error */
+export function settle<T>(
+  promise: Promise<T>,
+  what: string,
+  none: T,
+  done: (error: Error | undefined, value: T) => void,
+): void {
+  promise.then(
+    (value) => done(undefined, value),
+    (error: unknown) => done(error instanceof CoterieError ? error : levelError(what, error), none),
+  );
 }

@@ -90,7 +90,7 @@ export class LevelReopening {
       // Attempts that find no descriptor are not progress.
       if (this.#level.status === 'open') await this.#level.close().then(() => this.steps++);
       // LevelDB would take a damaged MANIFEST for a shorter one, and delete the tables that it then lacks.
-      const version = await retryWhileBusy(() => checkLevelFiles(this.#directory, 0));
+      const version = await retryWhileBusy(() => checkLevelFiles(this.#directory, { readBytes: 0, checkedBytes: 0 }));
       if (version === undefined) throw corruptLevel('they are gone');
       this.steps++;
       await this.#open(version);

@@ -32,6 +32,8 @@ const tags = {
 export class LevelManifest implements LevelVersion {
   logNumber = 0;
   readonly tables = new Map<number, LevelTable>();
+  /** The live tables that a compaction has written since the opening that created this MANIFEST. */
+  readonly merged = new Set<number>();
   /**
    * The offset of an edit that repeats the flush before it. If LevelDB finds no descriptor to sync an edit during a
    * compaction, it flushes again although the edit is written. Opening then aborts the process, because two tables of
@@ -46,7 +48,8 @@ export class LevelManifest implements LevelVersion {
    */
   hasWrites = false;
   #firstLog: number | undefined;
-  #deletedAt: number | undefined;
+  /** The table that was deleted last, and the offset of that edit. */
+  #deleted: { readonly number: number; readonly at: number; readonly wasMerged: boolean } | undefined;
   #added: { readonly number: number; readonly at: number } | undefined;
 
   /** @param name its file */
@@ -76,9 +79,7 @@ export class LevelManifest implements LevelVersion {
           from.take(from.uint());
           break;
         case tags.deletedFile:
-          from.uint();
-          this.tables.delete(from.uint());
-          this.#deletedAt = at;
+          this.#delete(from, at);
           break;
         case tags.newFile:
           this.#add(from, at);
@@ -96,14 +97,25 @@ export class LevelManifest implements LevelVersion {
     this.hasWrites = number !== this.#firstLog;
   }
 
+  /** Level and number. */
+  #delete(from: LevelReader, at: number): void {
+    from.uint();
+    const number = from.uint();
+    this.tables.delete(number);
+    this.#deleted = { number, at, wasMerged: this.merged.delete(number) };
+  }
+
   /** Level, number, bytes, smallest and largest key. */
   #add(from: LevelReader, at: number): void {
     const [level, number] = [from.uint(), from.uint()];
     const table = { level, bytes: from.uint(), smallest: recordKey(from), largest: recordKey(from) };
     const previous = this.#added?.at === at ? undefined : this.tables.get(this.#added?.number ?? -1);
     // A flush deletes no table, unlike a compaction.
-    if (level > 0 && this.#deletedAt !== at && isDeepStrictEqual(table, previous)) this.repeatedAt = at;
+    const deleted = this.#deleted?.at === at ? this.#deleted : undefined;
+    if (level > 0 && deleted === undefined && isDeepStrictEqual(table, previous)) this.repeatedAt = at;
     else this.tables.set(number, table);
+    // A table that only moves to the next level is deleted and added under its number.
+    if (deleted !== undefined && (deleted.number !== number || deleted.wasMerged)) this.merged.add(number);
     this.#added = { number, at };
   }
 }

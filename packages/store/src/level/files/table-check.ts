@@ -2,11 +2,11 @@ import { open, type FileHandle } from 'node:fs/promises';
 import { setImmediate } from '@coterie/system';
 import { crc32c, systemErrorCode } from '@coterie/wal';
 import { unmasked } from './level-log.js';
-import { corruptLevel } from './level-numbers.js';
+import { corruptLevel, type LevelReader } from './level-numbers.js';
 import {
+  blockEntries,
   checkBlock,
   footerBytes,
-  indexEntries,
   nextBlock,
   readFooter,
   trailerBytes,
@@ -33,12 +33,15 @@ export interface LiveTable {
 export class TableCheck {
   readonly #path: string;
   readonly #table: LiveTable;
+  readonly #visit: ((entries: LevelReader) => void) | undefined;
   #index: TableIndex | undefined;
   /** The offset up to which the table is verified. */
   #at = 0;
   #buffer = new Uint8Array(0);
 
-  constructor(path: string, table: LiveTable) {
+  /** @param visit gets the entries of each data block, once it is verified */
+  constructor(path: string, table: LiveTable, visit?: (entries: LevelReader) => void) {
+    this.#visit = visit;
     this.#path = path;
     this.#table = table;
   }
@@ -77,7 +80,7 @@ export class TableCheck {
     if (end !== bytes - footerBytes) throw corruptLevel(`its index ends at byte ${end} of ${bytes - footerBytes}`);
     const stored = new Uint8Array(await this.#read(file, index.offset, end - index.offset));
     await checkInSlices(stored, index);
-    return { entries: indexEntries(stored, index.size), metaindex, index };
+    return { entries: blockEntries(stored, index.size), metaindex, index };
   }
 
   /** @returns whether more pieces follow */
@@ -85,8 +88,10 @@ export class TableCheck {
     const from = this.#at;
     const before = index.entries.at;
     const blocks: Handle[] = [];
+    let dataBlocks = 0;
     let end = from;
     while (end < index.index.offset && end - from < pieceBytes) {
+      if (!index.entries.done) dataBlocks++;
       const block = nextBlock(end, index);
       if (block.offset !== end) throw corruptLevel(`a block is missing at byte ${end}`);
       end += block.size + trailerBytes;
@@ -102,6 +107,8 @@ export class TableCheck {
       throw error;
     }
     for (const block of blocks) checkBlock(piece, block, from);
+    for (const { offset, size } of blocks.slice(0, dataBlocks))
+      this.#visit?.(blockEntries(piece.subarray(offset - from), size));
     this.#at = end;
     return end < index.index.offset;
   }

@@ -1,0 +1,237 @@
+import { statSync } from 'node:fs';
+import { CoterieError, hasCode } from '@coterie/errors';
+import {
+  clearInterval,
+  inRootContext,
+  lacksDescriptor,
+  monotonicNow,
+  setImmediate,
+  setInterval,
+} from '@coterie/system';
+import { readError, systemErrorCode } from '@coterie/wal';
+import type { CheckedFiles } from '../files/check-level-files.js';
+import type { LevelManifest } from '../files/level-manifest.js';
+import { ManifestTail } from './manifest-tail.js';
+import type { TableCopies } from './table-copies.js';
+import { pinnedNumber, TableFile, type Blocks } from './table-file.js';
+import type { TableMap } from './table-map.js';
+import { TableRuns } from './table-runs.js';
+
+/** How long verification runs without yielding. One more piece of a table may follow. */
+const stretchMs = 4;
+/** How soon an idle store notices a compaction. */
+const followMs = 1000;
+/** Writes wait while consumed tables of this size are not verified, because their pins take disk space. */
+const retiredBytesMax = 32 * 1024 * 1024;
+
+/** Divides long synchronous work among event-loop iterations. */
+export class Stretch {
+  #endMs = monotonicNow() + stretchMs;
+
+  get isOver(): boolean {
+    return monotonicNow() >= this.#endMs;
+  }
+
+  async rest(): Promise<void> {
+    await new Promise((resolve) => setImmediate(resolve));
+    this.#endMs = monotonicNow() + stretchMs;
+  }
+}
+
+/**
+ * The tables that a read may depend on, and their pins.
+ *
+ * A compaction copies damage under new checksums. So a table that it has consumed is _retired_: reads go on verifying
+ * it through its pin, until all of it is found intact. A damaged one keeps its pin, and fails every later start.
+ */
+export class LiveTables {
+  readonly #directory: string;
+  readonly #copies: TableCopies;
+  readonly #checkInPlace: () => void;
+  readonly #live = new Map<number, TableFile>();
+  readonly #retired = new Set<TableFile>();
+  /** Verified tables whose pins could not be removed yet. */
+  readonly #busy = new Set<TableFile>();
+  #runs: TableRuns<TableFile> | undefined;
+  #manifest: ManifestTail | undefined;
+  #timer: NodeJS.Timeout | undefined;
+  #sweeping: Promise<void> | undefined;
+  /** Of a retired table. Nothing that the store has is reliable then. */
+  #damage: Error | undefined;
+  #closed = false;
+
+  constructor(directory: string, copies: TableCopies, checkInPlace: () => void) {
+    this.#directory = directory;
+    this.#copies = copies;
+    this.#checkInPlace = checkInPlace;
+  }
+
+  get runs(): TableRuns<TableFile> {
+    return (this.#runs ??= new TableRuns(this.#live.values(), this.#retired));
+  }
+
+  /** Before LevelDB is opened, because it may compact at once. @throws CoterieError ERR_CORRUPT; a system error */
+  async prepare({ names, tables }: CheckedFiles): Promise<void> {
+    const pinned = new Set(names.flatMap((name) => pinnedNumber(name) ?? []));
+    for (const number of pinned) {
+      if (tables.has(number)) continue;
+      const bytes = statSync(`${this.#directory}/pinned-${number}`).size;
+      this.#retired.add(new TableFile(this.#directory, number, { level: 0, bytes, smallest: '', largest: '' }));
+    }
+    await this.#sweep();
+    const added = Array.from(tables, ([number, table]) => new TableFile(this.#directory, number, table));
+    await this.#forEach(added, (table) => {
+      // In a copied directory, the old pin is a file of its own.
+      if (pinned.has(table.number)) table.unpin();
+      this.#add(table);
+    });
+  }
+
+  /** Before each read or write, because either may start a compaction. @throws CoterieError */
+  follow(): void {
+    if (this.#damage !== undefined) throw this.#damage;
+    if (this.#closed) return;
+    this.#timer ??= inRootContext(() => setInterval(() => this.#tick(), followMs).unref());
+    try {
+      this.#advance();
+    } catch (error) {
+      // LevelDB cannot create a table without a descriptor either.
+      if (lacksDescriptor(error)) return;
+      this.#checkInPlace();
+      throw error instanceof CoterieError ? error : readError('cannot read the MANIFEST', error);
+    }
+  }
+
+  /** After LevelDB was opened again, which begins a new MANIFEST. */
+  forgetManifest(): void {
+    this.#manifest?.close();
+    this.#manifest = undefined;
+  }
+
+  /** Set while a write must wait. It never rejects. */
+  get backlog(): Promise<void> | undefined {
+    let bytes = 0;
+    for (const table of this.#retired) bytes += table.bytes;
+    return bytes > retiredBytesMax ? this.#sweeping : undefined;
+  }
+
+  /** @returns undefined if the table is gone: it was verified meanwhile, or has no pin. @throws CoterieError */
+  read<T>(table: TableFile, read: () => T): T | undefined {
+    try {
+      return read();
+    } catch (cause) {
+      if (systemErrorCode(cause) === 'ENOENT') return undefined;
+      // The files of another directory must not be reported as damage to this one.
+      this.#checkInPlace();
+      const path = this.#retired.has(table) ? table.pinPath : table.path;
+      if (!hasCode(cause, 'ERR_CORRUPT')) throw readError(`cannot verify ${path}`, cause);
+      throw new CoterieError('ERR_CORRUPT', { message: `${cause.message}, in ${path}`, cause });
+    }
+  }
+
+  /** @throws CoterieError */
+  async verify(table: TableFile, choose: (map: TableMap) => Blocks, stretch: Stretch): Promise<void> {
+    let left: Blocks | undefined;
+    do {
+      if (stretch.isOver) await stretch.rest();
+      left = this.read(table, () => table.verify((map) => left ?? choose(map)));
+    } while (left !== undefined);
+  }
+
+  /** After LevelDB is closed, or has failed to open. Never rejects: the next start finishes what is left. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    clearInterval(this.#timer);
+    try {
+      if (this.#live.size > 0 || this.#manifest !== undefined) this.#advance();
+      await this.#forEach([...this.#live.values(), ...this.#busy], (table) => table.unpin());
+    } catch {
+      // Which tables were consumed is unknown, or the directory is gone.
+    }
+    this.#sweepSoon();
+    await this.#sweeping;
+    this.forgetManifest();
+  }
+
+  /** The MANIFEST is opened at the first use, so the directory lock, which is a LevelDB too, needs no descriptor. */
+  #advance(): void {
+    this.#manifest ??= new ManifestTail(this.#directory);
+    if (!this.#manifest.advance()) return;
+    this.#checkInPlace();
+    this.#adopt(this.#manifest.version);
+    this.#sweepSoon();
+  }
+
+  #adopt({ tables, merged }: LevelManifest): void {
+    this.#runs = undefined;
+    for (const [number, table] of this.#live) {
+      const level = tables.get(number)?.level;
+      if (level !== undefined) {
+        table.level = level;
+      } else {
+        this.#live.delete(number);
+        this.#retired.add(table);
+      }
+    }
+    for (const [number, described] of tables) {
+      if (this.#live.has(number)) continue;
+      const table = new TableFile(this.#directory, number, described);
+      // See `SnapshotFence`.
+      table.hasSingleVersions = merged.has(number);
+      this.#add(table);
+    }
+  }
+
+  #add(table: TableFile): void {
+    table.pin();
+    this.#live.set(table.number, table);
+  }
+
+  #tick(): void {
+    try {
+      this.follow();
+      this.#sweepSoon();
+      for (const table of this.#busy) this.#unpin(table);
+    } catch {
+      // The next read or write reports it.
+    }
+  }
+
+  #sweepSoon(): void {
+    if (this.#retired.size === 0 || this.#damage !== undefined) return;
+    this.#sweeping ??= new Stretch()
+      .rest()
+      .then(() => this.#sweep())
+      .catch((error: unknown) => {
+        // After any other error, the timer tries again.
+        if (hasCode(error, 'ERR_CORRUPT')) this.#damage = error;
+      })
+      .finally(() => (this.#sweeping = undefined));
+  }
+
+  async #sweep(): Promise<void> {
+    const stretch = new Stretch();
+    for (const table of this.#retired) {
+      await this.verify(table, () => ({ first: 0, last: Infinity }), stretch);
+      this.#unpin(table);
+      this.#retired.delete(table);
+      this.#copies.drop(table);
+      this.#runs = undefined;
+    }
+  }
+
+  #unpin(table: TableFile): void {
+    this.#checkInPlace();
+    if (table.unpin()) this.#busy.delete(table);
+    else this.#busy.add(table);
+  }
+
+  async #forEach(tables: readonly TableFile[], change: (table: TableFile) => void): Promise<void> {
+    const stretch = new Stretch();
+    for (const table of tables) {
+      if (stretch.isOver) await stretch.rest();
+      this.#checkInPlace();
+      change(table);
+    }
+  }
+}

@@ -1,0 +1,127 @@
+import type { OrderedEntry, OrderedRange } from '../../ordered/ordered-store.js';
+import { hasSingleVersions } from './single-versions.js';
+import { LiveTables, Stretch } from './system-live-tables.js';
+import { TableCopies } from './table-copies.js';
+import type { Blocks, TableFile } from './table-file.js';
+import { filterHash, type TableMap } from './table-map.js';
+
+/** After so many gets have verified blocks of a table, it is read once to find out whether later ones must. */
+const doubtfulGetsMax = 32;
+
+/** Stored keys are UTF-8. */
+const storedBytes = (key: string): string =>
+  Buffer.byteLength(key) === key.length ? key : Buffer.from(key).toString('latin1');
+
+/**
+ * Does what LevelDB's `verify_checksums` and `paranoid_checks` would, which classic-level does not offer (ADR 0001). A
+ * result is used only after the blocks that could have changed it are verified. All methods throw CoterieErrors.
+ *
+ * Call `tables.follow()` before each read. A table that the MANIFEST did not have then was just written, and is trusted
+ * for that read.
+ */
+export class TableGuard {
+  readonly tables: LiveTables;
+  readonly #copies: TableCopies;
+  readonly #closing = new AbortController();
+  /** One table is read at a time, because the application shares the thread pool. */
+  #scanning: Promise<void> | undefined;
+
+  /** @param copyBytes memory for copies of the tables' filters and indexes */
+  constructor(
+    directory: string,
+    copyBytes: number,
+    readonly checkInPlace: () => void,
+  ) {
+    this.#copies = new TableCopies(copyBytes);
+    this.tables = new LiveTables(directory, this.#copies, checkInPlace);
+  }
+
+  get memoryBytes(): number {
+    return this.#copies.bytes;
+  }
+
+  /**
+   * A record proves itself by its checksum, so damage can mislead only by hiding a version of the key. Most gets need
+   * no disk call: no table has the missing key, or the key that was found has only one version.
+   */
+  verifyGet(key: string, found: boolean): void {
+    const stored = storedBytes(key);
+    const having = this.#having(stored, found);
+    if (found && having.length === 1) {
+      const only = having[0]!;
+      if (only.hasSingleVersions) return;
+      if (++only.doubtfulGets >= doubtfulGetsMax) this.#scan(only);
+    }
+    const around = (map: TableMap): Blocks => ({ first: map.blockOf(stored), last: map.blockOf(stored, true) });
+    for (const table of having) {
+      let left: Blocks | undefined;
+      do left = this.tables.read(table, () => table.verify((map) => left ?? around(map)));
+      while (left !== undefined);
+    }
+  }
+
+  async verifyGets(keys: readonly string[], values: readonly unknown[]): Promise<void> {
+    const stretch = new Stretch();
+    for (let at = 0; at < keys.length; at++) {
+      if (stretch.isOver) await stretch.rest();
+      this.verifyGet(keys[at]!, values[at] !== undefined);
+    }
+  }
+
+  /** @param ended whether the page is the last one. Damage can end a scan early, so all of the range counts then */
+  async verifyPage(range: OrderedRange, page: readonly OrderedEntry[], ended: boolean): Promise<void> {
+    const { reverse } = range;
+    const edge = ended || page.length === 0 ? undefined : farthestKey(range, page);
+    const start = storedBytes(reverse ? (edge ?? range.start) : range.start);
+    const end = storedBytes(reverse ? range.end : (edge ?? range.end));
+    const stretch = new Stretch();
+    for (const table of this.tables.runs.scanned(start, end, reverse)) {
+      // The entry beyond the range may be in the next block. A reverse scan seeks first, so it has one at each end.
+      const scanned = (map: TableMap): Blocks => ({
+        first: map.blockOf(start) - (reverse ? 1 : 0),
+        last: table.smallest > end ? 0 : map.blockOf(end, true) + 1,
+      });
+      await this.tables.verify(table, scanned, stretch);
+    }
+  }
+
+  /** After LevelDB is closed, or has failed to open. Never rejects. */
+  async close(): Promise<void> {
+    this.#closing.abort();
+    await this.#scanning;
+    await this.tables.close();
+  }
+
+  /** The tables that may have a version of the key, according to filters that are known to be intact. */
+  #having(key: string, found: boolean): TableFile[] {
+    const covering = this.tables.runs.covering(key);
+    // The deepest level is the largest, and its filters may not fit in memory. As the only source, it needs none.
+    if (found && covering.length === 1) return covering;
+    const hash = filterHash(key);
+    const having: TableFile[] = [];
+    for (const table of covering) {
+      const isOnlySource = found && having.length === 0 && table === covering.at(-1);
+      const lacks = !isOnlySource && this.tables.read(table, () => !this.#copies.mapOf(table).mayHave(key, hash));
+      if (lacks !== true) having.push(table);
+    }
+    return having;
+  }
+
+  #scan(table: TableFile): void {
+    this.#scanning ??= hasSingleVersions(table, this.#closing.signal).then((single) => {
+      table.hasSingleVersions = single;
+      // A table is read only once.
+      table.doubtfulGets = -Infinity;
+      this.#scanning = undefined;
+    });
+  }
+}
+
+/** The last key of an intact page. Damage can put keys out of order. */
+function farthestKey({ start, end, reverse }: OrderedRange, page: readonly OrderedEntry[]): string {
+  let farthest = reverse ? end : start;
+  for (const [key] of page) {
+    if (reverse ? key < farthest : key > farthest) farthest = key;
+  }
+  return farthest;
+}

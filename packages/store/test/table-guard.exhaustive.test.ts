@@ -1,0 +1,252 @@
+import fs from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
+import { join } from 'node:path';
+import { temporaryPaths } from '@coterie/test-support/temporary-paths';
+import { ClassicLevel } from 'classic-level';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { completion } from '../src/completion.js';
+import { getValues, nextPage } from '../src/images/spill.js';
+import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
+import { levelVersion } from '../src/level/files/check-level-files.js';
+import { hasSingleVersions } from '../src/level/guard/single-versions.js';
+import { TableCopies } from '../src/level/guard/table-copies.js';
+import { TableFile } from '../src/level/guard/table-file.js';
+import { filterHash } from '../src/level/guard/table-map.js';
+import type { OrderedSizes, OrderedStore } from '../src/ordered/ordered-store.js';
+import { bytes, text } from './fixture.js';
+
+const fresh = temporaryPaths();
+const corrupt = { code: 'ERR_CORRUPT' };
+const eventually = (check: () => unknown): Promise<unknown> => vi.waitFor(check, { timeout: 30_000 });
+
+type Changes = Readonly<Record<string, string | undefined>>;
+
+const closed = (store: OrderedStore): Promise<undefined> => completion<undefined>((done) => store.close(done));
+const numbersOf = (directory: string, pattern: RegExp): number[] =>
+  fs
+    .readdirSync(directory)
+    .flatMap((name) => pattern.exec(name)?.[1] ?? [])
+    .map(Number)
+    .sort((a, b) => a - b);
+const pins = (directory: string): number[] => numbersOf(directory, /^pinned-(\d+)$/);
+const tables = (directory: string): number[] => numbersOf(directory, /^(\d+)\.ldb$/);
+const tablePath = (directory: string, number: number): string => join(directory, `${number}.ldb`.padStart(10, '0'));
+
+async function open(directory: string, sizes?: OrderedSizes): Promise<OrderedStore> {
+  const store = await classicOrderedStores.open(directory, sizes);
+  onTestFinished(() => closed(store));
+  return store;
+}
+
+function write(store: OrderedStore, changes: Changes): Promise<unknown> {
+  const batch = store.batch();
+  for (const [key, value] of Object.entries(changes)) {
+    if (value === undefined) batch.delete(key);
+    else batch.put(key, bytes(value));
+  }
+  return completion((done) => batch.write({ sync: false }, done));
+}
+
+/** A closed store with a table for each list of batches. */
+async function withTables(...lists: (readonly Changes[])[]): Promise<string> {
+  const directory = fresh();
+  // Each opening turns LevelDB's log into a table.
+  for (const batches of [...lists, []]) {
+    const store = await open(directory);
+    for (const changes of batches) await write(store, changes);
+    await closed(store);
+  }
+  return directory;
+}
+
+/** Flips bits of the newest table, at an offset from the first occurrence of a text. @returns the table's number */
+function flip(directory: string, near: string, offset: number, bits = 1): number {
+  const number = tables(directory).at(-1)!;
+  const content = fs.readFileSync(tablePath(directory, number));
+  expect(content.includes(near)).toBe(true);
+  const at = content.indexOf(near) + offset;
+  const file = fs.openSync(tablePath(directory, number), 'r+');
+  fs.writeSync(file, Uint8Array.of(content[at]! ^ bits), 0, 1, at);
+  fs.closeSync(file);
+  return number;
+}
+
+/** Writes around all keys until LevelDB has deleted a table. */
+async function compactAway(store: OrderedStore, directory: string, number: number): Promise<void> {
+  await eventually(async () => {
+    await write(store, { a: 'p'.repeat(1_100_000), z: '' });
+    expect(tables(directory)).not.toContain(number);
+  });
+}
+
+function refuse(call: 'linkSync' | 'unlinkSync', code: string): () => void {
+  const spy = vi.spyOn(fs, call).mockImplementation(() => {
+    throw Object.assign(new Error(code), { code, errno: -1, syscall: call });
+  });
+  const restore = (): void => {
+    spy.mockRestore();
+    syncBuiltinESMExports();
+  };
+  syncBuiltinESMExports();
+  onTestFinished(restore);
+  return restore;
+}
+
+const deleted = (): Promise<string> => withTables([{ mallory: 'admin' }], [{ mallory: undefined }]);
+
+describe.each([0, 1_000_000])('with %i bytes for copies, a read refuses', (tableCopyBytes) => {
+  test('a key whose delete is hidden', async () => {
+    const directory = await deleted();
+    const store = await open(directory, { tableCopyBytes });
+    expect(store.getSync('mallory', undefined)).toBeUndefined();
+    flip(directory, 'mallory', 6);
+    expect(() => store.getSync('mallory', undefined)).toThrow(expect.objectContaining(corrupt));
+    await expect(getValues(store, ['mallory'])).rejects.toMatchObject(corrupt);
+  });
+
+  test('a key that a filter hides after it was verified', async () => {
+    const directory = await withTables([{ key: 'value' }]);
+    const store = await open(directory, { tableCopyBytes });
+    expect(store.getSync('key', undefined)).toBeDefined();
+    // The block's offset, count and trailer come before the filter's 8 bytes.
+    for (let at = 0; at < 8; at++) flip(directory, 'value', 'value'.length + 13 + at, 0xff);
+    await expect(getValues(store, ['key'])).rejects.toMatchObject(corrupt);
+  });
+
+  test('an older version from the same table, also after many gets', async () => {
+    const directory = await withTables([{ key: 'old' }, { key: 'new' }]);
+    const store = await open(directory, { tableCopyBytes });
+    for (let count = 0; count < 90; count++) expect((await getValues(store, ['key'])).map(text)).toEqual(['new']);
+    // The sequence number then lies in the future.
+    flip(directory, 'new', -1);
+    await expect(getValues(store, ['key'])).rejects.toMatchObject(corrupt);
+  });
+
+  test.each([
+    { reverse: false, outside: 'k5' },
+    { reverse: true, outside: 'j1' },
+  ])('a range into which the delete of $outside has moved', async ({ reverse, outside }) => {
+    const directory = await withTables([{ k1: 'live' }], [{ [outside]: undefined }]);
+    const store = await open(directory, { tableCopyBytes });
+    if (reverse) flip(directory, outside, 0, 1);
+    else flip(directory, outside, 1, 4);
+    const cursor = store.iterate({ start: 'k0', end: 'k2', reverse, pageBytes: 1000 });
+    await expect(nextPage(cursor)).rejects.toMatchObject(corrupt);
+  });
+});
+
+describe('pins', () => {
+  test('follow the live tables, and end with the store', async () => {
+    const directory = await deleted();
+    expect(pins(directory)).toEqual([]);
+    const store = await open(directory);
+    expect(pins(directory)).toEqual(tables(directory));
+    await compactAway(store, directory, tables(directory)[0]!);
+    await eventually(() => expect(pins(directory)).toEqual(tables(directory)));
+    await closed(store);
+    expect(pins(directory)).toEqual([]);
+  });
+
+  test('keep only the damaged table of a compaction, which fails each start until it is deleted', async () => {
+    const directory = await deleted();
+    const store = await open(directory);
+    const number = flip(directory, 'mallory', 6);
+    await eventually(() => expect(write(store, { a: 'p'.repeat(1_100_000), z: '' })).rejects.toMatchObject(corrupt));
+    await expect(getValues(store, ['mallory'])).rejects.toMatchObject(corrupt);
+    await closed(store);
+    const message = expect.stringContaining(`pinned-${number}`);
+    for (let start = 0; start < 2; start++)
+      await expect(open(directory)).rejects.toMatchObject({ ...corrupt, message });
+    expect(pins(directory)).toEqual([number]);
+    fs.rmSync(join(directory, `pinned-${number}`));
+    await closed(await open(directory));
+    expect(pins(directory)).toEqual([]);
+  });
+
+  test('of a crashed and copied store are linked anew, or removed if a release without pins has compacted', async () => {
+    const [directory, copy, rolledBack] = [await deleted(), fresh(), fresh()];
+    await open(directory);
+    for (const target of [copy, rolledBack])
+      fs.cpSync(directory, target, { recursive: true, filter: (from) => !from.endsWith('LOCK') });
+    const level = new ClassicLevel(rolledBack);
+    await level.compactRange('a', 'z');
+    await level.close();
+    for (const target of [copy, rolledBack]) {
+      expect(pins(target)).toHaveLength(2);
+      const store = await open(target);
+      expect(pins(target)).toEqual(tables(target));
+      for (const number of pins(target)) expect(fs.statSync(tablePath(target, number)).nlink).toBe(2);
+      await closed(store);
+      expect(pins(target)).toEqual([]);
+    }
+  });
+
+  test('are removed when LevelDB fails to open', async () => {
+    const directory = await deleted();
+    const spy = vi.spyOn(ClassicLevel.prototype, 'open').mockRejectedValue(new Error('no'));
+    onTestFinished(() => spy.mockRestore());
+    await expect(open(directory)).rejects.toMatchObject({ code: 'ERR_STORAGE' });
+    expect(pins(directory)).toEqual([]);
+  });
+
+  test('that are busy, as on Windows, are removed later', async () => {
+    const directory = await deleted();
+    const store = await open(directory);
+    const allow = refuse('unlinkSync', 'EBUSY');
+    const number = tables(directory)[0]!;
+    await compactAway(store, directory, number);
+    expect(await getValues(store, ['mallory'])).toEqual([undefined]);
+    expect(pins(directory)).toContain(number);
+    allow();
+    await eventually(() => expect(pins(directory)).toEqual(tables(directory)));
+  });
+
+  test('are not needed to compact, or to verify reads', async () => {
+    refuse('linkSync', 'EPERM');
+    const [intact, damaged] = [await deleted(), await deleted()];
+    const store = await open(intact);
+    await compactAway(store, intact, tables(intact)[0]!);
+    expect(await getValues(store, ['mallory'])).toEqual([undefined]);
+    expect(pins(intact)).toEqual([]);
+    const other = await open(damaged);
+    flip(damaged, 'mallory', 6);
+    await expect(getValues(other, ['mallory'])).rejects.toMatchObject(corrupt);
+  });
+});
+
+test("the copies count in the store's memory", async () => {
+  const store = await open(await deleted());
+  store.getSync('a', undefined);
+  const before = store.memoryBytes!();
+  store.getSync('mallory', undefined);
+  expect(store.memoryBytes!() - before).toBeGreaterThan(2000);
+});
+
+/** Of every length up to 300, with all byte values. */
+const keyOf = (n: number): Buffer =>
+  Buffer.from(Array.from({ length: 4 + (n % 300) }, (_, at) => Math.imul(n + 1, 2654435761 + 2e7 * at) >>> 24));
+
+test.each([false, true])('the map of a table finds each key, with compression %s', async (compression) => {
+  const directory = fresh();
+  const keys = Array.from({ length: 3000 }, (_, n) => keyOf(n));
+  const level = new ClassicLevel<Buffer, string>(directory, { keyEncoding: 'buffer', compression });
+  await level.batch(keys.map((key, n) => ({ type: 'put', key, value: 'v'.repeat(n % 1000 === 0 ? 9000 : 50) })));
+  await level.compactRange(Buffer.of(0), Buffer.of(0));
+  await level.close();
+  const [number, described] = [...(await levelVersion(directory))!.tables][0]!;
+  const [deep, other, shallow] = [3, 3, 1].map((at) => new TableFile(directory, number, { ...described, level: at }));
+  expect(deep!.verify(() => ({ first: 0, last: Infinity }))).toBeUndefined();
+  expect(await hasSingleVersions(deep!, new AbortController().signal)).toBe(true);
+
+  const bytesMax = 1.5 * deep!.readMap().bytes;
+  const copies = new TableCopies(bytesMax);
+  const copied = [deep!, other!, shallow!].map((table) => {
+    const map = copies.mapOf(table);
+    const has = (key: string): boolean => map.mayHave(key, filterHash(key));
+    expect(keys.filter((key) => !has(key.toString('latin1')))).toEqual([]);
+    expect(keys.filter((key) => has(`${key.toString('latin1')}absent`)).length).toBeLessThan(100);
+    expect(copies.bytes).toBeLessThanOrEqual(bytesMax);
+    return [deep!, other!, shallow!].filter((each) => each.copy !== undefined);
+  });
+  expect(copied).toEqual([[deep], [deep], [shallow]]);
+});
