@@ -29,6 +29,7 @@ const generators: Record<string, (string | RegExp)[]> = {
     'packages/mvcc/test/watch/watch-property',
     'packages/coterie/test/etcd/differential.long',
     'packages/coterie/test/ttl-model/downtime.long',
+    'packages/coterie/test/flips/flips.long',
   ],
   'testing.md#disk-fault-injection': [
     'packages/mvcc/test/faults/crash-everywhere.long',
