@@ -18,6 +18,7 @@ const additions: string[] = Object.entries({
   raft: ['OutagePort'],
   'transport-ws': ['checkTlsOptions'],
 }).flatMap(([entry, names]) => names.flatMap((name) => [`@coterie/${entry}: ${name}`, `coterie/${entry}: ${name}`]));
+additions.push('coterie: Jsonified', '@coterie/kv: Jsonified');
 
 /** The names in the packages that users install. */
 function publicNames(all: ExportedNames): string[] {

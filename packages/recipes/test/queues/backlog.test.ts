@@ -1,4 +1,5 @@
 import { CoterieError } from '@coterie/errors';
+import type { Jsonified } from '@coterie/kv';
 import { describe, expect, it, vi } from 'vitest';
 import { createLocks, type CoterieQueue, type ListedJob, type QueueListState } from '../../src/index.js';
 import { failure, threeProcesses, type World } from '../world.js';
@@ -9,8 +10,12 @@ const hourMs = 3_600_000;
 const jobs = (count: number, opts = {}) => upTo(count).map((data) => ({ data, ...opts }));
 const named = (count: number) => upTo(count).map((data) => ({ data, id: `job/${data}` }));
 
-async function listAll<T>(queue: CoterieQueue<T>, state: QueueListState, limit = 200): Promise<ListedJob<T>[]> {
-  const all: ListedJob<T>[] = [];
+async function listAll<T>(
+  queue: CoterieQueue<T>,
+  state: QueueListState,
+  limit = 200,
+): Promise<ListedJob<Jsonified<T>>[]> {
+  const all: ListedJob<Jsonified<T>>[] = [];
   for (;;) {
     const page = await queue.list(state, { limit, after: all.at(-1)?.cursor });
     if (page.length === 0) return all;

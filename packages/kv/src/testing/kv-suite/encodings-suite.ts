@@ -96,7 +96,8 @@ export const encodings: SuiteTests = {
     const lost = [promise, new Map([['n', 1]]), new Set([1]), Object.assign(new Map(), { n: 1 }), new Error('n'), /n/];
     const late = { toJSON: () => promise };
     const numbers = [NaN, -Infinity, Object(NaN) as unknown, new Date(NaN)];
-    for (const value of [...lost, late, new URLSearchParams('n=1'), new Map().keys(), ...numbers]) {
+    const nested = [{ tags: new Set([1]) }, [{ at: NaN }], Buffer.from('a'), { bytes: Uint8Array.of(97) }];
+    for (const value of [...lost, late, new URLSearchParams('n=1'), new Map().keys(), ...numbers, ...nested]) {
       const { op, cmp } = json;
       const calls = [
         () => json.put('a', value),
@@ -119,9 +120,8 @@ export const encodings: SuiteTests = {
         return { x: this.#x };
       }
     }
-    // A value's `toJSON` and its nested values follow JSON's own rules.
-    const whole = [new Point(), new Date(0), {}, new Plain(), Object.create(null) as unknown, new Float32Array(0)];
-    for (const value of [...whole, { x: 1, tags: new Set([1]), at: NaN }, { toJSON: () => null }] as unknown[]) {
+    const whole = [new Point(), new Date(0), {}, new Plain(), Object.create(null) as unknown];
+    for (const value of [...whole, { toJSON: () => null }] as unknown[]) {
       await json.put('a', value);
       assert.deepEqual((await json.get('a'))?.value, JSON.parse(JSON.stringify(value)));
     }
@@ -133,22 +133,21 @@ export const encodings: SuiteTests = {
         return { tag: [...this] };
       }
     }
-    for (const value of [Buffer.from('a'), Uint8Array.of(97), Tagged.of(97)]) {
-      const text = JSON.stringify(value);
-      const calls = [
-        () => json.put('a', value),
-        () => json.update('a', () => value),
-        () => json.txn({ success: [op.put('a', value)] }),
-        () => json.txn({ success: [json.op.put('a', value)] }),
-        () => json.txn({ success: [op.txn({ success: [op.put('a', value)] })] }),
-      ];
-      for (const call of calls) {
-        await kv.delete('a');
-        await call();
-        assert.equal((await kv.get('a'))?.value, text);
-        const compare = [cmp.value('a', '==', value), json.cmp.value('a', '==', value)];
-        assert.equal((await json.txn({ compare })).succeeded, true);
-      }
+    const value = Tagged.of(97);
+    const text = JSON.stringify(value);
+    const calls = [
+      () => json.put('a', value),
+      () => json.update('a', () => value),
+      () => json.txn({ success: [op.put('a', value)] }),
+      () => json.txn({ success: [json.op.put('a', value)] }),
+      () => json.txn({ success: [op.txn({ success: [op.put('a', value)] })] }),
+    ];
+    for (const call of calls) {
+      await kv.delete('a');
+      await call();
+      assert.equal((await kv.get('a'))?.value, text);
+      const compare = [cmp.value('a', '==', value), json.cmp.value('a', '==', value)];
+      assert.equal((await json.txn({ compare })).succeeded, true);
     }
   },
   'a codec gets what the caller gave, as it was then, from every call': async ({ kv }) => {
