@@ -57,7 +57,8 @@ export {
   prefixRange,
   rangesOverlap,
 } from './command/key-range.js';
-export { isUrgent } from './command/operation.js';
+export { isOptional, isUrgent } from './command/operation.js';
+export { requestBytes } from './command/request-bytes.js';
 export { mayChangeKeys } from './command/may-change-keys.js';
 export type {
   AddOperation,

@@ -37,7 +37,8 @@ export { Deadlines, remaining } from './deadlines.js';
 export type { KeptOutcome, SessionListener, SessionLookup, SessionReplica } from './replica.js';
 export { ownerOf } from './session-opening.js';
 export { closedError, sessionExpiredError, withOutcome } from './write-errors.js';
-export { refuseLater, requestBytes, WriteQueue, type WriteQueueOptions } from './write-queue.js';
+export { requestBytes } from '@coterie/kv/commands';
+export { refuseLater, WriteQueue, type WriteQueueOptions } from './write-queue.js';
 export {
   /** @deprecated Use `WriteQueue`. */
   WriteQueue as WriteLine,

@@ -7,13 +7,13 @@ import {
   isUrgent,
   readdress,
   replicatedLimits,
+  requestBytes,
   type WriteRequest,
 } from '@coterie/kv/commands';
 import type { Flight } from '@coterie/system';
 import type { Call } from './call.js';
 import { CommandWindow } from './command-window.js';
 import { WindowPacer } from './window-pacer.js';
-import { requestBytes } from './write-queue.js';
 
 /** The limits of one `submit` batch. The first command always fits. */
 const submitBytes = 1024 * 1024;

@@ -36,6 +36,7 @@ const table: Readonly<Record<string, readonly Row[]>> = {
   'A topic with `retention` options has up to two more keys': [
     [['0.9.0'], /^createTopics/, /^keys left$/, /short\/retention\/count \(expires\)/],
   ],
+  "`update` keeps the key's TTL or lease": [[['0.9.0'], /^kv: expiry \/ tour$/, /^step 3, kv\.update/, '60']],
 };
 
 export const intended: readonly Intended[] = Object.entries(table).flatMap(([changelog, rows]) =>

@@ -31,11 +31,8 @@ export interface ExtendedKv<K = string, V = string> extends Kv<K, V> {
    * Gives a key a new time to live and keeps its value. This is a put: it creates a revision, notifies watches, and
    * detaches the key from its lease. It never undoes a concurrent write or delete.
    *
-   * It reads before it writes, so it has **no call order**. It can miss a key whose `add` you have not awaited, and its
-   * TTL can apply to the value of a later `put`. Await each call, or pass `ttlMs` to `add` or `put` instead.
-   *
    * @returns false if the key does not exist
-   * @throws CoterieError ERR_CONFLICT if other writers changed the value during each attempt, as on a busy counter
+   * @throws CoterieError ERR_CONFLICT if other processes changed the value during each attempt
    */
   expire(key: K, opts: ExpireOptions): Promise<boolean>;
 

@@ -69,16 +69,18 @@ describe('a call with an invalid argument, an aborted signal or a timeout of 0',
   });
 });
 
-it('expire fails with ERR_CONFLICT and suggests ttlMs if other writers keep changing the counter', async () => {
+it('expire fails with ERR_CONFLICT and suggests ttlMs if another handle keeps changing the value', async () => {
   class Engine extends ModelEngine {
     override async write(...call: Parameters<ModelEngine['write']>): Promise<WriteResult> {
-      if (call[0].kind === 'txn') await kv.add('hits', 1);
+      if (call[0].kind === 'txn') await other.update('log', (text) => `${text}+`);
       return super.write(...call);
     }
   }
-  const kv = createKv(new Engine(), { clock: virtualTime().clock });
-  await kv.add('hits', 1);
-  const error = await failure(kv.expire('hits', { ttlMs: 1_000 }));
+  const engine = new Engine();
+  const kv = createKv(engine, { clock: virtualTime().clock });
+  const other = createKv(engine);
+  await kv.put('log', '+');
+  const error = await failure(kv.expire('log', { ttlMs: 1_000 }));
   expect([error.code, error.message]).toEqual(['ERR_CONFLICT', expect.stringContaining('ttlMs to add or put')]);
 });
 

@@ -34,6 +34,12 @@ export class CallMeter {
     throw error;
   };
 
+  /** Like `countFailed`, for a write whose caller has a fallback below its feature level. */
+  readonly countFailedOptional? = (error: unknown): never => {
+    if (hasCode(error, 'ERR_FEATURE_LEVEL')) throw error;
+    return this.countFailed!(error);
+  };
+
   /** A read that its caller has cancelled is not a failure. */
   countReadFailure(error: unknown): void {
     this.onFailure?.(error);

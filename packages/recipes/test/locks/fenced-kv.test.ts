@@ -51,9 +51,10 @@ test("update through a lock validates its arguments like the store's, and retrie
   expect(await update('k', () => undefined, { ttlMs: -1 })).toBe('ttlMs');
   expect(await update(5, () => 'x')).toBe('key');
 
+  const other = world.process('b');
   let races = 0;
   const done = lock.kv.update('k', (value = '') => {
-    if (races++ < 2) void kv.put('k', `${races}`);
+    if (races++ < 2) void other.kv.put('k', `${races}`);
     return `${value}!`;
   });
   await world.pass(500);

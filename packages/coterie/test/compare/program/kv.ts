@@ -71,7 +71,7 @@ export const kvTours: Tours = {
     other.consume('deletes', other.kv.watch(all, { only: 'delete' }), changes);
     const swap = { compare: [kv.cmp.value('a', '==', '2')], success: [op.put('a', '3')], failure: [op.get('a')] };
     const overtaken = () => {
-      void kv.put('a', '0');
+      void other.kv.put('a', '0');
       return 'loses';
     };
     await sleep(50);

@@ -4,6 +4,9 @@ import { isSignal, kindOf } from './arguments.js';
 import { options, type CallName } from './option-table.js';
 import type { CallOptions } from './call-options.js';
 
+/** Further properties of an error. */
+type Marks = { readonly outcome?: 'not-applied' };
+
 const plain: CallControl = Object.freeze({});
 
 /**
@@ -11,9 +14,13 @@ const plain: CallControl = Object.freeze({});
  *
  * @throws CoterieError ERR_ABORTED, with the signal's reason as its cause
  */
-export function throwIfAborted(signal: AbortSignal | undefined): void {
+export function throwIfAborted(signal: AbortSignal | undefined, marks?: Marks): void {
   if (signal?.aborted !== true) return;
-  throw new CoterieError('ERR_ABORTED', { message: 'the call was aborted by its signal', cause: signal.reason });
+  throw new CoterieError('ERR_ABORTED', {
+    message: 'the call was aborted by its signal',
+    cause: signal.reason,
+    ...marks,
+  });
 }
 
 /** Validates an optional signal of any realm. */
@@ -48,4 +55,28 @@ export function controlOf(opts: CallOptions | undefined): CallControl {
   if (timeoutMs === 0) throw new CoterieError('ERR_TIMEOUT', { message: 'timeoutMs is 0: nothing was sent' });
   // 0 means "no timeout" to the engine. A Node.js timer above 2^31-1 ms fires at once, so that is no timeout too.
   return { signal, timeoutMs: timeoutMs > 2 ** 31 - 1 ? 0 : timeoutMs };
+}
+
+/**
+ * `timeoutMs` covers a call of several steps, so each step gets the remaining time. The returned function throws after
+ * an abort or the deadline.
+ *
+ * @param marks the properties of those errors. A read has no outcome
+ */
+export function deadline(
+  control: CallControl,
+  clock: { now(): number },
+  marks: Marks = { outcome: 'not-applied' },
+): () => CallControl {
+  const { timeoutMs, signal } = control;
+  const until = timeoutMs === undefined || timeoutMs === 0 ? undefined : clock.now() + timeoutMs;
+  return () => {
+    throwIfAborted(signal, marks);
+    if (until === undefined) return control;
+    const left = until - clock.now();
+    // Never pass 0, which means "no timeout" to the engine.
+    if (left <= 0)
+      throw new CoterieError('ERR_TIMEOUT', { message: `the call took longer than ${timeoutMs} ms`, ...marks });
+    return { signal, timeoutMs: left };
+  };
 }

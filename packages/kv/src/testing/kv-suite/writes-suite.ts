@@ -132,19 +132,25 @@ export const writes: SuiteTests = {
     assert.equal((await kv.get('n'))?.value, '12');
   },
   'update: gives up after maxAttempts': async ({ kv }) => {
-    await kv.put('a', '0');
-    let runs = 0;
-    const busy = kv.update(
-      'a',
-      (value) => {
-        runs++;
-        void kv.put('a', `${runs}`);
-        return `${value}!`;
-      },
-      { maxAttempts: 2 },
-    );
-    const error = await rejection(busy, 'ERR_CONFLICT');
-    assert.deepEqual([runs, error.outcome, error.retryable], [2, 'not-applied', true]);
+    const lease = await kv.lease({ ttlMs: 60_000 });
+    await kv.put('a', '0', { lease });
+    const revocations: Promise<void>[] = [];
+    // A write of the key would wait for the update.
+    const overtaken = (): string => String(revocations.push(lease.revoke()));
+    const error = await rejection(kv.update('a', overtaken, { maxAttempts: 1 }), 'ERR_CONFLICT');
+    await Promise.all(revocations);
+    assert.deepEqual([revocations.length, error.outcome, error.retryable], [1, 'not-applied', true]);
+  },
+  'update: keeps the lease or TTL, unless ttlMs is Infinity': async ({ kv }) => {
+    await using lease = await kv.lease({ ttlMs: 60_000 });
+    for (const opts of [{ lease }, { ttlMs: 60_000 }]) {
+      await kv.put('a', '0', opts);
+      const before = await kv.get('a');
+      await kv.update('a', () => '1');
+      assert.equal((await kv.get('a'))?.lease, before?.lease);
+      await kv.update('a', () => '2', { ttlMs: Infinity });
+      assert.equal((await kv.get('a'))?.lease, undefined);
+    }
   },
   'update: what fn throws comes through, nothing is written': async ({ kv }) => {
     const own = new RangeError('mine');

@@ -1,0 +1,114 @@
+import type { BinaryKey } from '../../command/binary-key.js';
+import type { KvEngine } from '../../engine/engine.js';
+import type { Target } from './targets.js';
+
+/**
+ * A call waits for the end of the one before it in a line. If both are of one kind, it waits only for its start:
+ *
+ * - The engine keeps single requests (`write`) in order.
+ * - Expires with one TTL have the same effect in any order.
+ *
+ * Updates always wait for the end. Otherwise `n` of them would need up to `n²` writes.
+ */
+export type CallKind = 'write' | 'update' | `expire ${number}` | 'barrier';
+
+/** What consecutive updates of one key have in common. */
+export interface SharedRead {
+  /** How many updates have been called. Each has its number in this count. */
+  calls: number;
+  /** The last read, which began after this many calls. An update must drop it before it writes. */
+  last?: { readonly calls: number; readonly result: Awaited<ReturnType<KvEngine['get']>> } | undefined;
+}
+
+/** The position of a call in a line. */
+interface Place {
+  readonly call: Call;
+  readonly line: Line;
+  prev: Place | undefined;
+  next: Place | undefined;
+}
+
+/** Pending calls, oldest first. It is linked, so that a call that is given up can leave from the middle at once. */
+export class Line {
+  last: Place | undefined;
+
+  /**
+   * @param name a key, or the id of a lease
+   * @param ordersStarts whether each call waits only for the start of the one before it, whatever their kinds
+   */
+  constructor(
+    readonly name?: BinaryKey | number,
+    readonly ordersStarts = false,
+  ) {}
+}
+
+/** A pending call that may change keys. It waits only for earlier calls, so there is no cycle. */
+export class Call {
+  /** Most calls never join a line. */
+  places: Place[] | undefined;
+  /** Settles when the call has ended. */
+  result: Promise<{ readonly revision: number }> | undefined;
+  shared: SharedRead | undefined;
+  /** Set while the call waits for its turn. */
+  onTurn: (() => void) | undefined;
+  hasStarted = false;
+  /** The places at which it may still have to wait. */
+  private gates: Place[] | undefined;
+
+  /** @param changed what it may change */
+  constructor(
+    readonly kind: CallKind,
+    readonly changed: readonly Target[],
+  ) {}
+
+  get hasTurn(): boolean {
+    const { gates } = this;
+    if (gates === undefined) return true;
+    while (gates.length > 0 && isOpen(gates.at(-1)!)) gates.pop();
+    return gates.length === 0;
+  }
+
+  /** Whether this call may start while an earlier one of its keys is still pending. */
+  mayFollow(earlier: Call): boolean {
+    return earlier.hasStarted && earlier.kind === this.kind && this.kind !== 'update';
+  }
+
+  /** Waits in a line. */
+  join(line: Line): void {
+    const place = this.block(line);
+    if (!isOpen(place)) (this.gates ??= []).push(place);
+  }
+
+  /** Makes later calls of a line wait, without waiting there itself. */
+  block(line: Line): Place {
+    if (line.last?.call === this) return line.last;
+    const place: Place = { call: this, line, prev: line.last, next: undefined };
+    if (line.last !== undefined) line.last.next = place;
+    (this.places ??= []).push(place);
+    return (line.last = place);
+  }
+
+  start(): void {
+    this.hasStarted = true;
+    if (this.places !== undefined) for (const { next } of this.places) wake(next);
+  }
+
+  leaveLines(): void {
+    for (const { line, prev, next } of this.places ?? []) {
+      if (prev !== undefined) prev.next = next;
+      if (next !== undefined) next.prev = prev;
+      else line.last = prev;
+      wake(next);
+    }
+    // The call may outlive this, and must not keep its neighbors in memory.
+    this.places = this.gates = undefined;
+  }
+}
+
+function isOpen({ call, line, prev }: Place): boolean {
+  return prev === undefined || (line.ordersStarts ? prev.call.hasStarted : call.mayFollow(prev.call));
+}
+
+function wake(place: Place | undefined): void {
+  if (place?.call.onTurn !== undefined && place.call.hasTurn) place.call.onTurn();
+}

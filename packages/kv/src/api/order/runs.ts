@@ -1,0 +1,112 @@
+import type { BinaryKey, KeyRange } from '../../command/binary-key.js';
+import { inRange } from '../../command/key-range.js';
+import { Line, type Call } from './line.js';
+import { overlaps, type Target } from './targets.js';
+
+/** A read waits for all writes of its run rather than search more than this many. So a burst is not quadratic. */
+const searchedMax = 500;
+/** How many microtasks may lie between an answer and its caller's next call, for `separate` to work. */
+const resumeDepth = 16;
+const resolved = Promise.resolve();
+
+/** Resolves when some writes have ended, with their newest revision. That is `Infinity` if one of them has none. */
+type Ended = Promise<number>;
+
+const endOf = ({ result }: Call): Ended =>
+  result!.then(
+    ({ revision }) => revision || Infinity,
+    () => Infinity,
+  );
+
+async function endOfAll(ends: readonly Ended[]): Ended {
+  let newest = 0;
+  for (const end of ends) newest = Math.max(newest, await end);
+  return newest;
+}
+
+/** The writes of a run by what they change. It is built only if a read follows them. */
+class WriteIndex {
+  readonly #byKey = new Map<BinaryKey, Ended>();
+  readonly #byRange: (readonly [KeyRange, Ended])[] = [];
+  /** Together, they cover all writes. */
+  #all: Ended[] = [];
+
+  add(call: Call): void {
+    const end = endOf(call);
+    this.#all.push(end);
+    for (const target of call.changed) {
+      if (typeof target !== 'string') this.#byRange.push([target, end]);
+      else this.#byKey.set(target, this.#byKey.has(target) ? endOfAll([this.#byKey.get(target)!, end]) : end);
+    }
+  }
+
+  find(targets: readonly Target[]): Ended | undefined {
+    const found: Ended[] = [];
+    for (const target of targets) {
+      const isKey = typeof target === 'string';
+      if (this.#byRange.length + (isKey ? 0 : this.#byKey.size) > searchedMax) {
+        if (this.#all.length > 1) this.#all = [endOfAll(this.#all)];
+        return this.#all[0];
+      }
+      for (const [range, end] of this.#byRange) if (overlaps(target, range)) found.push(end);
+      if (isKey && this.#byKey.has(target)) found.push(this.#byKey.get(target)!);
+      if (!isKey) for (const [key, end] of this.#byKey) if (inRange(key, target)) found.push(end);
+    }
+    return found.length > 1 ? endOfAll(found) : found[0];
+  }
+}
+
+/** The writes that were started together, in one synchronous run of the application. */
+export class Run {
+  /** Its first held write, and all that follow it, whatever their keys. */
+  held: Line | undefined;
+  /** Those that are not in the index yet. */
+  #writes: Call[] = [];
+  #index: WriteIndex | undefined;
+
+  add(call: Call): void {
+    this.#writes.push(call);
+  }
+
+  /** Makes the later writes of the run wait until this one has started. */
+  hold(call: Call): void {
+    call.join((this.held ??= new Line(undefined, true)));
+  }
+
+  /** The end of the writes that a read must see, if there are any. */
+  writesTo(targets: readonly Target[]): Ended | undefined {
+    this.#index ??= new WriteIndex();
+    for (const call of this.#writes) this.#index.add(call);
+    this.#writes = [];
+    return this.#index.find(targets);
+  }
+}
+
+/**
+ * Tells which writes were started together. JavaScript does not report the end of a synchronous run, so a run ends
+ * with a microtask. That never splits one. It can merge those of several callers, which makes a call wait needlessly.
+ */
+export class Runs {
+  /** Undefined until the run has a write. */
+  current: Run | undefined;
+  readonly #end = (): void => void (this.current = undefined);
+
+  open(): Run {
+    if (this.current === undefined) void resolved.then(this.#end);
+    return (this.current ??= new Run());
+  }
+
+  /**
+   * One commit resumes many callers, all before the microtask that the first of them queues. So an answer calls this,
+   * to start a chain of microtasks. It advances in step with the chain that resumes the answer's caller, and ends the
+   * run of the previous caller just in time.
+   */
+  readonly separate = (): void => {
+    let left = resumeDepth;
+    const step = (): void => {
+      this.current = undefined;
+      if (--left > 0) void resolved.then(step);
+    };
+    step();
+  };
+}

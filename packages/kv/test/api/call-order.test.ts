@@ -1,0 +1,118 @@
+// What waits for what, on an engine whose answers the test releases. `coterie/test/call-order` checks the results.
+import { setImmediate as turn } from 'node:timers/promises';
+import { CoterieError } from '@coterie/errors';
+import { afterEach, describe, expect, test, vi } from 'vitest';
+import { createKv, type CreateKvOptions } from '../../src/api/create-kv.js';
+import { KvLifecycle } from '../../src/api/runtime/lifecycle.js';
+import { ModelEngine } from '../../src/testing/model-engine.js';
+
+afterEach(() => void vi.restoreAllMocks());
+
+/** A handle with an update of `hot` whose read is not answered until `release`. */
+function behindUpdate(options: CreateKvOptions = {}) {
+  const engine = new ModelEngine();
+  const kv = createKv(engine, options);
+  const get = engine.get.bind(engine);
+  let release!: () => void;
+  const released = new Promise<void>((resolve) => (release = resolve));
+  vi.spyOn(engine, 'get').mockImplementationOnce((...args) => released.then(() => get(...args)));
+  return { engine, kv, release, updated: kv.update('hot', () => 'updated') };
+}
+
+async function isPending(call: Promise<unknown>): Promise<boolean> {
+  const pending = Symbol();
+  return (await Promise.race([call, turn().then(() => turn(pending))])) === pending;
+}
+
+describe('behind an update', () => {
+  test('the calls of other callers on other keys, and their reads of its key, do not wait', async () => {
+    const { kv, release } = behindUpdate();
+    const lease = await kv.lease({ ttlMs: 60_000, keepAlive: false });
+    const held = kv.put('hot', 'last', { lease });
+    await turn();
+    await Promise.all([kv.put('cold', 'x', { lease }), kv.update('warm', () => 'x'), kv.delete({ prefix: 'c' })]);
+    await Promise.all([kv.get('hot'), kv.range({ prefix: 'h' }), kv.ttl('hot'), lease.renew()]);
+    expect(await isPending(held)).toBe(true);
+    release();
+    await held;
+  });
+
+  test.each([0, 1, 5])(
+    'a read does not wait for a caller that the same commit has resumed, %i awaits on',
+    async (n) => {
+      const { kv, release } = behindUpdate();
+      await turn();
+      const resumed = async (): Promise<void> => {
+        await kv.put('log', 'x');
+        for (let left = n; left > 0; left--) await Promise.resolve();
+      };
+      const held = resumed().then(() => kv.put('hot', 'last'));
+      expect(await isPending(resumed().then(() => kv.get('hot')))).toBe(false);
+      release();
+      await held;
+    },
+  );
+
+  test('a held write keeps its place before the revocation of its lease, and before a close', async () => {
+    const lifecycle = new KvLifecycle();
+    const { kv, release } = behindUpdate({ lifecycle });
+    const lease = await kv.lease({ ttlMs: 60_000, keepAlive: false });
+    const held = kv.put('hot', 'last', { lease });
+    await turn();
+    const later = [lease.revoke(), lifecycle.runHandlers((error) => expect.unreachable(String(error)))];
+    expect(await Promise.all(later.map(isPending))).toEqual([true, true]);
+    release();
+    await Promise.all([held, ...later]);
+    expect(await kv.get('hot')).toBeUndefined();
+  });
+
+  test.each([
+    ['waitingWrites', { waitingWrites: 3 }],
+    ['waitingBytes', { waitingBytes: 250_000 }],
+  ])('calls are refused beyond %s, until others are given up', async (limit, limits) => {
+    const { kv, release } = behindUpdate({ limits });
+    const stop = new AbortController();
+    const put = (signal?: AbortSignal) => kv.put('hot', 'x'.repeat(100_000), { signal });
+    const waiting = Promise.allSettled([put(stop.signal), put(stop.signal), put(stop.signal)]);
+    const refusal = { code: 'ERR_OVERLOADED', outcome: 'not-applied', message: expect.stringContaining(limit) };
+    for (const call of [put, () => kv.update('hot', String), () => kv.expire('hot', { ttlMs: 1_000 })])
+      await expect(call()).rejects.toMatchObject(refusal);
+    stop.abort();
+    expect(await waiting).toMatchObject(Array(3).fill({ reason: { code: 'ERR_ABORTED', outcome: 'not-applied' } }));
+    const last = [put(), put(), put()];
+    release();
+    await Promise.all(last);
+  });
+
+  test('held writes fail with one probe if reads are answered and writes are not', async () => {
+    const timers = new Set<() => void>();
+    const setInterval = (fn: () => void) => (timers.add(fn), fn);
+    const clock = { now: () => 0, setInterval, clearInterval: (fn: () => void) => void timers.delete(fn) };
+    const { engine, kv, release, updated } = behindUpdate({ clock });
+    const held = Promise.allSettled([kv.put('hot', '1'), kv.delete('hot')]);
+    const stalled = new CoterieError('ERR_TIMEOUT', { message: 'no commit', outcome: 'unknown' });
+    const write = vi.spyOn(engine, 'write').mockRejectedValueOnce(stalled);
+    for (const fire of timers) fire();
+    expect(await held).toMatchObject(Array(2).fill({ reason: { code: 'ERR_TIMEOUT', outcome: 'not-applied' } }));
+    expect([write.mock.calls.length, timers.size]).toEqual([1, 0]);
+    release();
+    await updated;
+  });
+});
+
+test('a write that the engine refuses synchronously does not block its key', async () => {
+  const engine = new ModelEngine();
+  const kv = createKv(engine);
+  vi.spyOn(engine, 'write').mockImplementationOnce(() => {
+    throw new Error('refused');
+  });
+  const calls = [kv.put('k', '1'), kv.update('k', () => '2')];
+  expect(await Promise.allSettled(calls)).toMatchObject([{ status: 'rejected' }, { value: { value: '2' } }]);
+});
+
+test('each read of a burst that is too large to search sees its write', async () => {
+  const kv = createKv(new ModelEngine());
+  const pair = (n: number) => Promise.all([kv.update(`${n}/k`, () => 'x'), kv.range({ prefix: `${n}/` })]);
+  const pairs = await Promise.all(Array.from({ length: 600 }, (_, n) => pair(n)));
+  expect(pairs.filter(([, { entries }]) => entries.length !== 1)).toEqual([]);
+});
