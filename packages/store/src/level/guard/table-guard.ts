@@ -8,6 +8,9 @@ import { filterHash, type TableMap } from './table-map.js';
 /** After so many gets have verified blocks of a table, it is read once to find out whether later ones must. */
 const doubtfulGetsMax = 32;
 
+/** A scan waits for many turns of a busy event loop, so several overlap. One of the pool's four threads stays free. */
+const scansMax = 3;
+
 /** Stored keys are UTF-8. */
 const storedBytes = (key: string): string =>
   Buffer.byteLength(key) === key.length ? key : Buffer.from(key).toString('latin1');
@@ -23,8 +26,7 @@ export class TableGuard {
   readonly tables: LiveTables;
   readonly #copies: TableCopies;
   readonly #closing = new AbortController();
-  /** One table is read at a time, because the application shares the thread pool. */
-  #scanning: Promise<void> | undefined;
+  readonly #scans = new Set<Promise<void>>();
 
   /** @param copyBytes memory for copies of the tables' filters and indexes */
   constructor(
@@ -88,7 +90,7 @@ export class TableGuard {
   /** After LevelDB is closed, or has failed to open. Never rejects. */
   async close(): Promise<void> {
     this.#closing.abort();
-    await this.#scanning;
+    await Promise.all(this.#scans);
     await this.tables.close();
   }
 
@@ -108,12 +110,14 @@ export class TableGuard {
   }
 
   #scan(table: TableFile): void {
-    this.#scanning ??= hasSingleVersions(table, this.#closing.signal).then((single) => {
+    if (this.#scans.size === scansMax) return;
+    // A table is read only once.
+    table.doubtfulGets = -Infinity;
+    const scan = hasSingleVersions(table, this.#closing.signal).then((single) => {
       table.hasSingleVersions = single;
-      // A table is read only once.
-      table.doubtfulGets = -Infinity;
-      this.#scanning = undefined;
+      this.#scans.delete(scan);
     });
+    this.#scans.add(scan);
   }
 }
 
