@@ -12,13 +12,21 @@ import { checkout, installRelease, lastRelease } from '../../packages/coterie/te
  */
 const additions: string[] = Object.entries({
   mvcc: [
-    ...['LeaseExpiry', 'MachineClocks', 'TimeAnchor', 'chargeRestored', 'expiryCommands', 'sparingCommands'],
+    ...[
+      'Jsonified',
+      'LeaseExpiry',
+      'MachineClocks',
+      'TimeAnchor',
+      'chargeRestored',
+      'expiryCommands',
+      'sparingCommands',
+    ],
     ...['checkBump', 'checkDirectory', 'checkDirectoryOrMemory', 'inMemory', 'pacingRetries'],
   ],
   raft: ['OutagePort'],
   'transport-ws': ['checkTlsOptions'],
 }).flatMap(([entry, names]) => names.flatMap((name) => [`@coterie/${entry}: ${name}`, `coterie/${entry}: ${name}`]));
-additions.push('coterie: Jsonified', '@coterie/kv: Jsonified');
+additions.push('coterie: Jsonified');
 
 /** The names in the packages that users install. */
 function publicNames(all: ExportedNames): string[] {
