@@ -8,6 +8,7 @@ import { completion } from '../src/completion.js';
 import { getValues, nextPage } from '../src/images/spill.js';
 import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
 import { levelVersion } from '../src/level/files/check-level-files.js';
+import { ManifestTail } from '../src/level/guard/manifest-tail.js';
 import { hasSingleVersions } from '../src/level/guard/single-versions.js';
 import { TableCopies } from '../src/level/guard/table-copies.js';
 import { TableFile } from '../src/level/guard/table-file.js';
@@ -133,6 +134,60 @@ describe.each([0, 1_000_000])('with %i bytes for copies, a read refuses', (table
     const cursor = store.iterate({ start: 'k0', end: 'k2', reverse, pageBytes: 1000 });
     await expect(nextPage(cursor)).rejects.toMatchObject(corrupt);
   });
+});
+
+test.for(['getSync', 'getMany', 'iterate'])(
+  '%s refuses a key that a compaction of damage has dropped',
+  async (read) => {
+    const directory = await withTables([{ k1: 'live' }], [{ k0: undefined }]);
+    const store = await open(directory);
+    const number = flip(directory, 'k0', 1);
+    // The guard hears nothing of the compaction before the read.
+    const spy = vi.spyOn(ManifestTail.prototype, 'advance').mockReturnValue(false);
+    await compactAway(store, directory, number).finally(() => spy.mockRestore());
+    const reading = async (): Promise<unknown> => {
+      if (read === 'getSync') return store.getSync('k1', undefined);
+      if (read === 'getMany') return getValues(store, ['k1']);
+      return nextPage(store.iterate({ start: 'k1', end: 'k2', reverse: false, pageBytes: 1000 }));
+    };
+    await expect(reading()).rejects.toMatchObject(corrupt);
+  },
+);
+
+test('a range reads the keys around a large value again, but not that value', async () => {
+  const directory = await withTables([{ k1: 'small', k2: 'v'.repeat(500_000) }]);
+  const store = await open(directory);
+  const page = () => nextPage(store.iterate({ start: 'k0', end: 'k2', reverse: false, pageBytes: 1000 }));
+  expect(await page()).toHaveLength(1);
+  flip(directory, 'vvvv', 250_000);
+  expect(await page()).toHaveLength(1);
+  flip(directory, 'k1', 1, 2);
+  await expect(page()).rejects.toMatchObject(corrupt);
+});
+
+test('reads are verified when no descriptor is free', async () => {
+  const store = await open(await deleted());
+  const { openSync, closeSync } = fs;
+  let free = 0;
+  const spies = [
+    vi.spyOn(fs, 'openSync').mockImplementation((...args) => {
+      if (free === 0) throw Object.assign(new Error('EMFILE'), { code: 'EMFILE', errno: -24, syscall: 'open' });
+      free--;
+      return openSync(...args);
+    }),
+    vi.spyOn(fs, 'closeSync').mockImplementation((file) => {
+      free++;
+      closeSync(file);
+    }),
+  ];
+  store.getSync('a', undefined);
+  syncBuiltinESMExports();
+  try {
+    for (let count = 0; count < 3; count++) expect(await getValues(store, ['mallory'])).toEqual([undefined]);
+  } finally {
+    for (const spy of spies) spy.mockRestore();
+    syncBuiltinESMExports();
+  }
 });
 
 describe('pins', () => {

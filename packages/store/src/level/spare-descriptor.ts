@@ -13,8 +13,11 @@ export class SpareDescriptor {
     }
   }
 
-  release(): void {
-    if (this.#file !== undefined) closeSync(this.#file);
+  /** @returns whether it had one */
+  release(): boolean {
+    if (this.#file === undefined) return false;
+    closeSync(this.#file);
     this.#file = undefined;
+    return true;
   }
 }

@@ -11,6 +11,7 @@ import {
 import { readError, systemErrorCode } from '@coterie/wal';
 import type { CheckedFiles } from '../files/check-level-files.js';
 import type { LevelManifest } from '../files/level-manifest.js';
+import { SpareDescriptor } from '../spare-descriptor.js';
 import { ManifestTail } from './manifest-tail.js';
 import type { TableCopies } from './table-copies.js';
 import { pinnedNumber, TableFile, type Blocks } from './table-file.js';
@@ -23,6 +24,8 @@ const stretchMs = 4;
 const followMs = 1000;
 /** Writes wait while consumed tables of this size are not verified, because their pins take disk space. */
 const retiredBytesMax = 32 * 1024 * 1024;
+
+const allBlocks: Blocks = { first: 0, last: Infinity };
 
 /** Divides long synchronous work among event-loop iterations. */
 export class Stretch {
@@ -41,10 +44,12 @@ export class Stretch {
 /**
  * The tables that a read may depend on, and their pins.
  *
- * A compaction copies damage under new checksums. So a table that it has consumed is _retired_: reads go on verifying
- * it through its pin, until all of it is found intact. A damaged one keeps its pin, and fails every later start.
+ * A compaction copies damage under new checksums. So a table that it has consumed is _retired_: it stays readable
+ * through its pin, until all of it is found intact. A damaged one keeps its pin, and fails every later start.
  */
 export class LiveTables {
+  /** A verification needs a descriptor only during one synchronous call, so it can borrow the store's. */
+  readonly spare = new SpareDescriptor();
   readonly #directory: string;
   readonly #copies: TableCopies;
   readonly #checkInPlace: () => void;
@@ -118,7 +123,7 @@ export class LiveTables {
   /** @returns undefined if the table is gone: it was verified meanwhile, or has no pin. @throws CoterieError */
   read<T>(table: TableFile, read: () => T): T | undefined {
     try {
-      return read();
+      return this.#withDescriptor(read);
     } catch (cause) {
       if (systemErrorCode(cause) === 'ENOENT') return undefined;
       // The files of another directory must not be reported as damage to this one.
@@ -136,6 +141,31 @@ export class LiveTables {
       if (stretch.isOver) await stretch.rest();
       left = this.read(table, () => table.verify((map) => left ?? choose(map)));
     } while (left !== undefined);
+  }
+
+  /**
+   * Call it after a read. A compaction of a damaged key can drop any other key, so the result is reliable only once all
+   * consumed tables are verified. @throws CoterieError
+   */
+  async verifyRetired(): Promise<void> {
+    this.follow();
+    if (this.#retired.size === 0) return;
+    this.#sweepSoon();
+    await this.#sweeping;
+    this.verifyRetiredSync();
+  }
+
+  /** @see verifyRetired */
+  verifyRetiredSync(): void {
+    this.follow();
+    for (const table of this.#retired) {
+      let left: Blocks | undefined = allBlocks;
+      while (left !== undefined) {
+        const blocks: Blocks = left;
+        left = this.read(table, () => table.verify(() => blocks));
+      }
+      this.#release(table);
+    }
   }
 
   /** After LevelDB is closed, or has failed to open. Never rejects: the next start finishes what is left. */
@@ -212,11 +242,28 @@ export class LiveTables {
   async #sweep(): Promise<void> {
     const stretch = new Stretch();
     for (const table of this.#retired) {
-      await this.verify(table, () => ({ first: 0, last: Infinity }), stretch);
-      this.#unpin(table);
-      this.#retired.delete(table);
-      this.#copies.drop(table);
-      this.#runs = undefined;
+      await this.verify(table, () => allBlocks, stretch);
+      this.#release(table);
+    }
+  }
+
+  #release(retired: TableFile): void {
+    this.#unpin(retired);
+    this.#retired.delete(retired);
+    this.#copies.drop(retired);
+    this.#runs = undefined;
+  }
+
+  #withDescriptor<T>(read: () => T): T {
+    try {
+      return read();
+    } catch (error) {
+      if (!lacksDescriptor(error) || !this.spare.release()) throw error;
+    }
+    try {
+      return read();
+    } finally {
+      this.spare.reserve();
     }
   }
 

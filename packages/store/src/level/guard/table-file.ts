@@ -3,7 +3,16 @@ import { crc32 } from 'node:zlib';
 import { systemErrorCode } from '@coterie/wal';
 import type { LevelTable } from '../files/level-manifest.js';
 import { corruptLevel, LevelReader } from '../files/level-numbers.js';
-import { checkBlock, footerBytes, nextHandle, readFooter, trailerBytes, unpacked } from '../files/level-table.js';
+import {
+  checkBlock,
+  footerBytes,
+  nextHandle,
+  readFooter,
+  trailerBytes,
+  unpacked,
+  type Handle,
+} from '../files/level-table.js';
+import { checkLargeBlock, largeBlockOf, largeValueBytesMin, type LargeBlock } from './large-block.js';
 import { TableMap, type TailLayout } from './table-map.js';
 
 /** About a millisecond of checksums. */
@@ -57,6 +66,8 @@ export class TableFile implements LevelTable {
   hasSingleVersions = false;
   /** How many gets have verified a block of it because that is not known. */
   doubtfulGets = 0;
+  /** By offset. */
+  #largeBlocks: Map<number, LargeBlock> | undefined;
   /** Set once the tail is verified. Node's CRC-32 then recognizes it several times faster than our CRC-32C. */
   #tail: (TailLayout & { readonly at: number; readonly checksum: number }) | undefined;
 
@@ -119,13 +130,25 @@ export class TableFile implements LevelTable {
       let end = from;
       while (next <= last && end - from < pieceBytes) {
         const handle = map.handleOf(next++);
+        const large = this.#largeBlocks?.get(handle.offset);
+        if (large !== undefined) {
+          checkLargeBlock(large, (start, to) => pieces.read(file, start, to));
+          break;
+        }
         handles.push(handle);
         end = handle.offset + handle.size + trailerBytes;
       }
       const piece = pieces.read(file, from, end);
-      for (const handle of handles) checkBlock(piece, handle, from);
+      for (const handle of handles) this.#checkBlock(piece, handle, from);
       return next <= last ? { first: next, last } : undefined;
     });
+  }
+
+  #checkBlock(piece: Buffer, handle: Handle, from: number): void {
+    checkBlock(piece, handle, from);
+    if (handle.size < largeValueBytesMin) return;
+    const large = largeBlockOf(piece.subarray(handle.offset - from), handle);
+    if (large !== undefined) (this.#largeBlocks ??= new Map()).set(handle.offset, large);
   }
 
   #readMap(file: number): TableMap {
