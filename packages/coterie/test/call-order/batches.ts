@@ -2,7 +2,7 @@
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import type { AnyKv } from '@coterie/kv';
 import { SeededRandom } from '@coterie/raft/testing';
-import { createLocks, type CallOptions, type CoterieError, type ExtendedKv } from '../../src/index.js';
+import { createLocks, type CallOptions, type CoterieError, type ExtendedKv, type Lease } from '../../src/index.js';
 import { inHours, keys, numberIn, readingWrites, reads, singleWrites, type State, type View } from './calls.js';
 import { faultOf, type Made } from './check.js';
 
@@ -24,6 +24,9 @@ const mixes: readonly Name[][] = [
   [...namesOf(makers), ...namesOf(singleWrites), ...namesOf(readingWrites)],
   ['put', 'add', 'get', 'update', 'update', 'expire', 'expire'],
   ['clear', 'txn', 'put', 'range', 'update', 'expire'],
+  ['txn', 'getAndLease', 'get', 'update'],
+  // Writes that are sent before the first update or expire take a shorter path.
+  ['clear', 'clear', 'put', 'update'],
 ];
 const pauses = [() => Promise.resolve(), () => setImmediate(), () => setTimeout(1)];
 const givenUp = ['ERR_ABORTED', 'ERR_TIMEOUT', 'ERR_NO_LEADER'];
@@ -48,11 +51,14 @@ async function runBatch(world: World, random: SeededRandom, prefix: string, hasF
   const first: State = new Map(
     keys.filter(() => random.nextInt(2) > 0).map((key) => [key, { value: 7, hours: Infinity }]),
   );
-  await Promise.all([...first.keys()].map((key) => world.kv.put(prefix + key, '7')));
+  const [lease] = await Promise.all([
+    world.kv.lease({ ttlMs: 3_600_000, keepAlive: false }),
+    ...[...first.keys()].map((key) => world.kv.put(prefix + key, '7')),
+  ]);
   // A close would wait for the lock's holder, and so would not meet the calls.
   const locks = hasFault && random.nextInt(2) > 0 ? undefined : createLocks(world.kv, { ttlMs: 60_000 });
   const lock = await locks?.mutex(prefix).acquire();
-  const views = viewsOf(world.kv, lock?.kv, prefix);
+  const views = viewsOf(world.kv, lock?.kv, prefix, lease);
   const batch = await makeCalls(views, random, hasFault ? () => world.disturb!(random) : undefined);
   // After a fault, the lock may be gone with its handle.
   await Promise.allSettled([lock?.release()]);
@@ -62,12 +68,12 @@ async function runBatch(world: World, random: SeededRandom, prefix: string, hasF
   return fault && `${fault}, in ${batch.map(described).join(' ')}`;
 }
 
-function viewsOf(kv: ExtendedKv, fenced: AnyKv | undefined, prefix: string): View[] {
+function viewsOf(kv: ExtendedKv, fenced: AnyKv | undefined, prefix: string, lease: Lease): View[] {
   const nested = kv.namespace(prefix.slice(0, 1)).namespace(prefix.slice(1));
   const plain = [kv.namespace(prefix), nested, ...(fenced ? [fenced.namespace(prefix)] : [])] as View['kv'][];
   return plain.flatMap((each): View[] => [
-    { kv: each, key: String, value: String },
-    { kv: each.withEncoding({ key: 'bytes', value: 'json' }), key: (name) => Buffer.from(name), value: Number },
+    { kv: each, lease, key: String, value: String },
+    { kv: each.withEncoding({ key: 'bytes', value: 'json' }), lease, key: (name) => Buffer.from(name), value: Number },
   ]);
 }
 
@@ -96,7 +102,9 @@ async function makeCalls(views: View[], random: SeededRandom, disturb?: () => Pr
     run++;
     await random.pick(pauses)();
   }
-  await Promise.all(pending);
+  // Within a run, the revocation would wait for held writes anyway.
+  await Promise.resolve();
+  await Promise.all([...pending, Promise.allSettled([views[0]!.lease.revoke()])]);
   return batch;
 }
 

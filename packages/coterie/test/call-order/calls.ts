@@ -1,6 +1,6 @@
 // The calls of a batch, each with what it does to a model of three counters.
 import type { SeededRandom } from '@coterie/raft/testing';
-import { clear, type CallOptions, type ExtendedKv } from '../../src/index.js';
+import { clear, type CallOptions, type ExtendedKv, type Lease } from '../../src/index.js';
 
 export const keys = ['a', 'b', 'c'];
 const hourMs = 3_600_000;
@@ -15,6 +15,8 @@ export type State = Map<string, Stored>;
 /** A view of the batch's keys, and its encoding of keys and values. */
 export interface View {
   readonly kv: ExtendedKv<unknown, unknown>;
+  /** It is revoked right after the batch's last call. */
+  readonly lease: Lease;
   key(name: string): unknown;
   value(n: number): unknown;
 }
@@ -23,6 +25,8 @@ export interface Answer {
   readonly result: unknown;
   /** Set by a call of one request that has certainly created a revision. */
   readonly revision?: number;
+  /** How often an update has called its function. */
+  readonly attempts?: number;
 }
 
 export interface Write {
@@ -91,23 +95,35 @@ export const singleWrites = {
   txn(key, random) {
     const value = 1 + random.nextInt(99);
     const compared = random.pick([...keys.map((each) => [each]), ['b', 'c']]);
+    const deleted = random.pick(keys);
     return {
-      written: [key],
+      written: [deleted, key],
       async send(view, opts) {
         const { kv } = view;
         const [gte, lte] = compared.map((each) => view.key(each));
         const compare = [kv.cmp.version(lte === undefined ? gte : { gte, lte }, '==', 0)];
-        const [success, failure] = [[kv.op.delete(view.key(key))], [kv.op.put(view.key(key), view.value(value))]];
+        const [success, failure] = [[kv.op.delete(view.key(deleted))], [kv.op.put(view.key(key), view.value(value))]];
         return { result: (await kv.txn({ compare, success, failure }, opts)).succeeded };
       },
       apply(state) {
         const areMissing = compared.every((each) => !state.has(each));
-        if (areMissing) state.delete(key);
+        if (areMissing) state.delete(deleted);
         else state.set(key, { value, hours: Infinity });
         return areMissing;
       },
     };
   },
+  /** It fails if the revocation overtakes it. The leased key is outside the model, which so needs no leases. */
+  getAndLease: (key) => ({
+    written: [],
+    async send(view, opts) {
+      const { kv, lease } = view;
+      const success = [kv.op.get(view.key(key)), kv.op.put(view.key('leased'), view.value(1), { lease })] as const;
+      const { results, revision } = await kv.txn({ success }, opts);
+      return { result: numberIn(results[0]), revision };
+    },
+    apply: (state) => state.get(key)?.value,
+  }),
 } satisfies Record<string, Make<Write>>;
 
 export const readingWrites = {
@@ -118,12 +134,14 @@ export const readingWrites = {
     return {
       written: [key],
       async send(view, opts) {
+        let attempts = 0;
         const fn = (_: unknown, entry: { value: unknown } | undefined): unknown => {
+          attempts++;
           const value = next(numberIn(entry));
           return value && view.value(value);
         };
         const { changed, value } = await view.kv.update(view.key(key), fn, { ...opts, ...ttlOf(hours) });
-        return { result: `${changed ? 'wrote' : 'left'} ${Number(value)}` };
+        return { result: `${changed ? 'wrote' : 'left'} ${Number(value)}`, attempts };
       },
       apply(state) {
         const old = state.get(key);

@@ -37,7 +37,7 @@ export function faultOf(batch: readonly Made[], first: State, last: State): stri
     if (result === expected) return search([...states, after]);
     return `call ${at + 1} returned ${String(result)}, not ${String(expected)}`;
   };
-  return revisionFault(batch) ?? search([first]);
+  return revisionFault(batch) ?? retryFault(batch) ?? search([first]);
 }
 
 /** A write that was given up may still be on its way. An update or expire that writes nothing can then miss it. */
@@ -53,6 +53,12 @@ function revisionFault(batch: readonly Made[]): string | undefined {
     batch.slice(0, later).some((each) => each.run === run && (each.answer?.revision ?? 0) > (answer?.revision ?? NaN)),
   );
   return at < 0 ? undefined : `call ${at + 1} overtook a write of its run`;
+}
+
+/** Nobody else writes the keys. So an update that tries again has read too early, which its retry would hide. */
+function retryFault(batch: readonly Made[]): string | undefined {
+  const at = batch.findIndex(({ answer }) => (answer?.attempts ?? 1) > 1);
+  return at < 0 || batch.slice(0, at).some(isUnknown) ? undefined : `call ${at + 1} lost a race against its own handle`;
 }
 
 function readFault(batch: readonly Made[], states: readonly State[]): string | undefined {

@@ -23,7 +23,10 @@ const cases: Case[] = [
   ['a shared worker whose host is killed', orphaned, 30],
 ];
 
-test.for(cases)('calls apply in call order on %s', { timeout: 2_000 * batches }, async ([, open, faultEvery]) => {
+test.for(cases)('calls apply in call order on %s', { timeout: 2_000 * batches }, async (each) => {
+  const [, open, faultEvery] = each;
+  // With one seed for all, every handle would repeat the same few batches.
+  const ownSeed = seed + cases.indexOf(each) * batches;
   await using world = await open();
-  expect(await wrongBatches(world, seed, batches, faultEvery)).toEqual([]);
+  expect(await wrongBatches(world, ownSeed, batches, faultEvery)).toEqual([]);
 });
