@@ -94,22 +94,19 @@ test('secrets are never printed, and survive the import of an export', async () 
 
 test.each([
   ['12', 'number'],
-  ['1.5e3', 'number'],
-  ['false', 'boolean'],
   ['12 --dry-run', 'number'],
-  ['12 --type text', undefined],
-  ['12 --type json', undefined],
-  ['007', undefined],
-  ['twelve', undefined],
-])('set with the new value %s hints at the type %s', async (args, type) => {
-  const set = `set hints/${args.replaceAll(' ', '')} fee ${args} --author ann`;
-  const { code, out, err } = await config(set);
-  expect([code, out]).toEqual([0, expect.stringMatching(/^added\tfee\t\S+\n[^\n]+\n$/)]);
-  const hint = `hint: 'fee' is stored as text; to store a ${type}, repeat the command with --type json\n`;
-  expect(err).toBe(type === undefined ? '' : hint);
-  if (args !== '12') return;
-  expect((await config(set.replace('fee 12', 'fee 13'))).err).toBe('');
-  expect(await json(`${set} --type json`)).toMatchObject([{ changes: [{ to: 12 }] }]);
+  ['false', 'boolean'],
+  ['["a"]', 'array'],
+])('set refuses the new value %s, which can be text or of type %s', async (args, type) => {
+  const { code, err } = await config(`set ambiguous fee ${args} --author ann`);
+  expect([code, err]).toEqual([2, expect.stringContaining(`of type ${type}: pass --type text or --type json`)]);
+  expect(await namespaceOf('ambiguous').current()).toBeUndefined();
+});
+
+test('set stores a new item whose type is given or clear, and text over text', async () => {
+  for (const args of ['a 12 --type text', 'a 13', 'b 12 --type json', 'c 007'])
+    await json(`set typed ${args} --author ann`);
+  expect((await namespaceOf('typed').current())?.items).toEqual({ a: '13', b: 12, c: '007' });
 });
 
 test('set keeps the type of an item, and changes can be compared, rolled back and audited', async () => {

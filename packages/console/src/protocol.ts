@@ -272,6 +272,8 @@ export interface Edit {
   readonly key: string;
   readonly json?: string | undefined;
   readonly secret?: string | undefined;
+  /** The release that the user saw when they made the edit. A later change of the item is a conflict. */
+  readonly base?: number | undefined;
 }
 
 export interface ConfigInstance {
@@ -347,7 +349,7 @@ export interface Reads {
   ];
   namespaces: [Listing, Page<Namespace & { readonly name: string }>];
   namespace: [InNamespace, Namespace];
-  items: [InNamespace & Listing, Page<Item>];
+  items: [InNamespace & Listing, Page<Item> & { readonly version: number }];
   export: [
     InNamespace,
     { readonly version: number; readonly items: Record<string, unknown>; readonly secrets: readonly string[] },
@@ -369,7 +371,14 @@ export interface Actions {
   promote: { readonly name: string };
   demote: { readonly name: string };
   remove: { readonly name: string };
-  put: { readonly key: KeyText; readonly text: string; readonly hex: boolean; readonly ifRevision: number };
+  put: {
+    readonly key: KeyText;
+    readonly text: string;
+    readonly hex: boolean;
+    readonly ifRevision: number;
+    /** Without it, the key keeps its lease. */
+    readonly ttlMs?: number | undefined;
+  };
   delete: { readonly key: KeyText; readonly ifRevision: number };
   release: Scoped & { readonly name: string; readonly token: number };
   'pause-queue': OfQueue;

@@ -84,7 +84,7 @@ export class Tab {
   async submit(label: string, fields: Readonly<Record<string, string>> = {}): Promise<void> {
     for (const [name, value] of Object.entries(fields)) {
       const field = this.dialog.locator(`[name=${name}]`);
-      await (name === 'type' ? field.selectOption(value) : field.fill(value));
+      await (['type', 'unit'].includes(name) ? field.selectOption(value) : field.fill(value));
     }
     await this.dialog.getByRole('button', { name: label, exact: true }).click();
   }
@@ -93,6 +93,17 @@ export class Tab {
   async confirm(label: string, fields: Readonly<Record<string, string>> = {}): Promise<void> {
     await this.submit(label, fields);
     await expect.poll(() => this.dialog.allInnerTexts(), { timeout: 20_000 }).toEqual([]);
+  }
+
+  /** Checks the accessibility. With COTERIE_SCREENSHOTS=FOLDER, it also saves what the page looks like. */
+  async checkLooks(name: string): Promise<void> {
+    await this.checkAccessibility();
+    const folder = process.env['COTERIE_SCREENSHOTS'];
+    if (folder === undefined) return;
+    for (const width of [360, 900, 1280]) {
+      await this.page.setViewportSize({ width, height: 900 });
+      await this.page.screenshot({ path: `${folder}/${name}-${width}.png` });
+    }
   }
 
   /** Runs axe, and checks that nothing overflows: in light at desktop width, and in dark at phone width. */

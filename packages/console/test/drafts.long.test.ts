@@ -1,24 +1,11 @@
-import type * as Console from '@coterie/console';
 import { createConfig } from '@coterie/recipes';
-import { expect, onTestFinished, test } from 'vitest';
-import { lacks } from '@coterie/test-support/requirements';
-import { chromiumPath, launch, Tab } from './browser.js';
-import { listen, openMember, secrets } from './served-console.js';
+import { expect } from 'vitest';
+import { browsedMember, browserTest, cipher } from './browsed-member.js';
+import { secrets } from './served-console.js';
 
-const cipher = { keyId: 'k', keys: { k: Buffer.alloc(32, 1) } };
-const browserTest = test.skipIf(lacks({ chromium: chromiumPath !== undefined }));
-
-/** Opens the dialog for a new item, as `admin`. Only the built console has the page. */
+/** Opens the dialog for a new item, as `admin`. */
 async function addItem() {
-  const built = new URL('../dist/index.js', import.meta.url).href;
-  const { createConsole } = (await import(/* @vite-ignore */ built)) as typeof Console;
-  const peer = await openMember();
-  const browser = await launch();
-  onTestFinished(async () => {
-    await Promise.all([browser.close(), peer.close()]);
-  });
-  const tab = await Tab.open(browser, `${await listen(createConsole(peer, { config: { cipher } }))}/`);
-  await tab.signIn('admin', secrets.admin);
+  const { peer, tab } = await browsedMember();
   await tab.go('config?namespace=pay');
   await tab.button('Add item').click();
   return { peer, tab };
@@ -59,4 +46,82 @@ browserTest('a failed sign-out is reported', { timeout: 90_000 }, async () => {
   await tab.button('Sign out').click();
   await tab.sees('You are still signed in', tab.dialog);
   expect(await tab.page.context().cookies()).toHaveLength(1);
+});
+
+/** Shows a namespace whose first release has these items. */
+async function withItems(items: Record<string, unknown>) {
+  const { peer, tab } = await browsedMember();
+  const namespace = createConfig(peer).namespace('pay');
+  const publish = async (key: string, value: unknown): Promise<void> => {
+    const { version } = await (await namespace.draft()).set(key, value).publish({ author: 'bob' });
+    await tab.sees(`Items of v${version}`);
+    await tab.row(key, JSON.stringify(value)).waitFor();
+  };
+  const edit = async (key: string, value: string): Promise<void> => {
+    await tab.button(`Edit: ${key}`).click();
+    await tab.confirm('Add to draft', { value });
+  };
+  await (await namespace.draft()).replace(items).publish({ author: 'ann' });
+  await tab.go('config?namespace=pay');
+  return { tab, namespace, publish, edit };
+}
+
+browserTest.for(['saved', 'unsaved'])('a stale %s draft is a conflict', { timeout: 90_000 }, async (kind) => {
+  const key = '<img src=x>';
+  const { tab, namespace, publish, edit } = await withItems({ [key]: 1 });
+  await edit(key, '2');
+  if (kind === 'saved') {
+    await tab.button('Save draft').click();
+    await tab.confirm('Save', { name: 'older' });
+  }
+  await publish(key, 3);
+  for (const button of ['Review and publish', 'Start gray release', ...(kind === 'saved' ? [] : ['Save draft'])]) {
+    await tab.button(button).click();
+    await tab.sees(`would overwrite later changes to 'pay': '${key}' changed`, tab.dialog);
+    if (button === 'Review and publish') await tab.checkLooks(`stale-${kind}`);
+    await tab.confirm('Close');
+  }
+  expect((await namespace.current())?.items).toEqual({ [key]: 3 });
+});
+
+browserTest('edits of the newest values are published on top of other changes', { timeout: 90_000 }, async () => {
+  const { tab, namespace, publish, edit } = await withItems({ a: 1, b: 1, c: 1 });
+  await edit('a', '2');
+  await edit('b', '2');
+  await publish('b', 3);
+  await publish('c', 3);
+  await tab.button('Undo: b').click();
+  await edit('b', '4');
+  await tab.button('Review and publish').click();
+  await tab.confirm('Publish');
+  expect((await namespace.current())?.items).toEqual({ a: 2, b: 4, c: 3 });
+});
+
+browserTest('a new item gets its type as with config set', { timeout: 90_000 }, async () => {
+  const { tab, namespace } = await withItems({ enabled: true, pin: '1' });
+  for (const [key, value, refusal] of [
+    ['enabled', 'no', 'must be of type boolean'],
+    ['retries', '3', 'can be text or of type number: choose the type Text or JSON'],
+  ] as const) {
+    await tab.button('Add item').click();
+    await tab.submit('Add to draft', { key, value });
+    await tab.sees(refusal, tab.dialog);
+    await tab.checkLooks(`add-${key}`);
+    await tab.confirm('Cancel');
+  }
+  for (const fields of [
+    { key: 'enabled', value: 'false' },
+    { key: 'pin', value: '2' },
+    { key: 'greeting', value: 'hello' },
+    { key: 'retries', value: '3', type: 'JSON' },
+    { key: 'retries', value: '4' },
+    { key: 'zip', value: '3', type: 'Text' },
+  ]) {
+    await tab.button('Add item').click();
+    await tab.confirm('Add to draft', fields);
+  }
+  await tab.button('Review and publish').click();
+  await tab.confirm('Publish');
+  const items = { enabled: false, pin: '2', greeting: 'hello', retries: 4, zip: '3' };
+  expect((await namespace.current())?.items).toEqual(items);
 });

@@ -3,21 +3,10 @@ import { createQueue } from 'coterie';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { lacks } from '@coterie/test-support/requirements';
 import { browsedCluster } from './browsed-cluster.js';
-import { chromiumPath, type Tab } from './browser.js';
+import { chromiumPath } from './browser.js';
 
 const html = '<img src=x onerror="document.title=1">';
 const patiently = { timeout: 30_000 };
-
-/** With COTERIE_SCREENSHOTS=FOLDER, it also saves what the page looks like. */
-async function checkLooks(tab: Tab, name: string): Promise<void> {
-  await tab.checkAccessibility();
-  const folder = process.env['COTERIE_SCREENSHOTS'];
-  if (folder === undefined) return;
-  for (const width of [360, 900, 1280]) {
-    await tab.page.setViewportSize({ width, height: 900 });
-    await tab.page.screenshot({ path: `${folder}/${name}-${width}.png` });
-  }
-}
 
 describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))("a queue's view", { timeout: 180_000 }, () => {
   const { startAll, stopAll, signedIn } = browsedCluster();
@@ -55,7 +44,7 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))("a queue's view
     await tab.follow('emails');
     await tab.sees('Waiting (53)');
     await tab.row(html).waitFor();
-    await checkLooks(tab, 'waiting');
+    await tab.checkLooks('waiting');
     await tab.button('Next').click();
     await tab.row('user49@').waitFor();
     expect(await tab.row().count()).toBe(3);
@@ -65,7 +54,7 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))("a queue's view
       const text = await tab.dialog.locator('pre').innerText();
       expect([JSON.parse(text), text.includes('\u202e')]).toEqual([data, false]);
       expect(await tab.page.locator('main img, dialog img, main script, dialog script').count()).toBe(0);
-      await checkLooks(tab, `job-${at}`);
+      await tab.checkLooks(`job-${at}`);
       await tab.confirm('Close');
       await tab.button(`Cancel: ${shown}`).click();
       await tab.confirm('Delete the job');
@@ -74,7 +63,7 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))("a queue's view
     await tab.follow('Active (1)');
     await tab.button('Show: running').click();
     await tab.sees(JSON.stringify({ html }), tab.dialog);
-    await checkLooks(tab, 'active');
+    await tab.checkLooks('active');
     await tab.confirm('Close');
     expect(await tab.button('Cancel: running').count()).toBe(0);
     await tab.follow('Delayed (1)');
@@ -82,7 +71,7 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))("a queue's view
     await queue.cancel('later');
     await tab.submit('Delete the job');
     await tab.sees('No waiting or delayed job has this id', tab.dialog);
-    await checkLooks(tab, 'cancel');
+    await tab.checkLooks('cancel');
     await tab.confirm('Cancel');
     for (const [id, text] of [
       ['later', 'No job has this id'],
@@ -101,11 +90,11 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))("a queue's view
     await queue.add(0, { delayMs: 600_000 });
     const tab = await signedIn('admin', 'coordination?tab=queues');
     await tab.row('backlog', '10,000+').waitFor();
-    await checkLooks(tab, 'queues');
+    await tab.checkLooks('queues');
     await tab.follow('backlog');
     await tab.sees('Waiting (10,000+)');
     await tab.button('Drain').click();
-    await checkLooks(tab, 'drain');
+    await tab.checkLooks('drain');
     await tab.confirm('Cancel');
     expect((await queue.counts()).waiting).toBe(10_050);
 
@@ -118,9 +107,9 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))("a queue's view
     await tab.button('Drain').click();
     await tab.submit('Drain');
     await tab.sees('Draining for', tab.dialog);
-    await checkLooks(tab, 'draining');
+    await tab.checkLooks('draining');
     await tab.confirm('Close');
-    await checkLooks(tab, 'draining-closed');
+    await tab.checkLooks('draining-closed');
     await tab.page.getByText('Removed 10,050 jobs.').waitFor({ timeout: 120_000 });
     await tab.sees('This queue has no waiting jobs.');
     await tab.sees('Delayed (1)');

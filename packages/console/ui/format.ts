@@ -10,14 +10,21 @@ export function size(bytes: number): string {
     : `${count(Math.round((10 * bytes) / 1024 ** power) / 10)} ${'KMG'.charAt(power - 1)}iB`;
 }
 
+const timeUnits = [
+  { name: 'd', minorName: 'h', minorMs: 3_600_000, minors: 24 },
+  { name: 'h', minorName: 'min', minorMs: 60_000, minors: 60 },
+  { name: 'min', minorName: 's', minorMs: 1_000, minors: 60 },
+];
+
+/** In the largest unit of which it has at least two, and the next smaller one: "90 min", "2 h 30 min". */
 export function duration(ms: number): string {
-  const units = [
-    [86_400_000, 'd'],
-    [3_600_000, 'h'],
-    [60_000, 'min'],
-  ] as const;
-  const [unitMs, unit] = units.find(([each]) => ms >= 2 * each) ?? [1_000, 's'];
-  return `${ms < 10_000 ? Math.round(ms / 100) / 10 : Math.round(ms / unitMs)} ${unit}`;
+  for (const { name, minorName, minorMs, minors } of timeUnits) {
+    const total = Math.round(ms / minorMs);
+    if (total < 2 * minors) continue;
+    const rest = total % minors;
+    return `${Math.floor(total / minors)} ${name}${rest === 0 ? '' : ` ${rest} ${minorName}`}`;
+  }
+  return `${ms < 10_000 ? Math.round(ms / 100) / 10 : Math.round(ms / 1_000)} s`;
 }
 
 /** In the browser's time zone. The date is omitted for today. */

@@ -3,6 +3,8 @@
  *
  * @packageDocumentation
  */
+export type { NamespaceDraft } from './config/draft.js';
+export { impliedType, jsonTypeOf } from './config/formats/implied-type.js';
 export { exactNumber } from './config/formats/numbers.js';
 export { configArea, keysOf as configKeysOf } from './config/storage/keys.js';
 export { placeOfJob } from './cron/job-place.js';

@@ -8,7 +8,8 @@ const change = ['author', 'comment', 'expect'] as const;
 export const configCommand: CommandSpec = {
   summary: 'read, change and roll out live configuration',
   description: `Every change needs --author. set, delete and import publish one release, or none if nothing changes.
-set stores text, unless the item has another type or --type json is given. The VALUE - reads standard input.
+set keeps an item's type. A new item is text, and needs --type if it also reads as JSON, such as 3 or false.
+The VALUE - reads standard input.
 import replaces all items, unless --merge is given. The format comes from the file name, or from --format.
 import and gray start publish nothing if they print a warning, unless --yes is given.
 Secrets are never printed, exported or replaced. An application's schema and authorize hook do not apply here.

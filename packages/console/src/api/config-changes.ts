@@ -1,7 +1,8 @@
 import { invalid } from '@coterie/errors';
 import { isPlainObject } from '@coterie/kv';
-import { createConfig, type ConfigNamespace, type Draft, type Gray, type GrayRule } from '@coterie/recipes';
-import { exactNumber } from '@coterie/recipes/layout';
+import { createConfig, type ConfigItems, type ConfigNamespace, type Draft } from '@coterie/recipes';
+import type { Gray, GrayRule } from '@coterie/recipes';
+import { exactNumber, jsonTypeOf, type NamespaceDraft } from '@coterie/recipes/layout';
 import { HttpError } from '../http/http-error.js';
 import { parseJson } from '../http/request-body.js';
 import { limits } from '../limits.js';
@@ -10,6 +11,7 @@ import { Input, type ActionRoutes, type Call, type ReadRoutes } from './call.js'
 import { changeOf, rangeOfNamespace, type Located } from './config-reads.js';
 import { fieldText } from './listing.js';
 
+type PageDraft = NamespaceDraft<ConfigItems>;
 type Names =
   'publish' | 'save-draft' | 'discard-draft' | 'rollback' | `${'start' | 'widen' | 'promote' | 'abandon'}-gray`;
 
@@ -33,8 +35,6 @@ const authorship = (input: Input<{ comment: string }>, { user }: Call) => ({
   comment: input.text('comment'),
 });
 
-const typeOf = (value: unknown): string => (value === null ? 'null' : Array.isArray(value) ? 'array' : typeof value);
-
 export const draftReads: Pick<ReadRoutes, 'preview'> = {
   async preview(input, call) {
     const namespace = handleOf(input, call);
@@ -42,14 +42,15 @@ export const draftReads: Pick<ReadRoutes, 'preview'> = {
     const { baseVersion } = draft;
     const expect = input.has('saved') ? ((await namespace.current())?.version ?? 0) : baseVersion;
     const warnings = draft.warnings().map(({ message }) => message);
-    if (expect !== baseVersion)
-      warnings.push(
-        `the draft and this diff are based on v${baseVersion}; its edits will be applied on top of v${expect}`,
-      );
+    if (expect !== baseVersion) {
+      // Publishing would fail, so the reviewer learns of the conflict now.
+      await draft.checkEdits(baseVersion);
+      warnings.push(`the draft is based on v${baseVersion}; its edits will be applied on top of v${expect}`);
+    }
     const changes = draft.diff();
-    const retyped = changes.filter(({ type, from, to }) => type === 'changed' && typeOf(from) !== typeOf(to));
+    const retyped = changes.filter(({ type, from, to }) => type === 'changed' && jsonTypeOf(from) !== jsonTypeOf(to));
     for (const { key, from, to } of input.has('file') ? retyped.slice(0, limits.pageRows) : [])
-      warnings.push(`'${key}' changes from ${typeOf(from)} to ${typeOf(to)}`);
+      warnings.push(`'${key}' changes from ${jsonTypeOf(from)} to ${jsonTypeOf(to)}`);
     return { expect, changes: changes.map(changeOf), warnings };
   },
 };
@@ -94,9 +95,11 @@ async function grayOf(input: Input<Actions['abandon-gray']>, call: Call): Promis
   throw new HttpError(409, 'this gray release has ended, and another one has its name');
 }
 
-async function draftOf(namespace: ConfigNamespace, input: Input<DraftInput>, { user }: Call): Promise<Draft> {
+async function draftOf(namespace: ConfigNamespace, input: Input<DraftInput>, { user }: Call): Promise<PageDraft> {
   const author = user.name;
-  const draft = await (input.has('saved') ? openSaved(namespace, input, author) : namespace.draft({ author }));
+  const opening = input.has('saved') ? openSaved(namespace, input, author) : namespace.draft({ author });
+  const draft = (await opening) as PageDraft;
+  const keysByBase = new Map<number, Set<string>>();
   const budget = { values: 0, secrets: 0 };
   if (input.has('file')) applyFile(draft, input.object('file'), budget);
   for (const [at, each] of input.list('edits').entries()) {
@@ -108,8 +111,11 @@ async function draftOf(namespace: ConfigNamespace, input: Input<DraftInput>, { u
       draft.setSecret(key, edit.text('secret', limits.bodyBytes));
     } else if (edit.has('json')) setJson(draft, key, edit.text('json', limits.bodyBytes), budget);
     else draft.delete(key);
+    const base = edit.has('base') ? edit.integer('base') : draft.baseVersion;
+    if (base !== draft.baseVersion) keysByBase.set(base, (keysByBase.get(base) ?? new Set<string>()).add(key));
     if (at % editsPerStep === 0) await user.charge(0);
   }
+  for (const [base, keys] of keysByBase) await draft.checkEdits(base, keys);
   return draft;
 }
 

@@ -35,14 +35,14 @@ export const configReads: Pick<ReadRoutes, Names> = {
   namespace: async (input, call) => overviewOf(call, input.text('scope'), input.text('namespace')),
 
   async items(input, { user }) {
-    const { items = {}, secrets = [] } = (await namespaceOf(input, user).current()) ?? {};
+    const { version = 0, items = {}, secrets = [] } = (await namespaceOf(input, user).current()) ?? {};
     const [filter, from] = [input.text('filter').toLowerCase(), input.text('from')];
     const values = new Map(Object.entries(items));
     const keys = [...values.keys(), ...secrets]
       .filter((key) => key >= from && key.toLowerCase().includes(filter))
       .sort();
     const rows = keys.slice(0, limits.pageRows).map((key): Item => ({ key, json: jsonOf(values.get(key)) }));
-    return { items: rows, next: keys[limits.pageRows] };
+    return { items: rows, next: keys[limits.pageRows], version };
   },
 
   async export(input, { user }) {

@@ -81,7 +81,8 @@ export const keyActions: Pick<ActionRoutes, 'put' | 'delete'> = {
     const value = input.flag('hex') ? parseHex('value', text) : Buffer.from(text);
     const ifRevision = input.integer('ifRevision');
     const kv: Kv<Uint8Array, Uint8Array> = user.kv().withEncoding(asBytes);
-    const result = await kv.put(bytesOf(keyOf(input)), value, { ifRevision, lease: 'keep' });
+    const expiry = input.has('ttlMs') ? { ttlMs: input.integer('ttlMs') } : { lease: 'keep' as const };
+    const result = await kv.put(bytesOf(keyOf(input)), value, { ifRevision, ...expiry });
     if (!result.ok) throw conflict(ifRevision, result.current?.modRevision);
   },
 

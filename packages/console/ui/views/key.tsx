@@ -3,7 +3,7 @@ import type { KeyDetail, KeyVersion, Value } from '../../src/protocol.js';
 import { act, useRead } from '../api.js';
 import { count, duration, size } from '../format.js';
 import { ask } from '../parts/dialog.js';
-import { Card, Facts, Field } from '../parts/layout.js';
+import { Card, Facts, Field, type Fields } from '../parts/layout.js';
 import { Empty, Loaded, Notice, spacedHex, ValueText } from '../parts/states.js';
 import { Table, type Columns } from '../parts/table.js';
 import { go } from '../route.js';
@@ -92,9 +92,41 @@ function ValueFields({ value }: { value?: Value }): VNode {
   );
 }
 
+const msPerUnit: Readonly<Record<string, number>> = {
+  seconds: 1_000,
+  minutes: 60_000,
+  hours: 3_600_000,
+  days: 86_400_000,
+};
+
+function TtlFields({ leased = false }: { leased?: boolean }): VNode {
+  const hint = leased ? 'If empty, the key keeps its TTL or lease.' : 'If empty, the key does not expire.';
+  return (
+    <div class="pair">
+      <Field label="TTL" hint={hint}>
+        <input name="ttl" type="number" min={0} step="any" />
+      </Field>
+      <Field label="Unit">
+        <select name="unit">
+          {Object.keys(msPerUnit).map((unit) => (
+            <option>{unit}</option>
+          ))}
+        </select>
+      </Field>
+    </div>
+  );
+}
+
+function ttlMsOf(field: Fields): number | undefined {
+  if (field('ttl') === '') return undefined;
+  const ttlMs = Math.round(Number(field('ttl')) * msPerUnit[field('unit')]!);
+  if (ttlMs === 0) throw new Error('the TTL must be above 0');
+  return ttlMs;
+}
+
 function KeyActions({
   name: key,
-  entry: { value, modRevision: ifRevision },
+  entry: { value, lease, modRevision: ifRevision },
 }: {
   name: string;
   entry: KeyDetail;
@@ -108,13 +140,21 @@ function KeyActions({
       body: (
         <>
           <p>
-            <code>{key}</code> is saved only if it is still at revision {count(ifRevision)}. It keeps its lease.
+            <code>{key}</code> is saved only if it is still at revision {count(ifRevision)}.
           </p>
           <RecipeWarning name={key} />
           <ValueFields value={value} />
+          <TtlFields leased={lease !== undefined} />
         </>
       ),
-      run: (field) => act('put', { key, ifRevision, text: withLineBreaks(field('value')), hex: field('hex') !== '' }),
+      run: (field) =>
+        act('put', {
+          key,
+          ifRevision,
+          text: withLineBreaks(field('value')),
+          hex: field('hex') !== '',
+          ttlMs: ttlMsOf(field),
+        }),
     });
   const remove = (): void =>
     ask('Delete key?', {
@@ -151,6 +191,7 @@ export function askToCreate(prefix: string): void {
           <input name="key" required defaultValue={prefix} autocomplete="off" autocapitalize="off" />
         </Field>
         <ValueFields />
+        <TtlFields />
       </>
     ),
     run: async (field) => {
@@ -159,6 +200,7 @@ export function askToCreate(prefix: string): void {
         ifRevision: 0,
         text: field('value').replaceAll('\r\n', '\n'),
         hex: field('hex') !== '',
+        ttlMs: ttlMsOf(field),
       });
       go('keys', { key: field('key') });
     },

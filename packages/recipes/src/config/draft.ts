@@ -26,9 +26,10 @@ import {
   type Expected,
   type Release,
 } from './release.js';
+import { refuseStaleEdits } from './stale-edits.js';
 import { commit, type Authorship, type Plan } from './storage/commit.js';
 import { encodeLimited, refOf, type DraftRecord, type StoredRelease } from './storage/records.js';
-import type { Snapshot } from './storage/snapshot.js';
+import { withSnapshot, type Snapshot } from './storage/snapshot.js';
 import { canonicalJson, checkName, commentOf, jsonValueOf, tooLarge } from './values.js';
 
 /** Options of `draft.publish()`. */
@@ -37,7 +38,7 @@ export interface PublishOptions<C = ConfigItems> extends CallOptions {
   comment?: string | undefined;
   /**
    * The main release that the caller has seen; 0 for none. Default: the base of the draft. Naming a newer one applies
-   * the edits on top of it.
+   * the edits on top of it, unless that would undo a later change of an edited item.
    */
   expect?: Release<C> | number | undefined;
 }
@@ -74,8 +75,8 @@ export interface Draft<C = ConfigItems> {
   /**
    * Publishes the draft as the next main release, and deletes its saved copy. The draft is then based on that release.
    *
-   * @throws CoterieError ERR_CONFLICT with `diff` if the main release is not the expected one; ERR_INVALID_ARGUMENT
-   *   with `issues` if the schema fails; ERR_PERMISSION; ERR_TOO_LARGE
+   * @throws CoterieError ERR_CONFLICT with `diff` if the main release is not the expected one, or has changed an item
+   *   that the draft edits; ERR_INVALID_ARGUMENT with `issues` if the schema fails; ERR_PERMISSION; ERR_TOO_LARGE
    */
   publish(opts: PublishOptions<C>): Promise<Release<C>>;
 }
@@ -107,6 +108,12 @@ export async function originOf(snapshot: Snapshot, saved?: DraftRecord): Promise
   const rolledBack =
     base?.info.restores === undefined ? undefined : await snapshot.intactRelease(base.info.baseVersion);
   return { baseVersion: saved?.baseVersion ?? base?.info.version ?? 0, base, rolledBack, saved };
+}
+
+/** The items that the edits were made on, unless retention has removed that release. */
+function baseOf({ baseVersion, base }: DraftOrigin): Content | undefined {
+  if (baseVersion === 0) return noContent;
+  return base?.info.version === baseVersion ? base.content : undefined;
 }
 
 export class NamespaceDraft<C> implements Draft<C> {
@@ -256,7 +263,9 @@ export class NamespaceDraft<C> implements Draft<C> {
       const draft = origin.saved?.name;
       if (draft !== undefined) await this.#checkSaved(snapshot, draft, origin, edits);
       const base = (await snapshot.current())?.content ?? noContent;
-      const content = withEdits(base, await this.#seal(this.#rebased(edits, origin, base), base, snapshot));
+      const content = withEdits(base, await this.#seal(edits, base, snapshot));
+      const edited = { keys: edits.keys(), baseVersion: origin.baseVersion, base: baseOf(origin), result: content };
+      refuseStaleEdits(context.name, snapshot, base, edited);
       const fields = gray === undefined ? stamp : { ...stamp, gray, overrides: [...edits.keys()].sort() };
       const release = await nextRelease(context, snapshot, fields, content);
       const action = gray === undefined ? 'publish' : 'gray.start';
@@ -268,6 +277,21 @@ export class NamespaceDraft<C> implements Draft<C> {
         ops: draft === undefined ? [] : [context.kv.op.delete(context.keys.draft(draft))],
       };
     };
+  }
+
+  /**
+   * Checks edits as `publish()` would if they had been made on the release `baseVersion`. The console needs that,
+   * because its page collects edits over several releases before they become a draft.
+   *
+   * @throws CoterieError ERR_CONFLICT
+   */
+  async checkEdits(baseVersion: number, keys: Iterable<string> = this.#edits.keys()): Promise<void> {
+    const context = this.#context;
+    const edited = { keys: [...keys], baseVersion, result: this.#preview() };
+    await withSnapshot(context, new Deadline({}, context.clock), async (snapshot) => {
+      const base = baseOf({ baseVersion, base: await snapshot.release(baseVersion) });
+      refuseStaleEdits(context.name, snapshot, (await snapshot.current())?.content ?? noContent, { ...edited, base });
+    });
   }
 
   /** Edits by an unnamed editor count as the caller's, so that they cannot bypass the two-person rule. */
@@ -292,7 +316,7 @@ export class NamespaceDraft<C> implements Draft<C> {
     throw conflict(problem, snapshot, diffOf(this.#preview(edits), theirs));
   }
 
-  /** The edits for a newer base. A key that became a secret after the draft started stays one. */
+  /** The edits to save. A key that became a secret after the draft started stays one. */
   #rebased(edits: ReadonlyMap<string, Edit>, origin: DraftOrigin, base: Content): Map<string, Edit> {
     const rebased = new Map(edits);
     for (const [key, edit] of edits) {

@@ -136,14 +136,16 @@ describe('secrets', () => {
     expect(await dump()).not.toContain('second one');
   });
 
-  it('stay secret if a draft that predates them is saved, or published on top', async () => {
+  it('stay secret if a draft that predates them is saved or published', async () => {
     const { editor, dump } = scene({ cipher });
     const draft = (await editor.draft()).set('password', password);
     await setPassword(editor, 'earlier');
     await draft.save({ name: 'early', author: 'ann' });
     expect(await dump()).not.toContain(password);
-    const { secrets, items } = await draft.publish({ author: 'bob', expect: 1 });
-    expect([secrets, items.password]).toEqual([['password'], password]);
+    expect(await failure(draft.publish({ author: 'bob', expect: 1 }))).toMatchObject({
+      code: 'ERR_CONFLICT',
+      diff: [{ key: 'password', type: 'added', secret: true }],
+    });
     expect(await dump()).not.toContain(password);
   });
 
@@ -182,7 +184,9 @@ describe('secrets', () => {
     const draft = await configOf(b, {}).namespace('app', { schema }).draft();
     expect(() => draft.set('password', 'clear')).toThrow(/cipher is required/);
     await draft.set('n', 1).publish({ author: 'bob' });
-    expect((await configOf(b, {}).namespace('app').client()).get('password')).toBeUndefined();
+    const client = await configOf(b, {}).namespace('app').client();
+    expect(() => client.get('password', 'fallback')).toThrow("cipher is required to read the secret 'password'");
+    expect([client.get('n'), client.get('missing', 2), client.release?.secrets]).toEqual([1, 2, ['password']]);
     expect((await editor.current())?.items.password).toBe(password);
   });
 

@@ -8,16 +8,17 @@ import type { Place } from './changes.js';
 
 type Items = Record<string, unknown>;
 
-/** The recipes' own reader and writer. They run here, because a large file would block the member for seconds. */
+/** The recipes' own functions. They run here, because a large file would block the member for seconds. */
 interface Formats {
   parseConfig(
     bytes: Uint8Array,
     format: string,
   ): Promise<{ items: Items; warnings: readonly { line: number; message: string }[] }>;
   formatConfig(release: { items: Items; secrets: readonly string[] }, format: string): Promise<string>;
+  impliedType(text: string, current: unknown, remedy: string): 'text' | 'json';
 }
 
-const loadFormats = (): Promise<Formats> =>
+export const loadFormats = (): Promise<Formats> =>
   import(new URL('console-formats.js', location.href).href) as Promise<Formats>;
 const formats = ['yaml', 'json', 'env', 'properties'];
 const formatOptions = () => formats.map((format) => <option>{format}</option>);
@@ -63,7 +64,7 @@ export function askToImport(place: Place, edits: readonly Edit[], setEdits: (edi
       const { items, warnings } = await (await loadFormats()).parseConfig(bytes, field('format') || formatOf(file));
       const preview = await read('preview', { ...place, edits: [], file: { json: JSON.stringify(items), merge } });
       const kept = edits.filter(({ key, secret }) => !Object.hasOwn(items, key) && (merge || secret !== undefined));
-      setEdits([...kept, ...preview.changes.map(({ key, to }) => ({ key, json: to }))]);
+      setEdits([...kept, ...preview.changes.map(({ key, to }) => ({ key, json: to, base: preview.expect }))]);
       const notes = [...warnings.map(({ line, message }) => `line ${line}: ${message}`), ...preview.warnings];
       if (preview.changes.length === 0) notes.push('the file changes no item');
       if (notes.length > 0)

@@ -1,14 +1,14 @@
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Edit, Item, SavedDraft } from '../../../src/protocol.js';
-import { act } from '../../api.js';
+import { act, read } from '../../api.js';
 import { plural, time } from '../../format.js';
 import { ask } from '../../parts/dialog.js';
 import { Card, Field, Search, type Fields } from '../../parts/layout.js';
 import { Badge, Empty } from '../../parts/states.js';
 import { PagedTable, RowButton, Table, usePages, type Columns } from '../../parts/table.js';
 import { mask, type Place, type TabProps } from './changes.js';
-import { askToExport, askToImport } from './files.js';
+import { askToExport, askToImport, loadFormats } from './files.js';
 import { DraftButtons } from './review.js';
 
 /** The unsaved edits of each namespace. They survive navigation, and never enter the browser's storage. */
@@ -56,13 +56,16 @@ export function Items({ place, info }: TabProps): VNode {
   const [filter, setFilter] = useState('');
   const [edits, setEdits] = useEdits(place);
   const without = (key: string): Edit[] => edits.filter((each) => each.key !== key);
-  const put = (edit: Edit): void => setEdits([...without(edit.key), edit]);
   const editOf = (key: string): Edit | undefined => edits.find((each) => each.key === key);
+  const paging = usePages('items', { ...place, filter });
+  const shownVersion = paging.live.data?.version ?? info.current?.version ?? 0;
+  const put = (edit: Edit): void =>
+    setEdits([...without(edit.key), { ...edit, base: editOf(edit.key)?.base ?? shownVersion }]);
   const edit = (item?: Item): void =>
     ask(item ? 'Edit item' : 'Add item', {
       confirm: 'Add to draft',
       body: <ItemFields item={item} setsSecrets={info.setsSecrets} />,
-      run: (field) => put(editFrom(field)),
+      run: async (field) => put(await editFrom(field, (key) => currentValue(place, key, editOf(key)))),
     });
   const editLatest = (item: Item): void => edit({ ...item, json: editOf(item.key)?.json ?? item.json });
   const columns: Columns<Item> = {
@@ -115,7 +118,7 @@ export function Items({ place, info }: TabProps): VNode {
       <Card title={info.current ? `Items of v${info.current.version}` : 'Items'} actions={actions}>
         <PagedTable
           kind="items"
-          paging={usePages('items', { ...place, filter })}
+          paging={paging}
           columns={columns}
           idOf={({ key }) => key}
           empty={
@@ -130,13 +133,19 @@ export function Items({ place, info }: TabProps): VNode {
   );
 }
 
+const typeHints: Readonly<Record<string, string>> = {
+  Automatic: 'An existing item keeps its type. For a new value such as 3 or false, choose Text or JSON.',
+  JSON: 'A number, true, false, null, a list or an object.',
+};
+
 function ItemFields({ item, setsSecrets }: { item: Item | undefined; setsSecrets: boolean }): VNode {
   const stored: unknown = item?.json === undefined ? '' : JSON.parse(item.json);
   // A text area would drop carriage returns.
   const isText = typeof stored === 'string' && !stored.includes('\r');
   const isSecret = item !== undefined && item.json === undefined;
-  const [type, setType] = useState(isSecret ? 'Secret' : isText ? 'Text' : 'JSON');
-  const types = isSecret ? ['Secret'] : ['Text', 'JSON', ...(setsSecrets ? ['Secret'] : [])];
+  const storedType = isSecret ? 'Secret' : isText ? 'Text' : 'JSON';
+  const [type, setType] = useState(item === undefined ? 'Automatic' : storedType);
+  const types = isSecret ? ['Secret'] : ['Automatic', 'Text', 'JSON', ...(setsSecrets ? ['Secret'] : [])];
   return (
     <>
       <Field label="Key">
@@ -149,7 +158,7 @@ function ItemFields({ item, setsSecrets }: { item: Item | undefined; setsSecrets
           autocapitalize="off"
         />
       </Field>
-      <Field label="Type" hint={type === 'JSON' ? 'A number, true, false, null, a list or an object.' : undefined}>
+      <Field label="Type" hint={typeHints[type]}>
         <select name="type" value={type} onChange={(event) => setType(event.currentTarget.value)}>
           {types.map((each) => (
             <option>{each}</option>
@@ -199,10 +208,21 @@ function SecretInput(): VNode {
   );
 }
 
-function editFrom(field: Fields): Edit {
+/** The value of an item after its edit in the draft, if any. An empty string stands for a secret. */
+async function currentValue(place: Place, key: string, edit: Edit | undefined): Promise<unknown> {
+  if (edit !== undefined && deletes(edit)) return undefined;
+  const item = edit ?? (await read('items', { ...place, filter: key, from: key })).items[0];
+  return item?.key === key ? JSON.parse(item.json ?? '""') : undefined;
+}
+
+async function editFrom(field: Fields, currentOf: (key: string) => Promise<unknown>): Promise<Edit> {
   const [key, type, text] = [field('key'), field('type'), field('value').replaceAll('\r\n', '\n')];
   if (type === 'Secret') return { key, secret: text };
-  if (type === 'Text') return { key, json: JSON.stringify(text) };
+  const isText =
+    type === 'Automatic'
+      ? (await loadFormats()).impliedType(text, await currentOf(key), 'choose the type Text or JSON') === 'text'
+      : type === 'Text';
+  if (isText) return { key, json: JSON.stringify(text) };
   try {
     JSON.parse(text);
   } catch (cause) {

@@ -17,6 +17,9 @@ import { json } from './json.js';
 import { properties } from './properties.js';
 import { yaml } from './yaml.js';
 
+// This module is also the entry point of the console's bundle for the browser.
+export { impliedType } from './implied-type.js';
+
 /** A file format for import and export. */
 export type ConfigFormat = 'json' | 'yaml' | 'env' | 'properties';
 
