@@ -178,18 +178,33 @@ export interface JobQueue extends Readonly<Record<'waiting' | 'delayed' | 'activ
 
 export type UnfinishedState = 'waiting' | 'delayed' | 'active';
 
-/** `data`, which is JSON, may be cut. */
-export type UnfinishedJob = Readonly<Record<'id' | 'priority' | 'attempts' | 'data' | 'cursor', string>>;
-
-/** `data`, `progress` and `result` are JSON. A value that the job lacks is empty. */
-export interface JobDetail extends Readonly<Record<'attempt' | 'data' | 'progress' | 'result' | 'error', string>> {
-  readonly state: UnfinishedState | 'completed' | 'failed';
+/** Several jobs can have one `id`, at once or one after the other. `ref` tells them apart. */
+export interface JobRef {
+  readonly id: string;
+  readonly ref: string;
 }
 
-/** `error`, `stack` and `data`, which is JSON, may be cut. Several failed jobs can have one `id`. */
-export interface FailedJob extends Readonly<Record<'id' | 'attempts' | 'error' | 'stack' | 'data', string>> {
-  readonly cursor: string;
-  readonly key: KeyText;
+/** Why and for how long an unfinished job waits. */
+export interface JobDelay {
+  /** Empty before the first retry. */
+  readonly lastError: string;
+  /** Only for a delayed job, and only while there is a leader. */
+  readonly dueInMs?: number | undefined;
+}
+
+/** `data`, which is JSON, may be cut. */
+export type UnfinishedJob = JobRef & JobDelay & Readonly<Record<'priority' | 'attempts' | 'data' | 'cursor', string>>;
+
+type JobTexts = Readonly<Record<'attempt' | 'data' | 'progress' | 'result' | 'error' | 'stack', string>>;
+
+/** `data`, `progress` and `result` are JSON. A value that the job lacks is empty. */
+export interface JobDetail extends JobRef, JobDelay, JobTexts {
+  readonly state: UnfinishedState | 'completed' | 'failed';
+  readonly writable: boolean;
+}
+
+/** `error` and `data`, which is JSON, may be cut. */
+export interface FailedJob extends JobRef, Readonly<Record<'attempts' | 'error' | 'data', string>> {
   readonly failedAt: number;
 }
 
@@ -315,6 +330,8 @@ export type DraftInput = InNamespace & {
   readonly saved?: Pick<SavedDraft, 'name' | 'at'> | undefined;
 };
 type OfQueue = Scoped & { readonly queue: string };
+/** Without `ref`, any job with the id `name`. */
+type OfJob = OfQueue & { readonly name: string; readonly ref?: string };
 type OfInstance = Scoped & { readonly service: string; readonly name: string };
 /** `hide` leaves out the keys of recipes and configuration, unless the prefix selects them. */
 type Browsing = { readonly prefix: KeyText; readonly hide?: boolean };
@@ -335,12 +352,14 @@ export interface Reads {
   jobs: [Listing, Page<Job>];
   job: [Scoped & { readonly name: string }, Pick<Job, 'runs'>];
   queues: [Listing & { readonly limitCounts?: boolean }, Page<JobQueue>];
-  queue: [OfQueue, JobQueue];
+  /** A queue exists while it has any key. */
+  queue: [OfQueue, JobQueue & { readonly exists: boolean }];
   'queue-jobs': [
     OfQueue & Paged & { readonly state: UnfinishedState },
     Page<UnfinishedJob> & { readonly writable: boolean },
   ];
-  'queue-job': [OfQueue & { readonly name: string }, JobDetail];
+  /** Without `failedRef`, the newest job of the id. */
+  'queue-job': [OfQueue & { readonly name: string; readonly failedRef?: string | undefined }, JobDetail];
   'failed-jobs': [OfQueue & Paged, Page<FailedJob> & { readonly writable: boolean }];
   services: [Listing, Page<{ readonly name: string; readonly health: Tally }>];
   instances: [
@@ -384,9 +403,9 @@ export interface Actions {
   'pause-queue': OfQueue;
   'resume-queue': OfQueue;
   'drain-queue': OfQueue & { readonly delayed: boolean };
-  'cancel-job': OfQueue & { readonly name: string };
-  'retry-job': OfQueue & { readonly name: string; readonly cursor?: string };
-  'remove-job': OfQueue & { readonly name: string; readonly cursor?: string };
+  'cancel-job': OfJob;
+  'retry-job': OfJob;
+  'remove-job': OfJob;
   maintenance: OfInstance;
   resume: OfInstance;
   deregister: OfInstance;

@@ -147,7 +147,7 @@ describe('queues', () => {
     const [first] = (await writer.read('failed-jobs', target)).items;
     expect(first).toMatchObject({ id: 'a/1', attempts: '1', error: 'Error: bounced', data: '{"to":"ann"}' });
     await writer.act('pause-queue', target);
-    await writer.act('retry-job', { ...target, name: 'a/1', cursor: first!.cursor });
+    await writer.act('retry-job', { ...target, name: 'a/1', ref: first!.ref });
     await writer.act('remove-job', { ...target, name: 'b' });
     for (const action of ['retry-job', 'remove-job'] as const)
       await expect(writer.act(action, { ...target, name: 'b' })).rejects.toThrow(/^409/);

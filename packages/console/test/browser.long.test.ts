@@ -145,8 +145,7 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
       expect(await queue.isPaused()).toBe(true);
       await tab.checkAccessibility();
       await tab.follow('emails');
-      await tab.row('"to":"ann"').getByText(`Error: bounced ${html}`, { exact: true }).click();
-      await tab.sees('browser.long.test.ts', tab.row('"to":"ann"'));
+      await tab.row('"to":"ann"', `Error: bounced ${html}`).waitFor();
       await tab.checkAccessibility();
       await tab.button(`Retry: ${html}`).click();
       await tab.confirm('Retry');

@@ -74,6 +74,27 @@ it('lists and shows a job in each state, and cancels only those that have not st
   expect(logged).toMatchObject(['waiting', 'delayed'].map((id) => ({ action: 'cancel-job', ...target, target: id })));
 });
 
+it('spares a job that replaces the shown one at any step of a cancel', async () => {
+  const { engine } = gatewayHostOf(peer);
+  const replace = async (): Promise<void> => {
+    await queue.cancel('a');
+    await queue.add('new', { id: 'a' });
+  };
+  for (const step of ['range', 'write'] as const) {
+    await replace();
+    const { ref } = await page.read('queue-job', { ...target, name: 'a' });
+    const proceed = engine[step].bind(engine) as (...args: unknown[]) => Promise<never>;
+    const spy = vi
+      .spyOn(engine, step)
+      .mockImplementationOnce((...args: unknown[]) => replace().then(() => proceed(...args)));
+    expect((await page.call('cancel-job', { ...target, name: 'a', ref })).status).toBe(409);
+    expect(spy).toHaveBeenCalled();
+    spy.mockRestore();
+    expect(await queue.get('a')).toMatchObject({ state: 'waiting' });
+    expect(await queue.add('again', { id: 'a' })).toMatchObject({ added: false });
+  }
+});
+
 it.each([
   ['queue', { queue: '' }],
   ['queue-jobs', { state: 'failed' }],

@@ -70,7 +70,7 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))("a queue's view
     await tab.button('Cancel: later').click();
     await queue.cancel('later');
     await tab.submit('Delete the job');
-    await tab.sees('No waiting or delayed job has this id', tab.dialog);
+    await tab.sees('This job has started, was deleted', tab.dialog);
     await tab.checkLooks('cancel');
     await tab.confirm('Cancel');
     for (const [id, text] of [

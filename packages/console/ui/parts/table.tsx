@@ -49,7 +49,12 @@ export function Table<T>({ rows, columns, idOf, empty, kind }: TableProps<T> & {
 export function RowButton(props: { label: string; row: string; danger?: boolean; onClick: () => void }): VNode {
   const { label, row, danger, onClick } = props;
   return (
-    <button class={danger === true ? 'danger' : undefined} aria-label={`${label}: ${row}`} onClick={onClick}>
+    <button
+      type="button"
+      class={danger === true ? 'danger' : undefined}
+      aria-label={`${label}: ${row}`}
+      onClick={onClick}
+    >
       {label}
     </button>
   );
@@ -62,13 +67,24 @@ export interface Paging<P> {
   readonly turn: (cursors: readonly string[]) => void;
 }
 
+/** The page of each list, by the name of its read. The browser's history entry keeps it across a reload. */
+type SavedPages = Readonly<Record<string, { list: string; cursors: readonly string[] } | undefined>> | null;
+
+/** Returns each list to its first page when it renders next. */
+export const forgetPages = (): void => history.replaceState(null, '');
+
 /** Reads a list page by page. Another input starts at the first page. */
 export function usePages<N extends keyof Reads>(name: N, input: Reads[N][0], everyMs = 1_000): Paging<Reads[N][1]> {
-  const list = JSON.stringify([name, input]);
-  const [place, setPlace] = useState({ list, cursors: [] as readonly string[] });
-  const cursors = place.list === list ? place.cursors : [];
+  const list = JSON.stringify(input);
+  const [, render] = useState<object>();
+  const saved = (history.state as SavedPages)?.[name];
+  const cursors = saved?.list === list ? saved.cursors : [];
   const live = useRead(name, { ...input, from: cursors.at(-1) }, { everyMs });
-  return { live, cursors, turn: (next) => setPlace({ list, cursors: next }) };
+  const turn = (next: readonly string[]): void => {
+    history.replaceState({ ...(history.state as SavedPages), [name]: { list, cursors: next } }, '');
+    render({});
+  };
+  return { live, cursors, turn };
 }
 
 export function PagedTable<T>({ paging, ...table }: TableProps<T> & { paging: Paging<Page<T>> }): VNode {

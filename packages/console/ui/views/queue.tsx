@@ -1,15 +1,14 @@
 import type { VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
-import type { JobDetail, JobQueue, UnfinishedJob, UnfinishedState } from '../../src/protocol.js';
-import { act, read, useRead } from '../api.js';
-import { plural, sentence, visible } from '../format.js';
-import { ask, askAfter } from '../parts/dialog.js';
-import { Card, Facts, Search, Tabs, type Fields } from '../parts/layout.js';
-import { Badge, Notice } from '../parts/states.js';
-import { PagedTable, RowButton, usePages, type Columns } from '../parts/table.js';
-import { FailedJobs, jobCount, queueHref, type ListedState } from './job-queues.js';
-
-type Place = { scope: string; queue: string };
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { FailedJob, JobQueue, JobRef, UnfinishedJob, UnfinishedState } from '../../src/protocol.js';
+import { act, useRead } from '../api.js';
+import { plural, sentence, time, visible } from '../format.js';
+import { ask } from '../parts/dialog.js';
+import { Card, Search, Tabs, type Fields } from '../parts/layout.js';
+import { Badge, Empty, Notice } from '../parts/states.js';
+import { forgetPages, PagedTable, usePages, type Columns } from '../parts/table.js';
+import { dueText, JobButtons, showJob, type Place } from './job.js';
+import { jobCount, queueHref, type ListedState } from './job-queues.js';
 
 const titles = { waiting: 'Waiting', delayed: 'Delayed', active: 'Active', failed: 'Failed' };
 const states = Object.keys(titles) as ListedState[];
@@ -21,6 +20,16 @@ export function QueueView({ scope, queue, state: given }: Place & { state: strin
   const state = states.find((each) => each === given) ?? 'failed';
   const { data: summary, error } = useRead('queue', place, { everyMs: countEveryMs });
   const [draining, setDraining] = useState(false);
+  // A queue that runs empty has no keys either. Its view must not come and go with each job.
+  const hasExisted = useRef(false);
+  hasExisted.current ||= summary?.exists === true;
+  const title = `Jobs of ${visible(queue)}`;
+  if (summary !== undefined && !hasExisted.current)
+    return (
+      <Card title={title}>
+        <Empty>No queue has this name, or it holds no jobs. Check the name and the key prefix.</Empty>
+      </Card>
+    );
   const tabs = states.map(
     (each) => [each, summary ? `${titles[each]} (${jobCount(summary, each)})` : titles[each]] as const,
   );
@@ -39,9 +48,8 @@ export function QueueView({ scope, queue, state: given }: Place & { state: strin
       )}
     </>
   );
-  // The list's key returns it to its first page after a drain.
   return (
-    <Card title={`Jobs of ${visible(queue)}`} actions={actions}>
+    <Card title={title} actions={actions}>
       <Tabs
         label="Job states"
         tabs={Object.fromEntries(tabs)}
@@ -54,78 +62,63 @@ export function QueueView({ scope, queue, state: given }: Place & { state: strin
         </Notice>
       )}
       {draining && <Draining />}
-      {state === 'failed' ? <FailedJobs {...place} /> : <UnfinishedJobs key={draining} {...place} state={state} />}
+      {state === 'failed' ? <FailedJobs {...place} /> : <UnfinishedJobs {...place} state={state} />}
     </Card>
   );
 }
 
+const idCell = ({ id }: JobRef): VNode => (
+  <div class="clip tall">
+    <strong>{visible(id)}</strong>
+  </div>
+);
+
+const dataCell = ({ data }: { data: string }): VNode => (
+  <div class="clip tall">
+    <code>{visible(data)}</code>
+  </div>
+);
+
+const errorCell = (error: string): VNode => <div class="clip tall">{visible(error) || '–'}</div>;
+
+/** The list of delayed jobs has no room for a column of priorities. */
+const dueCell = ({ dueInMs, priority }: UnfinishedJob): VNode => (
+  <>
+    {dueText(dueInMs)}
+    {priority !== '0' && <small class="detail">priority {priority}</small>}
+  </>
+);
+
 function UnfinishedJobs({ state, ...place }: Place & { state: UnfinishedState }): VNode {
   const paging = usePages('queue-jobs', { ...place, state });
-  const cancelable = state !== 'active' && paging.live.data?.writable === true;
+  const writable = paging.live.data?.writable === true;
   const columns: Columns<UnfinishedJob> = {
-    Job: ({ id }) => (
-      <div class="clip tall">
-        <strong>{visible(id)}</strong>
-      </div>
-    ),
-    Priority: ({ priority }) => priority,
+    Job: idCell,
+    ...(state === 'delayed' ? { Due: dueCell } : { Priority: ({ priority }: UnfinishedJob) => priority }),
     Attempts: ({ attempts }) => attempts,
-    Data: ({ data }) => (
-      <div class="clip tall">
-        <code>{visible(data)}</code>
-      </div>
-    ),
-    Actions: ({ id }) => (
-      <div class="actions">
-        <RowButton label="Show" row={visible(id)} onClick={() => showJob(place, id)} />
-        {cancelable && <RowButton label="Cancel" row={visible(id)} danger onClick={() => askToCancel(place, id)} />}
-      </div>
-    ),
+    ...(state === 'delayed' && { 'Last error': ({ lastError }: UnfinishedJob) => errorCell(lastError) }),
+    Data: dataCell,
+    Actions: (job) => <JobButtons place={place} job={{ ...job, state }} writable={writable} />,
   };
   const empty = `This queue has no ${state} jobs.`;
-  return <PagedTable kind="jobs" paging={paging} columns={columns} idOf={({ cursor }) => cursor} empty={empty} />;
-}
-
-/** It reads once, because a generated id is found by searching the queue. */
-function showJob(place: Place, id: string): void {
-  askAfter('Job', read('queue-job', { ...place, name: id }), (job) => ({ body: <Job id={id} job={job} /> }));
-}
-
-function Job({ id, job }: { id: string; job: JobDetail }): VNode {
-  const { state, attempt, data, progress, result, error } = job;
-  const values = Object.entries({ Data: data, Progress: progress, Result: result, Error: error });
   return (
-    <div class="job">
-      <Facts
-        facts={{ Id: <code>{visible(id)}</code>, State: state, Attempt: attempt === '0' ? 'not started' : attempt }}
-      />
-      {values
-        .filter(([, text]) => text !== '')
-        .map(([name, text]) => (
-          <div>
-            <span class="muted">{name}</span>
-            <pre class="value" tabIndex={0}>
-              <code>{visible(text)}</code>
-            </pre>
-          </div>
-        ))}
-    </div>
+    <PagedTable kind={`jobs ${state}`} paging={paging} columns={columns} idOf={({ cursor }) => cursor} empty={empty} />
   );
 }
 
-/** It says "delete", because the dialog's "Cancel" button keeps the job. */
-function askToCancel(place: Place, id: string): void {
-  ask('Delete this job?', {
-    body: (
-      <p>
-        <code>{visible(id)}</code> is deleted permanently, unless it has started by then.
-      </p>
-    ),
-    confirm: 'Delete the job',
-    danger: true,
-    done: 'The job was canceled.',
-    run: () => act('cancel-job', { ...place, name: id }),
-  });
+function FailedJobs(place: Place): VNode {
+  const paging = usePages('failed-jobs', place);
+  const writable = paging.live.data?.writable === true;
+  const columns: Columns<FailedJob> = {
+    Job: idCell,
+    Failed: ({ failedAt }) => time(failedAt),
+    Attempts: ({ attempts }) => attempts,
+    Error: ({ error }) => errorCell(error),
+    Data: dataCell,
+    Actions: (job) => <JobButtons place={place} job={{ ...job, state: 'failed' }} writable={writable} />,
+  };
+  const empty = 'This queue has no failed jobs.';
+  return <PagedTable kind="jobs failed" paging={paging} columns={columns} idOf={({ ref }) => ref} empty={empty} />;
 }
 
 function askToDrain(place: Place, summary: JobQueue, setDraining: (draining: boolean) => void): void {
@@ -135,10 +128,18 @@ function askToDrain(place: Place, summary: JobQueue, setDraining: (draining: boo
     try {
       ({ removed } = await act('drain-queue', { ...place, delayed: field('delayed') !== '' }));
     } finally {
+      forgetPages();
       setDraining(false);
     }
   };
-  const body = (
+  const body = <DrainFields place={place} first={summary} />;
+  const done = (): string => `Removed ${plural(removed, 'job')}.`;
+  ask(`Drain ${visible(place.queue)}?`, { body, confirm: 'Drain', danger: true, progress: <Draining />, done, run });
+}
+
+function DrainFields({ place, first }: { place: Place; first: JobQueue }): VNode {
+  const summary = useRead('queue', place).data ?? first;
+  return (
     <>
       <p>
         All waiting jobs (now {jobCount(summary, 'waiting')}) are deleted permanently. Active and failed jobs stay, and
@@ -150,8 +151,6 @@ function askToDrain(place: Place, summary: JobQueue, setDraining: (draining: boo
       </label>
     </>
   );
-  const done = (): string => `Removed ${plural(removed, 'job')}.`;
-  ask(`Drain ${visible(place.queue)}?`, { body, confirm: 'Drain', danger: true, progress: <Draining />, done, run });
 }
 
 function Draining(): VNode {

@@ -74,7 +74,8 @@ export async function attempt(place: QueuePlace, claim: Claim, handler: Handler,
     if (!claim.abort.aborted)
       warn(place.logger, { ...ofHandler, queue, id: claim.id, attempt: used, ...failure }, 'a job threw');
     if (isClosing(place.kv)) void claim.release();
-    else if (used < attempts && !isUnrecoverable(thrown)) claim.retry(used, backoffDelay(...backoffMs, used - 1));
+    else if (used < attempts && !isUnrecoverable(thrown))
+      claim.retry(used, backoffDelay(...backoffMs, used - 1), failure.error);
     else claim.fail({ ...failure, used }, thrown);
   }
   if (timer !== undefined) clock.clearInterval(timer);

@@ -8,7 +8,10 @@ import { checkJobId } from './queue-options.js';
 
 const cancelable = ['delayed', 'waiting'] as const;
 
-export async function cancelJob(place: QueuePlace, id: string, opts: CallOptions | undefined): Promise<boolean> {
+/**
+ * @param order selects one job, and spares a later one with the same id. The transaction compares a key that contains it.
+ */
+export async function cancelJob(place: QueuePlace, id: string, opts?: CallOptions, order?: string): Promise<boolean> {
   checkJobId(id);
   const [{ kv }, limits, own] = [place, callOptions(opts), idKey(place, id)];
   const { entries, revision } = await kv.range({ gte: own, lte: own }, limits);
@@ -20,6 +23,7 @@ export async function cancelJob(place: QueuePlace, id: string, opts: CallOptions
     if (taken !== undefined) await kv.delete(own, { ...limits, ifRevision: taken.modRevision });
     return false;
   }
+  if (order !== undefined && job.order !== order) return false;
   const freeId = taken === undefined ? [] : [kv.op.delete(own)];
   // A delayed job may have started to wait meanwhile.
   const success = cancelable

@@ -27,6 +27,7 @@ import { wallTime } from '../kernel/system-clock.js';
 import {
   decodeJob,
   encodeJob,
+  encodeNewJob,
   failedKey,
   failureRecordBytes,
   idKey,
@@ -67,6 +68,7 @@ type Operations = (refusals: number) => AnyOp[];
 
 /** How long a failed job that has no room among the failed ones waits, so that it does not occupy its slot. */
 const failAgainMs = 60_000;
+const lastErrorLengthMax = 500;
 
 /** A worker's hold on one job, and the writes that end it. Each is refused once the job has left this holder. */
 export class Claim {
@@ -172,17 +174,24 @@ export class Claim {
   }
 
   /** Goes to the end of the queue, or a few failing jobs would starve the others. It does not kill workers. */
-  retry(used: number, delayMs: number): void {
+  retry(used: number, delayMs: number, error: string): void {
     const { place } = this.#context;
-    const [remove, put] = this.#putBack(this.#with({ used, strikes: undefined }), 0, delayMs);
+    const head = { ...this.head, used, strikes: undefined, lastError: error.slice(0, lastErrorLengthMax) };
     const renewId = this.head.unique ? [putId(place, this.id, jobPriority(this.#parts.order))] : [];
-    void this.#settle(() => [remove, enqueueOp(put), ...renewId]);
+    void this.#settle((refusals) => {
+      // The error must not use up the job's reserve, so a full store gets the job without it.
+      const value =
+        refusals === 0 ? encodeNewJob({ head, text: this.text }) : this.#with({ ...head, lastError: undefined });
+      const [remove, put] = this.#putBack(value, 0, delayMs);
+      return [remove, enqueueOp(put), ...renewId];
+    });
   }
 
   fail(failure: Failure, thrown?: unknown): void {
     const { place, failedRetentionMs: ttlMs } = this.#context;
     const key = failedKey(place, this.id, this.#parts.order);
-    const head = { ...this.head, ...failure, strikes: undefined, failedAt: Math.round(wallTime(place.clock)) };
+    const failedAt = Math.round(wallTime(place.clock));
+    const head = { ...this.head, ...failure, strikes: undefined, lastError: undefined, failedAt };
     const { used: attempt = 0, error } = head;
     const texts = { attempt, error, failed: key.slice(key.lastIndexOf('/') + 1), progress: this.#progress?.text };
     const record = this.#resultMs === undefined ? undefined : new OutcomeWriter(place, this.id, ttlMs, texts);

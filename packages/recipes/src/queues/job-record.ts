@@ -57,6 +57,8 @@ export interface JobHead extends Retries {
   /** How often it was started in isolation and did not end. See `isolation.ts`. */
   readonly strikes?: number | undefined;
   readonly trace?: TraceContext | undefined;
+  /** The start of the error that caused its latest retry. Only `error` marks a job as failed. */
+  readonly lastError?: string | undefined;
   readonly failedAt?: number | undefined;
   readonly error?: string | undefined;
   readonly stack?: string | undefined;

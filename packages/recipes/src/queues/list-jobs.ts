@@ -1,5 +1,5 @@
 import { invalidWrite } from '@coterie/errors';
-import type { CallOptions } from '@coterie/kv';
+import type { CallOptions, Entry } from '@coterie/kv';
 import { jobPriority, parseJobKey, replicatedLimits, type JobState } from '@coterie/kv/commands';
 import { callOptions } from '../kernel/arguments.js';
 import { areaOf, unescaped } from '../kernel/names.js';
@@ -42,6 +42,15 @@ export async function listJobs<T>(
   state: QueueListState,
   opts: QueueListOptions | undefined,
 ): Promise<ListedJob<T>[]> {
+  return (await listStoredJobs<T>(place, state, opts)).map(({ entry, ...job }) => job);
+}
+
+/** A page of jobs, each with the entry that it was read from. */
+export async function listStoredJobs<T>(
+  place: QueuePlace,
+  state: QueueListState,
+  opts: QueueListOptions | undefined,
+): Promise<(ListedJob<T> & { readonly entry: Entry })[]> {
   const stored = storedStates.get(state);
   if (stored === undefined)
     throw invalidWrite('state', "must be 'waiting', 'delayed' or 'active'; failed() lists the failed jobs");
@@ -52,7 +61,8 @@ export async function listJobs<T>(
     throw invalidWrite('after', `must be a cursor from list('${state}') of this queue`);
   const read = { ...limits, limit: integerIn(limit, 'limit', 1, pageJobs.max) };
   const { entries } = await place.kv.range({ prefix, gt }, read);
-  return entries.map(({ key, value }) => {
+  return entries.map((entry) => {
+    const { key, value } = entry;
     const job = parseJobKey(key);
     const { head, text } = decodeJob(value);
     return {
@@ -62,6 +72,7 @@ export async function listJobs<T>(
       priority: job === undefined ? 0 : jobPriority(job.order),
       attempts: head.used ?? 0,
       cursor: cursorOf(key),
+      entry,
     };
   });
 }
