@@ -52,7 +52,7 @@ browserTest('a long error leaves room for the data, and Show opens that very fai
   for (const text of ['"to":"ann"', `Error: ${html}`, 'job-view.long.test.ts']) await tab.sees(text, tab.dialog);
   expect(await tab.page.locator('main img').count()).toBe(0);
   await tab.checkLooks('failed-job');
-  await tab.dialog.getByRole('button', { name: 'Remove: a' }).click();
+  await tab.dialog.getByRole('button', { name: 'Remove job: a' }).click();
   await tab.confirm('Remove');
   expect(await queue.failed()).toMatchObject([{ data: { to: 'bob' } }]);
 });
@@ -82,13 +82,13 @@ browserTest('a job that was found by its id has its actions', slowly, async () =
   await failAll('bounced');
   await show('active');
   await find('a');
-  await tab.button('Retry: a').click();
+  await tab.button('Retry job: a').click();
   await tab.confirm('Retry');
   expect(await queue.get('a')).toMatchObject({ state: 'waiting' });
   await find('a');
-  await tab.button('Cancel: a').waitFor();
+  await tab.button('Cancel job: a').waitFor();
   await tab.checkLooks('found');
-  await tab.button('Cancel: a').click();
+  await tab.button('Cancel job: a').click();
   await tab.confirm('Delete the job');
   expect(await queue.get('a')).toBeUndefined();
 });

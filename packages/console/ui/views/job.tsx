@@ -37,7 +37,7 @@ const actionsOfState: Readonly<Record<JobDetail['state'], readonly (keyof typeof
 };
 
 /** The buttons that change a job. They apply to this very job, and never to a later one with its id. */
-function changeButtons({ place, job: { id, ref, state } }: JobProps): VNode[] {
+function changeButtons({ place, job: { id, ref, state } }: JobProps, suffix = ''): VNode[] {
   return actionsOfState[state].map((action) => {
     const { label, confirm, effect, done } = actions[action];
     const danger = action !== 'retry-job';
@@ -49,7 +49,7 @@ function changeButtons({ place, job: { id, ref, state } }: JobProps): VNode[] {
     const run = () => act(action, { ...place, name: id, ref });
     const title = action === 'cancel-job' ? 'Delete this job?' : `${label} this job?`;
     const onClick = (): void => ask(title, { body, confirm, danger, done, run });
-    return <RowButton label={label} row={visible(id)} danger={danger} onClick={onClick} />;
+    return <RowButton label={label + suffix} row={visible(id)} danger={danger} onClick={onClick} />;
   });
 }
 
@@ -91,7 +91,8 @@ function Job({ place, job }: { place: Place; job: JobDetail }): VNode {
     'Last error': visible(lastError),
     'Stack trace': stack.split('\n').map(visible).join('\n'),
   };
-  const buttons = writable ? changeButtons({ place, job }) : [];
+  // A bare "Cancel" would seem to close the dialog.
+  const buttons = writable ? changeButtons({ place, job }, ' job') : [];
   return (
     <div class="job">
       <Facts facts={facts} />
