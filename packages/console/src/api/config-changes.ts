@@ -11,7 +11,7 @@ import { Input, type ActionRoutes, type Call, type ReadRoutes } from './call.js'
 import { changeOf, rangeOfNamespace, type Located } from './config-reads.js';
 import { fieldText } from './listing.js';
 
-type PageDraft = NamespaceDraft<ConfigItems>;
+type PageDraft = Draft & Pick<NamespaceDraft<ConfigItems>, 'checkEdits'>;
 type Names =
   'publish' | 'save-draft' | 'discard-draft' | 'rollback' | `${'start' | 'widen' | 'promote' | 'abandon'}-gray`;
 

@@ -9,7 +9,9 @@ import { checkJobId } from './queue-options.js';
 const cancelable = ['delayed', 'waiting'] as const;
 
 /**
- * @param order selects one job, and spares a later one with the same id. The transaction compares a key that contains it.
+ * Deletes a waiting or delayed job.
+ *
+ * @param order spares a later job with the same id. It is part of the keys that the transaction compares.
  */
 export async function cancelJob(place: QueuePlace, id: string, opts?: CallOptions, order?: string): Promise<boolean> {
   checkJobId(id);
