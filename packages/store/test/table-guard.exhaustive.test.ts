@@ -10,6 +10,7 @@ import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
 import { levelVersion } from '../src/level/files/check-level-files.js';
 import { ManifestTail } from '../src/level/guard/manifest-tail.js';
 import { hasSingleVersions } from '../src/level/guard/single-versions.js';
+import { Stretch } from '../src/level/guard/system-live-tables.js';
 import { TableCopies } from '../src/level/guard/table-copies.js';
 import { TableFile } from '../src/level/guard/table-file.js';
 import { filterHash } from '../src/level/guard/table-map.js';
@@ -93,6 +94,19 @@ function refuse(call: 'linkSync' | 'unlinkSync', code: string): () => void {
   return restore;
 }
 
+/** Delays the next verification of consumed tables. @returns a function that lets it run */
+function holdSweep(): () => void {
+  let resume = (): void => undefined;
+  const held = new Promise<void>((resolve) => (resume = resolve));
+  const spy = vi.spyOn(Stretch.prototype, 'rest').mockReturnValueOnce(held);
+  const release = (): void => {
+    spy.mockRestore();
+    resume();
+  };
+  onTestFinished(release);
+  return release;
+}
+
 const deleted = (): Promise<string> => withTables([{ mallory: 'admin' }], [{ mallory: undefined }]);
 
 describe.each([0, 1_000_000])('with %i bytes for copies, a read refuses', (tableCopyBytes) => {
@@ -103,6 +117,13 @@ describe.each([0, 1_000_000])('with %i bytes for copies, a read refuses', (table
     flip(directory, 'mallory', 6);
     expect(() => store.getSync('mallory', undefined)).toThrow(expect.objectContaining(corrupt));
     await expect(getValues(store, ['mallory'])).rejects.toMatchObject(corrupt);
+  });
+
+  test.each([0, 1, 2])('a batch with such a key at position %i', async (position) => {
+    const directory = await deleted();
+    const store = await open(directory, { tableCopyBytes });
+    flip(directory, 'mallory', 6);
+    await expect(getValues(store, ['a', 'z'].toSpliced(position, 0, 'mallory'))).rejects.toMatchObject(corrupt);
   });
 
   test('a key that a filter hides after it was verified', async () => {
@@ -121,6 +142,34 @@ describe.each([0, 1_000_000])('with %i bytes for copies, a read refuses', (table
     // The sequence number then lies in the future.
     flip(directory, 'new', -1);
     await expect(getValues(store, ['key'])).rejects.toMatchObject(corrupt);
+  });
+
+  test('an older version from a table that was written since the start', async () => {
+    const directory = fresh();
+    const store = await open(directory, { tableCopyBytes, writeBufferBytes: 100_000 });
+    // The last write finds the buffer full.
+    for (const changes of [{ key: 'old' }, { key: 'new' }, { z: 'p'.repeat(200_000) }, { z: '' }])
+      await write(store, changes);
+    await eventually(async () => {
+      expect((await getValues(store, ['key'])).map(text)).toEqual(['new']);
+      expect(pins(directory)).toHaveLength(1);
+    });
+    flip(directory, 'new', -1);
+    await expect(getValues(store, ['key'])).rejects.toMatchObject(corrupt);
+  });
+
+  test.each([
+    { reverse: false, lost: 'd-last', bits: 1 },
+    { reverse: true, lost: 'b-first', bits: 2 },
+  ])('a range that ends before $lost, many blocks after its last entry', async ({ reverse, lost, bits }) => {
+    const deletes = Object.fromEntries(Array.from({ length: 2000 }, (_, n) => [`c${n}`, undefined]));
+    const directory = await withTables([{ 'b-first': 'live', ...deletes, 'd-last': 'live' }]);
+    const store = await open(directory, { tableCopyBytes });
+    const range = { start: 'b', end: 'e', reverse, pageBytes: 1000 };
+    expect(await nextPage(store.iterate(range))).toHaveLength(2);
+    // The key then lies outside the range.
+    flip(directory, lost, 0, bits);
+    await expect(nextPage(store.iterate(range))).rejects.toMatchObject(corrupt);
   });
 
   test.each([
@@ -188,6 +237,29 @@ test('reads are verified when no descriptor is free', async () => {
     for (const spy of spies) spy.mockRestore();
     syncBuiltinESMExports();
   }
+});
+
+describe('damage that a compaction has copied', () => {
+  test('fails a synchronous get before the consumed table is verified', async () => {
+    const directory = await deleted();
+    const store = await open(directory);
+    holdSweep();
+    await compactAway(store, directory, flip(directory, 'mallory', 6));
+    expect(() => store.getSync('mallory', undefined)).toThrow(expect.objectContaining(corrupt));
+  });
+
+  test('is found at the end of a table of several megabytes', async () => {
+    const padding = 'p'.repeat(1_100_000);
+    const directory = await withTables([{ mallory: 'admin' }], [{ b: padding, c: padding, mallory: undefined }]);
+    const store = await open(directory);
+    const release = holdSweep();
+    const number = flip(directory, 'mallory', 6);
+    await compactAway(store, directory, number);
+    release();
+    await closed(store);
+    expect(pins(directory)).toContain(number);
+    await expect(open(directory)).rejects.toMatchObject(corrupt);
+  });
 });
 
 describe('pins', () => {
