@@ -6,6 +6,13 @@ import { createKv, type CreateKvOptions } from '../../src/api/create-kv.js';
 import { KvLifecycle } from '../../src/api/runtime/lifecycle.js';
 import { ModelEngine } from '../../src/testing/model-engine.js';
 
+const comparisons = vi.hoisted(() => ({ count: 0 }));
+vi.mock(import('../../src/command/key-range.js'), async (original) => {
+  const actual = await original();
+  const inRange: typeof actual.inRange = (key, range) => (comparisons.count++, actual.inRange(key, range));
+  return { ...actual, inRange };
+});
+
 afterEach(() => void vi.restoreAllMocks());
 
 /** A handle with an update of `hot` whose read is not answered until `release`. */
@@ -110,9 +117,64 @@ test('a write that the engine refuses synchronously does not block its key', asy
   expect(await Promise.allSettled(calls)).toMatchObject([{ status: 'rejected' }, { value: { value: '2' } }]);
 });
 
+test('updates do not share a read across a delete of a range', async () => {
+  const kv = createKv(new ModelEngine());
+  await kv.put('k', 'old');
+  const look = () => kv.update('k', () => undefined);
+  const [, before, , after] = await Promise.all([look(), look(), kv.delete({ all: true }), look()]);
+  expect([before.value, after.value]).toEqual(['old', undefined]);
+});
+
 test('each read of a burst that is too large to search sees its write', async () => {
   const kv = createKv(new ModelEngine());
   const pair = (n: number) => Promise.all([kv.update(`${n}/k`, () => 'x'), kv.range({ prefix: `${n}/` })]);
   const pairs = await Promise.all(Array.from({ length: 600 }, (_, n) => pair(n)));
   expect(pairs.filter(([, { entries }]) => entries.length !== 1)).toEqual([]);
+});
+
+describe('a burst of updates and writes with ranges', () => {
+  type Kv = ReturnType<typeof behindUpdate>['kv'];
+  const count = (kv: Kv) => kv.txn({ success: [kv.op.range({ prefix: 'user/' })] });
+
+  test.each([
+    ['that overlap', count],
+    ['that are disjoint', (kv: Kv, n: number) => kv.delete({ prefix: `cache/${n}/` })],
+  ])('%s needs comparisons in proportion to its size', async (_, write) => {
+    const comparisonsFor = async (size: number): Promise<number> => {
+      const kv = createKv(new ModelEngine());
+      const stop = new AbortController();
+      const calls: Promise<unknown>[] = [];
+      comparisons.count = 0;
+      for (let n = 0; n < size; n++)
+        calls.push(
+          kv.update(`user/${n}`, () => undefined, { signal: stop.signal }),
+          write(kv, n),
+        );
+      const counted = comparisons.count;
+      stop.abort();
+      await Promise.allSettled(calls);
+      return counted;
+    };
+    expect(await comparisonsFor(1_200)).toBeLessThan(3 * (await comparisonsFor(600)));
+  });
+
+  test.each([1, 20, 200])('keeps its order, with %i updates between writes that may be given up', async (size) => {
+    const { kv, release } = behindUpdate();
+    const stop = new AbortController();
+    const calls: Promise<unknown>[] = [];
+    const counts: ReturnType<typeof count>[] = [];
+    for (let round = 0; round < 3; round++) {
+      calls.push(kv.delete({ all: true }, { signal: stop.signal }).catch(() => {}));
+      for (let n = 0; n < size; n++) calls.push(kv.update(`user/${round}/${n}`, () => 'x'));
+      // In runs of their own, so that only their keys order them.
+      await Promise.resolve();
+      counts.push(count(kv));
+      await Promise.resolve();
+    }
+    stop.abort();
+    release();
+    const seen = (await Promise.all(counts)).map(({ results }) => results[0]!.entries.length);
+    expect(seen).toEqual([size, 2 * size, 3 * size]);
+    await Promise.all(calls);
+  });
 });

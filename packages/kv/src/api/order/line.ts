@@ -54,6 +54,9 @@ export class Call {
   hasStarted = false;
   /** The places at which it may still have to wait. */
   private gates: Place[] | undefined;
+  /** The calls that it still waits for outside any line, and those that wait for it so. */
+  private leaders: Set<Call> | undefined;
+  private followers: Set<Call> | undefined;
 
   /** @param changed what it may change */
   constructor(
@@ -62,15 +65,33 @@ export class Call {
   ) {}
 
   get hasTurn(): boolean {
-    const { gates } = this;
+    const { gates, leaders } = this;
+    if (leaders !== undefined && leaders.size > 0) return false;
     if (gates === undefined) return true;
     while (gates.length > 0 && isOpen(gates.at(-1)!)) gates.pop();
     return gates.length === 0;
   }
 
+  /** Resolves when it has its turn. For a call that cannot be given up. */
+  turn(): Promise<void> {
+    return new Promise((resolve) => (this.hasTurn ? resolve() : (this.onTurn = resolve)));
+  }
+
   /** Whether this call may start while an earlier one of its keys is still pending. */
   mayFollow(earlier: Call): boolean {
     return earlier.hasStarted && earlier.kind === this.kind && this.kind !== 'update';
+  }
+
+  /** Waits for one call, as if right behind it in a line. */
+  follow(earlier: Call): void {
+    if (this.mayFollow(earlier)) return;
+    (this.leaders ??= new Set()).add(earlier);
+    (earlier.followers ??= new Set()).add(this);
+  }
+
+  /** Whether it follows a call that an earlier one does not. */
+  followsMoreThan(earlier: Call): boolean {
+    return this.leaders !== undefined && [...this.leaders].some((call) => earlier.leaders?.has(call) !== true);
   }
 
   /** Waits in a line. */
@@ -90,7 +111,8 @@ export class Call {
 
   start(): void {
     this.hasStarted = true;
-    if (this.places !== undefined) for (const { next } of this.places) wake(next);
+    if (this.places !== undefined) for (const { next } of this.places) wake(next?.call);
+    if (this.followers !== undefined) for (const call of this.followers) if (call.mayFollow(this)) this.release(call);
   }
 
   leaveLines(): void {
@@ -98,10 +120,18 @@ export class Call {
       if (prev !== undefined) prev.next = next;
       if (next !== undefined) next.prev = prev;
       else line.last = prev;
-      wake(next);
+      wake(next?.call);
     }
+    if (this.leaders !== undefined) for (const call of this.leaders) call.followers!.delete(this);
+    if (this.followers !== undefined) for (const call of this.followers) this.release(call);
     // The call may outlive this, and must not keep its neighbors in memory.
-    this.places = this.gates = undefined;
+    this.places = this.gates = this.leaders = undefined;
+  }
+
+  private release(follower: Call): void {
+    this.followers!.delete(follower);
+    follower.leaders!.delete(this);
+    wake(follower);
   }
 }
 
@@ -109,6 +139,6 @@ function isOpen({ call, line, prev }: Place): boolean {
   return prev === undefined || (line.ordersStarts ? prev.call.hasStarted : call.mayFollow(prev.call));
 }
 
-function wake(place: Place | undefined): void {
-  if (place?.call.onTurn !== undefined && place.call.hasTurn) place.call.onTurn();
+function wake(call: Call | undefined): void {
+  if (call?.onTurn !== undefined && call.hasTurn) call.onTurn();
 }

@@ -59,7 +59,7 @@ class WriteIndex {
 /** The writes that were started together, in one synchronous run of the application. */
 export class Run {
   /** Its first held write, and all that follow it, whatever their keys. */
-  held: Line | undefined;
+  #held: Line | undefined;
   /** Those that are not in the index yet. */
   #writes: Call[] = [];
   #index: WriteIndex | undefined;
@@ -70,7 +70,12 @@ export class Run {
 
   /** Makes the later writes of the run wait until this one has started. */
   hold(call: Call): void {
-    call.join((this.held ??= new Line(undefined, true)));
+    call.join((this.#held ??= new Line(undefined, true)));
+  }
+
+  /** Puts a new call behind those of the run that it must not pass. */
+  holdBack(call: Call): void {
+    if (this.#held !== undefined) call.join(this.#held);
   }
 
   /** The end of the writes that a read must see, if there are any. */

@@ -1,5 +1,5 @@
 import type { BinaryKey, KeyRange } from '../../command/binary-key.js';
-import { inRange, onlyKey, rangesOverlap } from '../../command/key-range.js';
+import { inRange, keyAlone, onlyKey, rangesOverlap } from '../../command/key-range.js';
 import type { Operation, WriteRequest } from '../../command/operation.js';
 
 /** What a call names. A range of one key is always given as that key. */
@@ -7,8 +7,20 @@ export type Target = BinaryKey | KeyRange;
 
 export const targetOf = (range: KeyRange): Target => onlyKey(range) ?? range;
 
-export const overlaps = (target: Target, range: KeyRange): boolean =>
-  typeof target === 'string' ? inRange(target, range) : rangesOverlap(target, range);
+export function overlaps(a: Target, b: Target): boolean {
+  if (typeof a === 'string') return typeof b === 'string' ? a === b : inRange(a, b);
+  return typeof b === 'string' ? inRange(b, a) : rangesOverlap(a, b);
+}
+
+/** The smallest range that contains all targets. There must be at least one. */
+export function hullOf(targets: readonly Target[]): KeyRange {
+  const ranges = targets.map((target) => (typeof target === 'string' ? keyAlone(target) : target));
+  return ranges.reduce((a, b) => {
+    const start = a.start < b.start ? a.start : b.start;
+    if (a.end === undefined || b.end === undefined) return { start };
+    return { start, end: a.end > b.end ? a.end : b.end };
+  });
+}
 
 /** What a write may change, in any of its branches. */
 export function changedBy(request: WriteRequest | Operation): Target[] {
