@@ -310,7 +310,9 @@ export class LevelStore implements Store {
       throw storageError('cannot make a store for the snapshot', error);
     }
     const { ordered, limits } = this.#ports;
-    const store = await retry(() => ordered.open(this.#directory.orderedPath(number), limits));
+    const store = await retry(() =>
+      ordered.open(this.#directory.orderedPath(number), limits?.writeBufferBytes, undefined, limits?.tableCopyBytes),
+    );
     const remove = (): Promise<void> => retry(() => this.#directory.remove(number, ordered));
     const sink = new SnapshotImport(meta, { ...this.#ports, directory, store, remove, host: this.#host });
     this.#receiving = { number, sink };

@@ -121,7 +121,8 @@ async function createStore(directory: StoreDirectory, options: Opening): Promise
 
 async function openStore(directory: StoreDirectory, options: Opening, number: number): Promise<Found> {
   options.files.mkdir(directory.storePath(number));
-  const store = await options.ordered.open(directory.orderedPath(number), options.limits);
+  const { writeBufferBytes, tableCopyBytes } = options.limits ?? {};
+  const store = await options.ordered.open(directory.orderedPath(number), writeBufferBytes, undefined, tableCopyBytes);
   try {
     return { number, store, checkpoint: await recoverCheckpoint(store, directory.storePath(number), options) };
   } catch (error) {

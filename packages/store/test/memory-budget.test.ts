@@ -81,8 +81,8 @@ test("LevelDB's write buffer is sized from the memory budget, also when receivin
   const open = vi.spyOn(member.world.ordered, 'open');
   await member.start({ memoryBytes: 64 * MiB });
   await member.run(member.store.receiveSnapshot({ index: 9, term: 1, size: 100, conf }));
-  const sizes = { writeBufferBytes: 4 * MiB, tableCopyBytes: 4 * MiB };
-  expect(open.mock.calls.map((call) => call.at(1))).toMatchObject([sizes, sizes]);
+  const sizes = [4 * MiB, 4 * MiB];
+  expect(open.mock.calls.map((call) => [call.at(1), call.at(3)])).toEqual([sizes, sizes]);
 });
 
 test('the cache of scanned ranges stays within scannedBytes', async () => {

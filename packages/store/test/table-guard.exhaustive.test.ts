@@ -14,7 +14,7 @@ import { Stretch } from '../src/level/guard/system-live-tables.js';
 import { TableCopies } from '../src/level/guard/table-copies.js';
 import { TableFile } from '../src/level/guard/table-file.js';
 import { filterHash } from '../src/level/guard/table-map.js';
-import type { OrderedSizes, OrderedStore } from '../src/ordered/ordered-store.js';
+import type { OrderedStore } from '../src/ordered/ordered-store.js';
 import { bytes, text } from './fixture.js';
 
 const fresh = temporaryPaths();
@@ -34,8 +34,11 @@ const pins = (directory: string): number[] => numbersOf(directory, /^pinned-(\d+
 const tables = (directory: string): number[] => numbersOf(directory, /^(\d+)\.ldb$/);
 const tablePath = (directory: string, number: number): string => join(directory, `${number}.ldb`.padStart(10, '0'));
 
-async function open(directory: string, sizes?: OrderedSizes): Promise<OrderedStore> {
-  const store = await classicOrderedStores.open(directory, sizes);
+async function open(
+  directory: string,
+  sizes: { writeBufferBytes?: number; tableCopyBytes?: number } = {},
+): Promise<OrderedStore> {
+  const store = await classicOrderedStores.open(directory, sizes.writeBufferBytes, undefined, sizes.tableCopyBytes);
   onTestFinished(() => closed(store));
   return store;
 }

@@ -15,6 +15,8 @@ const upgradeSteps = [
   [/^( +)dataDir\?: string \| undefined;/gm, '$1dataDir: string;'],
   [/\bdir\?: string \| undefined;/g, 'dir: string;'],
   [/(function openStore\w*\(options)\?/g, '$1'],
+  // So is the prefix of an Express rate-limit store.
+  [/(class CoterieRateLimitStore [^]*?constructor\(kv: \w+, options)\?: (\w+)/g, '$1: $2 & { prefix: string }'],
 ] as const;
 
 function takeUpgradeSteps(modules: string): void {

@@ -96,7 +96,7 @@ export class DiskImages {
     if (this.#spill === undefined) {
       // The removal of an earlier one may have failed.
       await ordered.destroy(spillPath(directory));
-      this.#spill = new Spill(await ordered.open(spillPath(directory), { writeBufferBytes: limits?.writeBufferBytes }));
+      this.#spill = new Spill(await ordered.open(spillPath(directory), limits?.writeBufferBytes));
     }
     this.#label = Math.max(this.#label, this.#old().at(-1) ?? 0);
     await this.#spill.add(store, keys, this.#label, (count) => (counters.diskWrites += count));

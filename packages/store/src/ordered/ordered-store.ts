@@ -124,12 +124,6 @@ export interface OrderedStore {
   close(done: (error: Error | undefined) => void): void;
 }
 
-/** The memory of an ordered store. `StoreLimits` describes the fields. */
-export interface OrderedSizes {
-  readonly writeBufferBytes?: number | undefined;
-  readonly tableCopyBytes?: number;
-}
-
 /** Opens and removes ordered stores, one per directory. */
 export interface OrderedStores {
   /**
@@ -138,7 +132,12 @@ export interface OrderedStores {
    * @param checkInPlace throws if the path no longer leads to this store. Called before each step that may change files
    * @throws CoterieError ERR_DATA_DIR_IN_USE, ERR_CORRUPT, ERR_STORAGE
    */
-  open(directory: string, sizes?: OrderedSizes, checkInPlace?: () => void): Promise<OrderedStore>;
+  open(
+    directory: string,
+    writeBufferBytes?: number,
+    checkInPlace?: () => void,
+    tableCopyBytes?: number,
+  ): Promise<OrderedStore>;
   /** A variant that checks more before opening, for a directory that was not closed cleanly. */
   readonly afterCrash?: OrderedStores;
   /**
