@@ -37,6 +37,14 @@ const table: Readonly<Record<string, readonly Row[]>> = {
     [['0.9.0'], /^createTopics/, /^keys left$/, /short\/retention\/count \(expires\)/],
   ],
   "`update` keeps the key's TTL or lease": [[['0.9.0'], /^kv: expiry \/ tour$/, /^step 3, kv\.update/, '60']],
+  'A logout leaves a key below the sessions': [
+    [
+      ['0.9.0'],
+      /^CoterieStore \/ tour$/,
+      /^(keys left|step 12, store\('clear'\).*)$/,
+      /sessions\/.default.*sessions\/.s\b/,
+    ],
+  ],
 };
 
 export const intended: readonly Intended[] = Object.entries(table).flatMap(([changelog, rows]) =>
