@@ -62,19 +62,28 @@ function retryFault(batch: readonly Made[]): string | undefined {
 }
 
 function readFault(batch: readonly Made[], states: readonly State[]): string | undefined {
+  const changes = (at: number, key: string): boolean =>
+    hasPlace(batch, at) && (batch[at]!.call as Write).written.includes(key);
   for (const [at, { name, call, run, after, answer }] of batch.entries()) {
     if (isWrite(call) || answer === undefined) continue;
     const earlier = batch.slice(0, at);
+    // A write that fails has no revision to read at.
+    const waits =
+      earlier.every((each) => each.run !== run || each.error === undefined) &&
+      earlier.some((each, index) => each.run === run && call.shown.some((key) => changes(index, key)));
     for (const [place, key] of call.shown.entries()) {
       const mustSee = (each: Made, index: number): boolean =>
-        (each.run === run || after.has(each)) && hasPlace(batch, index) && (each.call as Write).written.includes(key);
+        (each.run === run || after.has(each)) && changes(index, key);
       const from = earlier.findLastIndex(mustSee);
       // A get that directly follows a write of its key sees no later one.
       const isExact =
         name === 'get' &&
         earlier[from]?.run === run &&
         earlier.every((each) => each.error === undefined && each.answer!.result !== false);
-      const allowed = states.slice(from + 1, isExact ? from + 2 : undefined).map((s) => s.get(key)?.[call.field]);
+      // A read that waits sees no later write of its run, and so nothing that follows one.
+      const next = batch.findIndex((each, index) => index > at && each.run === run && changes(index, key));
+      const end = waits && next >= 0 ? next + 1 : undefined;
+      const allowed = states.slice(from + 1, isExact ? from + 2 : end).map((s) => s.get(key)?.[call.field]);
       const seen = (answer.result as (number | undefined)[])[place];
       if (!allowed.includes(seen))
         return `call ${at + 1} saw ${seen} for ${key}, not ${[...new Set(allowed)].map(String).join(' or ')}`;

@@ -10,7 +10,7 @@ import type { Target } from './targets.js';
  *
  * Updates always wait for the end. Otherwise `n` of them would need up to `n²` writes.
  */
-export type CallKind = 'write' | 'update' | `expire ${number}` | 'barrier';
+export type CallKind = 'write' | 'update' | `expire ${number}` | 'read' | 'barrier';
 
 /** What consecutive updates of one key have in common. */
 export interface SharedRead {
@@ -42,7 +42,7 @@ export class Line {
   ) {}
 }
 
-/** A pending call that may change keys. It waits only for earlier calls, so there is no cycle. */
+/** A pending call that may change keys, or a read that holds such calls. It waits only for earlier calls, so there is no cycle. */
 export class Call {
   /** Most calls never join a line. */
   places: Place[] | undefined;

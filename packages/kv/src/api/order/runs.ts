@@ -1,5 +1,6 @@
 import type { BinaryKey, KeyRange } from '../../command/binary-key.js';
 import { inRange } from '../../command/key-range.js';
+import type { CallIndex } from './call-index.js';
 import { Line, type Call } from './line.js';
 import { overlaps, type Target } from './targets.js';
 
@@ -58,6 +59,10 @@ class WriteIndex {
 
 /** The writes that were started together, in one synchronous run of the application. */
 export class Run {
+  /** Whether it has an update, an expire or a held write. A later write could apply before that one. */
+  hasSlowCall = false;
+  /** The pending reads that its later writes must not pass. */
+  reads: CallIndex | undefined;
   /** Its first held write, and all that follow it, whatever their keys. */
   #held: Line | undefined;
   /** Those that are not in the index yet. */
@@ -70,12 +75,14 @@ export class Run {
 
   /** Makes the later writes of the run wait until this one has started. */
   hold(call: Call): void {
+    this.hasSlowCall = true;
     call.join((this.#held ??= new Line(undefined, true)));
   }
 
   /** Puts a new call behind those of the run that it must not pass. */
   holdBack(call: Call): void {
     if (this.#held !== undefined) call.join(this.#held);
+    if (this.reads !== undefined) for (const target of call.changed) this.reads.holdBack(call, target);
   }
 
   /** The end of the writes that a read must see, if there are any. */
