@@ -63,6 +63,8 @@ export const controlSurface: Surface<WorkerControl> = { open: 'read', idle: 'rea
 export interface WorkerHost {
   /** Locks the data directory until the worker has exited. Resolves with whether the last holder crashed. */
   lock(request: null, control: CallControl): Promise<boolean>;
+  /** See `DataDirLock.keepCrashMark`. */
+  keepCrashMark(on: boolean, control: CallControl): Promise<null>;
   list(request: Parameters<DiscoverySource['list']>[0], control: CallControl): Promise<Listing>;
   record(request: number, control: CallControl): Promise<number>;
   unregister(request: null, control: CallControl): Promise<null>;
@@ -70,6 +72,7 @@ export interface WorkerHost {
 
 export const hostSurface: Surface<WorkerHost> = {
   lock: 'read',
+  keepCrashMark: 'read',
   list: 'read',
   record: 'read',
   unregister: 'read',

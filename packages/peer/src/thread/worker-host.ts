@@ -55,6 +55,11 @@ export class ApplicationHost implements WorkerHost {
     return this.#lock?.afterCrash === true;
   }
 
+  async keepCrashMark(on: boolean): Promise<null> {
+    this.#lock?.keepCrashMark?.(on);
+    return null;
+  }
+
   /** Makes the next owner in this thread wait for the release. */
   leaving(): void {
     this.#lock?.leaving?.();
