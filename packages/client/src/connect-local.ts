@@ -85,7 +85,7 @@ export async function connectLocal(options: LocalClientOptions): Promise<Cluster
     policy: others && new FollowPolicy(others.plain ? ['ws://localhost'] : [], others.insecure, others.streams),
     lasting: (error, url) => {
       if (url !== home) return lastingFault(error, url, others!.clusterId);
-      return hasCode(error, 'ERR_DATA_DIR_MISMATCH') ? error : undefined;
+      return hasCode(error, 'ERR_DATA_DIR_MISMATCH') || hasCode(error, 'ERR_CORRUPT') ? error : undefined;
     },
   });
 }

@@ -1,4 +1,4 @@
-import { CoterieError, describeThrown } from '@coterie/errors';
+import { CoterieError, describeThrown, fromPlainError } from '@coterie/errors';
 import { onceAborted } from '@coterie/kv';
 import type { MemberReport } from '@coterie/session';
 import { backoffDelay } from '@coterie/system';
@@ -222,6 +222,7 @@ export class MemberFinder {
       signal.throwIfAborted();
       link = await this.#ports.dial(url, signal);
       const report = purpose !== 'use' || this.#history.known ? await readReport(link, signal) : undefined;
+      if (report?.refusal?.fields['reason'] === 'only-copy') throw fromPlainError(report.refusal);
       if (report !== undefined && this.#history.differs(report)) {
         const unusable = this.whyUnusable(report);
         if (unusable !== undefined || purpose === 'refresh')

@@ -77,7 +77,7 @@ export interface MemberReport {
   readonly featureLevel: number;
   /** Null while the peer is not a member. Releases up to 0.2.0 leave it out. */
   readonly history?: HistoryInfo | null;
-  /** Why the member refuses all writes. Releases up to 0.3.0 leave it out. */
+  /** Why the member refuses all writes, or has stopped as the only copy. Releases up to 0.3.0 leave it out. */
   readonly refusal?: PlainError;
   /** The names of the peers that belong to another cluster with the same id. Releases up to 0.3.0 leave it out. */
   readonly outsiders?: readonly string[];

@@ -1,4 +1,4 @@
-import { CoterieError, describeThrown } from '@coterie/errors';
+import { CoterieError, describeThrown, hasCode } from '@coterie/errors';
 import { loggerFor } from '@coterie/kv';
 import { tryHostPeer, type Peer } from '@coterie/peer';
 import {
@@ -145,10 +145,14 @@ export class Hosting {
       const timer = setInterval(() => this.#checkLock(), lockCheckMs.every).unref();
       this.#runHook();
       const { reason, error } = await peer.closed;
-      // If `#checkLock` has closed it, that failure is counted, and an open may have ended its backoff.
-      if (reason === 'failed' && this.peer === peer) this.#failed(error);
-      // A removed member would be removed in every other process too. Its status explains that.
-      if (reason === 'removed') for await (const { state } of peer.statusChanges()) if (state === 'closed') break;
+      if (reason === 'removed' || (hasCode(error, 'ERR_CORRUPT') && error.reason === 'only-copy')) {
+        // In every other process, it would be removed too, or answer from the same damaged store. So it keeps the
+        // directory, and its status and errors explain why it has stopped.
+        for await (const { state } of peer.statusChanges()) if (state === 'closed') break;
+      } else if (reason === 'failed' && this.peer === peer) {
+        // If `#checkLock` has closed it, that failure is counted, and an open may have ended its backoff.
+        this.#failed(error);
+      }
       clearInterval(timer);
       this.#defer(headStartMs);
     }

@@ -4,6 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { streamBackup } from '@coterie/client';
 import type { Consistency } from '@coterie/kv';
 import { readBackup } from '@coterie/mvcc';
@@ -178,7 +179,7 @@ async function ordersIn(backup: Uint8Array): Promise<string[]> {
 const filesIn = (folder: string): [string, string][] =>
   fs.readdirSync(folder).map((name) => [name, fs.readFileSync(`${folder}/${name}`, 'latin1')]);
 
-/** The store or the member that has the data. A shared peer opens a new one after a failure. */
+/** The store or the member that has the data. */
 const holderOf = ({ site, handle }: Place): Pick<Peer, 'closed'> => site.server ?? handle.peer ?? handle;
 
 const local = { consistency: 'serializable' } as const;
@@ -274,6 +275,42 @@ test.each(['store', 'peer'] as const)('a stopped %s refuses calls, and reopens w
     kv = await site.open(kind, { logger: false });
     expect((await kv.range({ all: true })).entries).toEqual(before.entries);
   }
+});
+
+test.each([false, true])('an only shared peer stays stopped until its host ends, with thread: %s', async (thread) => {
+  await using site = await Site.of(1);
+  await prepare(site, 'peer', hide);
+  const asAnotherProcess = (): Promise<Handle> => {
+    Reflect.deleteProperty(globalThis, Symbol.for('coterie.shared-peers'));
+    return site.open('shared host', { logger: false, thread });
+  };
+  const [host, worker] = [await asAnotherProcess(), await asAnotherProcess()];
+  await expect(worker.backup(new WritableStream())).rejects.toMatchObject(refusal);
+  // Longer than either process waits before a takeover.
+  await sleep(1_000);
+  // A reload starts the new process before it stops the old ones.
+  const reloaded = await asAnotherProcess();
+  for (const kv of [host, worker, reloaded]) {
+    await expect(kv.get(hidden)).rejects.toMatchObject(refusal);
+    await expect(kv.put(hidden, 'new', { timeoutMs: 1_000 })).rejects.toMatchObject(refusal);
+    await expect(kv.ready()).rejects.toMatchObject(refusal);
+  }
+  await worker.close();
+  await host.close();
+  await expect.poll(() => exported(reloaded), patiently).toEqual(others);
+  await reloaded.put('again', 'writable');
+});
+
+// The start after a crash verifies more of the store, so the one after it must not count as a normal start.
+test.each(['store', 'peer', 'thread', 'shared host'] as const)('a refused %s keeps the crash mark', async (kind) => {
+  await using site = await Site.of(1);
+  await prepare(site, kind);
+  const { dataDir } = site.options(0);
+  const table = fs.readdirSync(dataDir, { recursive: true, encoding: 'utf8' }).find((name) => name.endsWith('.ldb'));
+  fs.truncateSync(`${dataDir}/${table}`, 1);
+  fs.writeFileSync(`${dataDir}/HOLDER`, '');
+  await expect(site.open(kind, { logger: false })).rejects.toMatchObject(refusal);
+  expect(fs.readdirSync(dataDir)).toContain('HOLDER');
 });
 
 /** Writes the keys, and restarts the first member without one of them. */

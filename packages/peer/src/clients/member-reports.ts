@@ -1,3 +1,4 @@
+import { hasCode, toPlainError, type CoterieError } from '@coterie/errors';
 import type { EngineStream } from '@coterie/kv';
 import { memberCapabilities, type MemberReport } from '@coterie/session';
 import type { PeerStatus } from '../api/engine.js';
@@ -14,7 +15,7 @@ export function memberReports(engine: PeerEngine): EngineStream<MemberReport> {
       for (;;) {
         const latest = (await stream.next())?.at(-1);
         if (latest === undefined) return undefined;
-        const { report, text } = reportOf(latest);
+        const { report, text } = reportOf(latest, engine.refusal);
         const { history } = engine;
         // The status changes with every heartbeat, but the fields that a client uses rarely do.
         if (text === sent && history?.uid === sentUid) continue;
@@ -30,7 +31,10 @@ export function memberReports(engine: PeerEngine): EngineStream<MemberReport> {
 /** Caches the result per status, because every client receives the same one. */
 const reportOfStatus = new WeakMap<PeerStatus, { readonly report: MemberReport; readonly text: string }>();
 
-function reportOf(status: PeerStatus): { readonly report: MemberReport; readonly text: string } {
+function reportOf(
+  status: PeerStatus,
+  stop: CoterieError | undefined,
+): { readonly report: MemberReport; readonly text: string } {
   const known = reportOfStatus.get(status);
   if (known !== undefined) return known;
   const { name, state, leader, members, featureLevel, doubt, problems, noSpace } = status;
@@ -42,6 +46,8 @@ function reportOf(status: PeerStatus): { readonly report: MemberReport; readonly
     capabilities: Object.keys(memberCapabilities),
     ...(leader === undefined ? problems && { problems } : { leader }),
     ...(doubt === undefined ? {} : { refusal: doubt }),
+    // No other member can serve the client, so it should not wait for one.
+    ...(hasCode(stop, 'ERR_CORRUPT') && stop.reason === 'only-copy' && { refusal: toPlainError(stop) }),
     ...(noSpace && { noSpace: noSpace.message }),
     ...(status.catchingUp && leader !== name && { lags: true }),
     ...(outsiders.length === 0 ? {} : { outsiders }),
