@@ -73,6 +73,18 @@ describe('behind an update', () => {
     expect(await kv.get('hot')).toBeUndefined();
   });
 
+  test('a close waits for it and for an expire, until its time is up', async () => {
+    const lifecycle = new KvLifecycle();
+    const { kv, release } = behindUpdate({ lifecycle });
+    const close = (signal?: AbortSignal) => lifecycle.runHandlers((error) => expect.unreachable(String(error)), signal);
+    const expired = kv.expire('hot', { ttlMs: 60_000 });
+    await close(AbortSignal.timeout(1));
+    const closed = close().then(() => lifecycle.close());
+    expect(await isPending(closed)).toBe(true);
+    release();
+    expect(await Promise.all([expired, closed])).toEqual([true, undefined]);
+  });
+
   test.each([
     ['waitingWrites', { waitingWrites: 3 }],
     ['waitingBytes', { waitingBytes: 250_000 }],
@@ -134,11 +146,11 @@ test('each read of a burst that is too large to search sees its write', async ()
 
 describe('a burst of updates and writes with ranges', () => {
   type Kv = ReturnType<typeof behindUpdate>['kv'];
-  const count = (kv: Kv) => kv.txn({ success: [kv.op.range({ prefix: 'user/' })] });
+  const count = (kv: Kv, signal?: AbortSignal) => kv.txn({ success: [kv.op.range({ prefix: 'user/' })] }, { signal });
 
   test.each([
     ['that overlap', count],
-    ['that are disjoint', (kv: Kv, n: number) => kv.delete({ prefix: `cache/${n}/` })],
+    ['that are disjoint', (kv: Kv, signal: AbortSignal, n: number) => kv.delete({ prefix: `cache/${n}/` }, { signal })],
   ])('%s needs comparisons in proportion to its size', async (_, write) => {
     const comparisonsFor = async (size: number): Promise<number> => {
       const kv = createKv(new ModelEngine());
@@ -148,7 +160,7 @@ describe('a burst of updates and writes with ranges', () => {
       for (let n = 0; n < size; n++)
         calls.push(
           kv.update(`user/${n}`, () => undefined, { signal: stop.signal }),
-          write(kv, n),
+          write(kv, stop.signal, n),
         );
       const counted = comparisons.count;
       stop.abort();
