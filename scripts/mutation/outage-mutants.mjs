@@ -36,7 +36,7 @@ export const outageMutants = [
         return agreedMs.call(this, leader, { voters: [leader], votersOutgoing: [] });
       },
     why: 'a new leader counts an outage by its own clock, which may be ahead',
-    seed: 2,
+    seed: 779,
     world: outagesWith({ clocks: 'wrong minority' }),
   },
   {

@@ -42,7 +42,10 @@ export class Line {
   ) {}
 }
 
-/** A pending call that may change keys, or a read that holds such calls. It waits only for earlier calls, so there is no cycle. */
+/**
+ * A pending call that may change keys, or a read that holds such calls. It waits only for earlier calls, so there is no
+ * cycle.
+ */
 export class Call {
   /** Most calls never join a line. */
   places: Place[] | undefined;
