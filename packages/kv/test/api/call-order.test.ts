@@ -170,6 +170,18 @@ describe('a burst of updates and writes with ranges', () => {
     expect(await comparisonsFor(1_200)).toBeLessThan(3 * (await comparisonsFor(600)));
   });
 
+  test('needs few comparisons for each range of a wide transaction', async () => {
+    const { kv, release } = behindUpdate();
+    const held = kv.delete({ all: true });
+    const deletes = (n: number) =>
+      Array.from({ length: 100 }, (_, at) => kv.op.delete(at % 2 ? `c/${n}/${at}` : { prefix: `c/${n}/${at}/` }));
+    comparisons.count = 0;
+    const calls = Array.from({ length: 40 }, (_, n) => kv.txn({ success: deletes(n) }));
+    expect(comparisons.count / (40 * 100)).toBeLessThan(600);
+    release();
+    await Promise.all([held, ...calls]);
+  });
+
   test.each([1, 20, 200])('keeps its order, with %i updates between writes that may be given up', async (size) => {
     const { kv, release } = behindUpdate();
     const stop = new AbortController();

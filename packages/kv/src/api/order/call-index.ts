@@ -1,7 +1,7 @@
 import { Call, type CallKind } from './line.js';
 import { hullOf, overlaps, type Target } from './targets.js';
 
-/** A search compares at most this many calls. More are merged, which can make a call wait needlessly. */
+/** A search compares at most this many targets. More are merged, which can make a call wait needlessly. */
 const searchedMax = 500;
 /** A target waits for at most this many calls directly. More are merged. */
 const linksMax = 8;
@@ -14,19 +14,25 @@ const linksMax = 8;
  */
 export class CallIndex {
   readonly #calls = new Map<Call, readonly Target[]>();
+  #targetCount = 0;
 
   add(call: Call, targets: readonly Target[]): void {
-    if (targets.length > 0) this.#calls.set(call, targets);
+    if (targets.length === 0) return;
+    this.delete(call);
+    this.#calls.set(call, targets);
+    this.#targetCount += targets.length;
   }
 
   delete(call: Call): void {
-    if (this.#calls.size > 0) this.#calls.delete(call);
+    if (this.#calls.size === 0) return;
+    this.#targetCount -= this.#calls.get(call)?.length ?? 0;
+    this.#calls.delete(call);
   }
 
   /** Makes a call wait for those that overlap its target. */
   holdBack(call: Call, target: Target): void {
     if (this.#calls.size === 0) return;
-    if (this.#calls.size > searchedMax) this.#merge([...this.#calls.keys()], call.kind);
+    if (this.#targetCount > searchedMax) this.#merge([...this.#calls.keys()], call.kind);
     let found: Call[] = [];
     for (const [earlier, targets] of this.#calls)
       if (targets.some((each) => overlaps(target, each))) found.push(earlier);
@@ -40,12 +46,12 @@ export class CallIndex {
     const merged = new Call(kind, []);
     for (const call of calls) {
       merged.follow(call);
-      this.#calls.delete(call);
+      this.delete(call);
     }
-    this.#calls.set(merged, [hull]);
+    this.add(merged, [hull]);
     // In a microtask, or a long chain of stand-ins would overflow the stack.
     void merged.turn().then(() => {
-      this.#calls.delete(merged);
+      this.delete(merged);
       merged.leaveLines();
     });
     return merged;
