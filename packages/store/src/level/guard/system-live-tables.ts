@@ -152,7 +152,8 @@ export class LiveTables {
     if (this.#retired.size === 0) return;
     this.#sweepSoon();
     await this.#sweeping;
-    this.verifyRetiredSync();
+    // If that sweep has failed, another one reports why.
+    await this.#sweep();
   }
 
   /** @see verifyRetired */

@@ -42,17 +42,11 @@ export class TableGuard {
     return this.#copies.bytes;
   }
 
-  /** To keep the event loop running, only a miss waits for the consumed tables. Otherwise the key's blocks must do. */
-  verifyGetSync(key: string, found: boolean): void {
-    if (!found) this.tables.verifyRetiredSync();
-    this.#verifyGet(key, found);
-  }
-
   /**
    * A record proves itself by its checksum, so damage can mislead only by hiding a version of the key. Most gets need
    * no disk call: no table has the missing key, or the key that was found has only one version.
    */
-  #verifyGet(key: string, found: boolean): void {
+  verifyGet(key: string, found: boolean): void {
     const stored = storedBytes(key);
     const having = this.#having(stored, found);
     if (found && having.length === 1) {
@@ -69,11 +63,10 @@ export class TableGuard {
   }
 
   async verifyGets(keys: readonly string[], values: readonly unknown[]): Promise<void> {
-    await this.tables.verifyRetired();
     const stretch = new Stretch();
     for (let at = 0; at < keys.length; at++) {
       if (stretch.isOver) await stretch.rest();
-      this.#verifyGet(keys[at]!, values[at] !== undefined);
+      this.verifyGet(keys[at]!, values[at] !== undefined);
     }
   }
 
