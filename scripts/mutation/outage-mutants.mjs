@@ -47,7 +47,7 @@ export const outageMutants = [
         reported.call(this, from, projection && { ...projection, wallMs: Infinity });
       },
     why: 'a member that has missed an earlier pause of log time vouches for a leader whose clock is ahead',
-    seed: 5,
+    seed: 779,
     world: outagesWith({ clocks: 'wrong minority', absences: true, rounds: 12 }),
   },
   {

@@ -125,6 +125,8 @@ async function check(kind: HandleKind, { effect, prepare, run, alsoRejects }: St
   await prepare?.(scene);
   // Some requests use up their subject, so each is made once.
   const requests = all.filter(({ rule }) => !rule.blocks);
+  // A write that waited behind an update or an expire would never be sent, and so have another outcome.
+  requests.sort((a, b) => Number(b.rule === rules.write) - Number(a.rule === rules.write));
   if (prepare !== undefined) cells.push(...requests.map((call) => begin(call, 'before')));
   await run(scene, () => {
     if (effect === 'failed') cells.push(...blocking.map((call) => begin(call, 'during')));
