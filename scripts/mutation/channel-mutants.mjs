@@ -88,7 +88,7 @@ export const channelMutants = [
     place: ['kv/api/channels/subscribers', 'Subscribers.disconnected'],
     broken: () => () => undefined,
     why: 'a client silently misses what was published while it reconnected',
-    seed: 1,
+    seed: 780,
     world: under('connection reset', 'kill'),
   },
   {
@@ -100,7 +100,7 @@ export const channelMutants = [
       },
     also: { place: ['peer/network/channels/member-route', 'MemberRoute.skipped'], broken: () => () => undefined },
     why: 'a subscription that has started without a silent member misses its messages',
-    seed: 3,
+    seed: 778,
     world: channels({ scenario: 'faults', rounds: 5, faults: ['slow link', 'pause'] }),
   },
   {

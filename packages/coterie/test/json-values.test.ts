@@ -92,12 +92,12 @@ async function openWays() {
   const resultWays: Record<string, () => Promise<unknown>> = {
     async job() {
       const { id } = await queue.add('return');
-      return queue.result(id).catch(async (error: Error) => {
+      return queue.result(id).catch(async (error: unknown) => {
         // A job's record has room only for a code, so the path is in the worker's warning.
         const warning = await vi.waitUntil(() => logger.warn.mock.calls.find(([fields]) => fields.id === id), {
           interval: 1,
         });
-        throw Object.assign(error, { message: warning[0].error });
+        throw Object.assign(error as Error, { message: warning[0].error });
       });
     },
     method: () => service.call('give'),

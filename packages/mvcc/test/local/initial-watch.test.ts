@@ -4,7 +4,9 @@ import { openStoreEngine } from '../../src/local/open-store.js';
 
 test('a write that overtakes the read of a stale initial watch arrives as a change', async () => {
   const { engine: local } = await openStoreEngine({ dir: ':memory:' });
-  onTestFinished(async () => void (await local.close()));
+  onTestFinished(async () => {
+    await local.close();
+  });
   const engine: KvEngine = local;
   const kv = createKv(engine);
   await kv.put('earlier', 'v');
