@@ -143,7 +143,10 @@ it(`no get overtakes an earlier get, write or watch (seed ${seed})`, async () =>
     },
   ] as (() => Promise<unknown>)[];
   for (let step = 0; step < 400; step++) {
-    pending.push(steps[[0, 0, 0, 0, 0, 1, 2, 3][below(8)]!]!());
+    const next = steps[[0, 0, 0, 0, 0, 1, 2, 3][below(8)]!]!;
+    pending.push(next());
+    // A get in the put's synchronous run would wait in the handle, and reach the connection after later ones.
+    if (next === put) await Promise.resolve();
     if (below(6) === 0) await Promise.all(pending.splice(0));
     for (let turns = below(4); turns > 0; turns--) await turn();
   }
