@@ -26,7 +26,14 @@ const additions: string[] = Object.entries({
   raft: ['OutagePort'],
   'transport-ws': ['checkTlsOptions'],
 }).flatMap(([entry, names]) => names.flatMap((name) => [`@coterie/${entry}: ${name}`, `coterie/${entry}: ${name}`]));
-additions.push('coterie: Jsonified');
+additions.push(
+  'coterie: Jsonified',
+  // For the console and the command line.
+  ...[
+    ...['NamespaceDraft', 'QueuePlace', 'cancelJob', 'decodeJob', 'failedStatus', 'getStoredJob'],
+    ...['impliedType', 'jsonTypeOf', 'listStoredJobs', 'queuePlaceOf'],
+  ].map((name) => `@coterie/recipes/layout: ${name}`),
+);
 
 /** The names in the packages that users install. */
 function publicNames(all: ExportedNames): string[] {

@@ -222,7 +222,7 @@ export class MemberFinder {
       signal.throwIfAborted();
       link = await this.#ports.dial(url, signal);
       const report = purpose !== 'use' || this.#history.known ? await readReport(link, signal) : undefined;
-      if (report?.refusal?.fields['reason'] === 'only-copy') throw fromPlainError(report.refusal);
+      if (report?.refusal?.fields['isOnlyCopy'] === true) throw fromPlainError(report.refusal);
       if (report !== undefined && this.#history.differs(report)) {
         const unusable = this.whyUnusable(report);
         if (unusable !== undefined || purpose === 'refresh')

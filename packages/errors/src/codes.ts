@@ -36,10 +36,10 @@ export interface ErrorFields {
   /** `limit` is the exceeded quota. It is absent when a disk is full. */
   ERR_NO_SPACE: { readonly limit?: number };
   /**
-   * With `second-cluster`, no data is damaged: writes are refused because several members were each restored. With
-   * `only-copy`, the peer has stopped because it has no other member to rebuild from.
+   * With `reason`, no data is damaged: writes are refused because several members were each restored. With
+   * `isOnlyCopy`, the peer has stopped because it has no other member to rebuild from.
    */
-  ERR_CORRUPT: { readonly reason?: 'second-cluster' | 'only-copy' };
+  ERR_CORRUPT: { readonly reason?: 'second-cluster'; readonly isOnlyCopy?: true };
   ERR_STORAGE: object;
   ERR_FEATURE_LEVEL: { readonly level: number; readonly supported: number };
   ERR_UNAUTHENTICATED: object;

@@ -145,7 +145,7 @@ export class Hosting {
       const timer = setInterval(() => this.#checkLock(), lockCheckMs.every).unref();
       this.#runHook();
       const { reason, error } = await peer.closed;
-      if (reason === 'removed' || (hasCode(error, 'ERR_CORRUPT') && error.reason === 'only-copy')) {
+      if (reason === 'removed' || (hasCode(error, 'ERR_CORRUPT') && error.isOnlyCopy)) {
         // In every other process, it would be removed too, or answer from the same damaged store. So it keeps the
         // directory, and its status and errors explain why it has stopped.
         for await (const { state } of peer.statusChanges()) if (state === 'closed') break;

@@ -47,7 +47,7 @@ function reportOf(
     ...(leader === undefined ? problems && { problems } : { leader }),
     ...(doubt === undefined ? {} : { refusal: doubt }),
     // No other member can serve the client, so it should not wait for one.
-    ...(hasCode(stop, 'ERR_CORRUPT') && stop.reason === 'only-copy' && { refusal: toPlainError(stop) }),
+    ...(hasCode(stop, 'ERR_CORRUPT') && stop.isOnlyCopy && { refusal: toPlainError(stop) }),
     ...(noSpace && { noSpace: noSpace.message }),
     ...(status.catchingUp && leader !== name && { lags: true }),
     ...(outsiders.length === 0 ? {} : { outsiders }),

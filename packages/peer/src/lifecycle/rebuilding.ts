@@ -117,5 +117,5 @@ export class Rebuilding {
 
 function alone(reason: CoterieError): CoterieError {
   const message = `${reason.message}; there is no other member to rebuild the state from: restore a backup`;
-  return new CoterieError('ERR_CORRUPT', { message, reason: 'only-copy', cause: reason });
+  return new CoterieError('ERR_CORRUPT', { message, isOnlyCopy: true, cause: reason });
 }
