@@ -147,7 +147,7 @@ function printOutcome(outcome: SimOutcome, summary: SimSummary): void {
 }
 
 function show(report: SimReport, ok: boolean): void {
-  const { seed, operations, acked, unknown, reads, leaderChanges, counts, simulatedMs, eventHash } = report;
+  const { seed, operations, acked, unknown = 0, reads, leaderChanges, counts, simulatedMs, eventHash } = report;
   const happened = Object.entries(counts)
     .filter(([, times]) => times > 0)
     .map(([what, times]) => `${what} ${times}`)

@@ -6,6 +6,11 @@ export class SimCounts {
     for (const name of names) if (!this.#counts.has(name)) this.#counts.set(name, 0);
   }
 
+  /** For a world that does not run the static world's clients and faults, and so declares its own events. */
+  clear(): void {
+    this.#counts.clear();
+  }
+
   add(name: string, times = 1): void {
     this.#counts.set(name, (this.#counts.get(name) ?? 0) + times);
   }

@@ -16,8 +16,8 @@ export interface SimReport {
   readonly operations: number;
   /** Writes that were acknowledged. */
   readonly acked: number;
-  /** Writes whose outcome the client never learned. */
-  readonly unknown: number;
+  /** Writes whose outcome the client never learned. Undefined in a world that does not aim faults at writes. */
+  readonly unknown: number | undefined;
   /** Linearizable reads that were answered. */
   readonly reads: number;
   readonly leaderChanges: number;

@@ -26,7 +26,6 @@ export class SimSummary {
 
   constructor(batchHours = defaultBatchHours) {
     this.#batchHours = batchHours;
-    this.#happened.declare(Object.keys(totals));
   }
 
   add({ report, cpuMs, again }: SimAnswer, ok: boolean): void {
@@ -35,7 +34,8 @@ export class SimSummary {
     this.#cpuMs += cpuMs;
     if (again !== undefined) this.#repeatedMs += report.simulatedMs;
     if (!ok) this.failed.push(report.seed);
-    for (const [what, field] of Object.entries(totals)) this.#happened.add(what, report[field]);
+    for (const [what, field] of Object.entries(totals))
+      if (report[field] !== undefined) this.#happened.add(what, report[field]);
     for (const [what, times] of Object.entries(report.counts)) this.#happened.add(what, times);
   }
 

@@ -40,18 +40,14 @@ const confined = 'r0';
  */
 export async function runOperations(seed: number, options: SimOptions): Promise<SimReport> {
   const world = new OperationsWorld(seed, drawOperations(seed, options));
-  const inherited = Object.keys(world.counts.all);
+  world.counts.clear();
   const schedule = new Schedule(world, new SeededRandom(seed ^ 0x09e7));
-  const declared = Object.keys(world.counts.all).filter((name) => !inherited.includes(name));
   await schedule.run();
   const report = reportOf(seed, world, new ClientHistory());
   const { all } = world.histories;
-  // The static world declares events that cannot happen here.
-  const counts = Object.entries(report.counts).filter(([name, times]) => times > 0 || declared.includes(name));
   return {
     ...report,
     ...schedule.tally,
-    counts: Object.fromEntries(counts),
     leaderChanges: all.reduce((sum, { leaders }) => sum + leaders.size, 0),
     entries: all.reduce((sum, history) => sum + history.states.size, 0),
   };

@@ -31,8 +31,10 @@ const marginMs = 1500;
 export async function runOutages(seed: number, options: SimOptions): Promise<SimReport> {
   const parameters = drawOutages(seed, options);
   const world = new SimWorld(seed, parameters);
-  await new OutageRun(world, new SeededRandom(seed ^ 0x07a6), parameters.outages).run();
-  return reportOf(seed, world, new ClientHistory());
+  world.counts.clear();
+  const run = new OutageRun(world, new SeededRandom(seed ^ 0x07a6), parameters.outages);
+  await run.run();
+  return { ...reportOf(seed, world, new ClientHistory()), ...run.tally, unknown: undefined };
 }
 
 class OutageRun {
@@ -54,6 +56,10 @@ class OutageRun {
     this.#ledger = new TtlLedger(world);
     this.#electionMs = world.parameters.options.electionTimeoutMs;
     world.counts.declare(['outage missed', 'voter demoted', 'disk lost']);
+  }
+
+  get tally(): TtlLedger['tally'] {
+    return this.#ledger.tally;
   }
 
   async run(): Promise<void> {

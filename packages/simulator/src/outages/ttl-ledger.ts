@@ -20,6 +20,7 @@ interface TimedKey {
 
 /** Checks TTLs against true time, which no member knows. */
 export class TtlLedger {
+  readonly tally = { operations: 0, acked: 0, reads: 0 };
   readonly #world: SimWorld;
   readonly #keys = new Map<string, TimedKey>();
   /** The time for which there has certainly been no leader. */
@@ -43,10 +44,12 @@ export class TtlLedger {
     const key = `${leased ? 'leased' : 'token'}/${this.#keys.size}`;
     const timed = { ...wanted, sentAtMs: time.now, downBeforeMs: this.#downMs, ackedAtMs: Infinity };
     this.#keys.set(key, timed);
+    this.tally.operations++;
     const granted = leased ? await member.engine.write({ kind: 'grantLease', id: 0, ttlMs }, call) : undefined;
     const expiry = granted?.kind === 'grantLease' ? { lease: granted.id } : { ttlMs };
     await member.engine.write({ ...putOf(key, 'x'), ...expiry }, call);
     timed.ackedAtMs = time.now;
+    this.tally.acked++;
     return key;
   }
 
@@ -62,12 +65,14 @@ export class TtlLedger {
   async checkGone(member: SimMember, key: string, how: 'linearizable' | 'lease' | 'delete'): Promise<void> {
     const { engine } = member;
     let served: boolean;
+    this.tally.operations++;
     if (how === 'delete') {
       this.#world.leases.deleting(key);
       const result = await engine.write({ kind: 'delete', range: { start: key, end: `${key}\0` }, prev: true }, call);
       served = result.kind === 'delete' && result.ok && result.deleted > 0;
     } else served = (await engine.get({ key, consistency: how }, call)).entry !== undefined;
     if (member.dead) return;
+    this.tally[how === 'delete' ? 'acked' : 'reads']++;
     this.#world.counts.add('expired key looked up');
     const { ackedAtMs, ttlMs } = this.#keys.get(key)!;
     const lateMs = Math.round(this.#world.time.now - ackedAtMs - ttlMs);
