@@ -7,11 +7,12 @@ import { workers } from './scripts/run/workers.mjs';
 // given twice. The bundlers' condition `module` is left out: with it, Node.js cannot load `@opentelemetry/api`.
 const conditions = ['@coterie/source', 'node', 'development|production'];
 
-const core = ['errors', 'kv', 'raft', 'store', 'mvcc', 'wal', 'recipes', 'etcd-gateway', 'console'].map(
+const core = ['errors', 'raft', 'store', 'mvcc', 'wal', 'recipes', 'etcd-gateway', 'console'].map(
   (name) => `packages/${name}/test/**/*.test.ts`,
 );
 const shared = [
   ...core,
+  'packages/kv/test/**/!(call-order).test.ts',
   'packages/peer/test/{autopilot,backup,data-dir,integrity,membership,metrics,network,quota,recovery,replica}/**/*.test.ts',
   'packages/peer/test/{calls,discovery,thread}/!(faked-timers|system-dns).test.ts',
   'packages/peer/test/!(options).test.ts',
