@@ -54,8 +54,9 @@ async function withItems(items: Record<string, unknown>) {
   const namespace = createConfig(peer).namespace('pay');
   const publish = async (key: string, value: unknown): Promise<void> => {
     const { version } = await (await namespace.draft()).set(key, value).publish({ author: 'bob' });
-    await tab.sees(`Items of v${version}`);
-    await tab.row(key, JSON.stringify(value)).waitFor();
+    // A saved draft's row has the key too, and a time that may contain the value.
+    const row = tab.card(`Items of v${version}`).locator('tbody tr').filter({ hasText: key });
+    await row.filter({ hasText: JSON.stringify(value) }).waitFor();
   };
   const edit = async (key: string, value: string): Promise<void> => {
     await tab.button(`Edit: ${key}`).click();
