@@ -85,6 +85,16 @@ describe('behind an update', () => {
     expect(await Promise.all([expired, closed])).toEqual([true, undefined]);
   });
 
+  test('a close whose time it uses up still revokes the leases, without waiting for the answer', async () => {
+    const lifecycle = new KvLifecycle();
+    const { engine, kv } = behindUpdate({ lifecycle });
+    await kv.lease({ ttlMs: 60_000 });
+    const write = vi.spyOn(engine, 'write').mockReturnValue(new Promise(() => {}));
+    await lifecycle.runHandlers((error) => expect.unreachable(String(error)), AbortSignal.timeout(1));
+    expect(write.mock.calls.map(([{ kind }]) => kind)).toEqual(['revokeLease']);
+    lifecycle.close();
+  });
+
   test.each([
     ['waitingWrites', { waitingWrites: 3 }],
     ['waitingBytes', { waitingBytes: 250_000 }],

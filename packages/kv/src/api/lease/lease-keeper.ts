@@ -225,7 +225,8 @@ export class LeaseKeeper implements LeaseOwner {
   /** Revokes in batches: each revocation is a write, and other processes may be closing too. */
   readonly #revokeKept = async (signal: AbortSignal | undefined): Promise<void> => {
     const kept = [...this.handles].filter(({ keepAlive }) => keepAlive);
-    for (let at = 0; at < kept.length && signal?.aborted !== true; at += revocationsAtOnce) {
+    // Pending updates may have used up the time. The first revocations are sent anyway, and the engine finishes them.
+    for (let at = 0; at < kept.length && (at === 0 || signal?.aborted !== true); at += revocationsAtOnce) {
       const closing = kept.slice(at, at + revocationsAtOnce).map((lease) => lease.close());
       // A permission error for one lease does not stop the others.
       const failed = (await Promise.allSettled(closing)).find(

@@ -148,6 +148,7 @@ export class KvLifecycle {
 async function runHandler(fn: () => unknown, onError: (error: unknown) => void, signal?: AbortSignal): Promise<void> {
   let unlisten: (() => void) | undefined;
   const done = new Promise((resolve) => resolve(fn())).catch(onError);
+  if (signal?.aborted === true) return;
   await Promise.race([
     done,
     new Promise<void>((resolve) => (unlisten = signal && onceAborted(signal, resolve))),
