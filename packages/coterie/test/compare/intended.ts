@@ -21,6 +21,8 @@ export function explains({ cell, what, now }: Intended, difference: Difference):
 
 type Row = [Intended['releases'], Intended['cell'], Intended['what'], Intended['now']];
 
+const updatesInAnOutage = /^(update: .*|createBarriers: a barrier and a latch) \/ .*(in an outage|without a quorum)/;
+
 /**
  * The rows by a part of their line in the changelog. For example:
  *
@@ -37,6 +39,12 @@ const table: Readonly<Record<string, readonly Row[]>> = {
     [['0.9.0'], /^createTopics/, /^keys left$/, /short\/retention\/count \(expires\)/],
   ],
   "`update` keeps the key's TTL or lease": [[['0.9.0'], /^kv: expiry \/ tour$/, /^step 3, kv\.update/, '60']],
+  // Half of `closeTimeoutMs` is 2.5 s. A latch counts down with `update`, and background writes go on meanwhile.
+  '`close` waits for a pending `update` or `expire`': [
+    [['0.9.0'], updatesInAnOutage, /^close: ms$/, 2_505],
+    [['0.9.0'], updatesInAnOutage, /^(callers|whole cell): ms$/, 3_350],
+    [['0.9.0'], /^createBarriers: a barrier and a latch \/ recipes close in an outage/, /^(callers|close): writes$/, 3],
+  ],
   'A logout leaves a key below the sessions': [
     [
       ['0.9.0'],
