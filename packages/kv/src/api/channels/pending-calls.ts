@@ -18,7 +18,7 @@ export class PendingCall {
   isSettled = false;
   /** Removes the listener of its signal. */
   unlisten: (() => void) | undefined;
-  /** Its place in a `CallList`. */
+  /** Its place in a `LinkedList`. */
   list: object | undefined;
   previous: PendingCall | undefined;
   next: PendingCall | undefined;

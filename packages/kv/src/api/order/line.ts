@@ -55,6 +55,10 @@ export class Call {
   /** Set while the call waits for its turn. */
   onTurn: (() => void) | undefined;
   hasStarted = false;
+  /** Its place in a `LinkedList`. */
+  list: object | undefined;
+  previous: Call | undefined;
+  next: Call | undefined;
   /** The places at which it may still have to wait. */
   private gates: Place[] | undefined;
   /** The calls that it still waits for outside any line, and those that wait for it so. */
