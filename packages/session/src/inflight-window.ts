@@ -10,10 +10,9 @@ import {
   requestBytes,
   type WriteRequest,
 } from '@coterie/kv/commands';
-import type { Flight } from '@coterie/system';
 import type { Call } from './call.js';
 import { CommandWindow } from './command-window.js';
-import { WindowPacer } from './window-pacer.js';
+import { WindowPacer, type PacedFlight } from './window-pacer.js';
 
 /** The limits of one `submit` batch. The first command always fits. */
 const submitBytes = 1024 * 1024;
@@ -34,7 +33,7 @@ export interface InflightCommand {
   substitute?: Uint8Array;
   readonly trace?: WriteTrace | undefined;
   /** Set by `push`. */
-  flight?: Flight | undefined;
+  flight?: PacedFlight | undefined;
 }
 
 /**

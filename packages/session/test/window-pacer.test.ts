@@ -50,7 +50,15 @@ test('queueing delay from other sessions is not mistaken for network latency', (
 });
 
 test('a blocked event loop is not mistaken for congestion', () => {
-  expect(session().rounds(3, 3_000, { tickMs: 1_000 })).toEqual([256, 512, 1024]);
+  expect(session().rounds(3, 900, { tickMs: 300 })).toEqual([256, 512, 1024]);
+  expect(session().rounds(3, 3_000, { tickMs: 1_000 })).toEqual([235, 430, 789]);
+  expect(session().rounds(3, 6_000, { tickMs: 2_000 })).toEqual([235, 430, 789]);
+});
+
+test('a queue narrows the window even if the event loop is blocked, so that a renewal behind it is in time', () => {
+  const { round, rounds } = session();
+  expect(rounds(4, 1_000, { tickMs: 1_000 }).at(-1)).toBe(2048);
+  expect(round(5_000, { tickMs: 1_000 })).toBe(1434);
 });
 
 test('after a loss the window is halved, and grows slowly', () => {

@@ -23,6 +23,14 @@ it.each<[string, Partial<Capacities>]>([
   ["a client's import through that peer", { ...blocked, members: [fast] }],
   ["a follower's import through a leader with a blocked event loop", blocked],
   ["a client's import through that leader", { ...blocked, writers: [3] }],
+  ...[1_100, 1_300].map((sliceMs): [string, Partial<Capacities>] => [
+    `an import over 5 Mbit/s by a client that computes in slices of ${sliceMs} ms`,
+    {
+      ...blocked,
+      ...{ members: [fast], clients: [{ ...fast, linkRate: 625, roundTripMs: 20 }], writers: [1] },
+      ...{ blocked: { machine: 1, sliceMs }, valueBytes: 50_000, values: 600 },
+    },
+  ]),
   [
     'periodic batches between distant members',
     { kind: 'periodic batches', members: [far, far, far], valueBytes: 50_000, values: 20, everyMs: 2_000 },
