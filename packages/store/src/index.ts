@@ -34,6 +34,7 @@ export { joinPages, pageLimits, PageWriter, PatchWriter, piecesOf, toPages } fro
 export type { Page, Piece } from './pages/paged-bytes.js';
 export { encodedState, leasePages, takeLeasePages, withLeasePages } from './pages/paged-state.js';
 export { stateBlock, StateBlockReader, streamStateBlock } from './snapshot/state-block.js';
+export { sortedKeys } from './sorted-keys.js';
 export type { Store, StoreHost } from './store.js';
 export { StoreBuilder } from './store-builder.js';
 export type { StoreLimits } from './store-limits.js';

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import type { CoterieKv } from '../../src/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
@@ -28,11 +27,16 @@ async function connected(from: CoterieKv, to: CoterieKv): Promise<void> {
   let heard = '';
   await to.subscribe('probe', ({ value }) => (heard = value), quiet);
   await expect.poll(() => from.publish('probe', 'first').then(() => heard), patient).toBe('first');
-  // The last probe arrives alone. A batch of cheap calls would let the next slice be larger.
-  for (const value of ['behind the others', 'alone']) {
-    await from.publish('probe', value);
-    await expect.poll(() => heard, patient).toBe(value);
-  }
+  await from.publish('probe', 'last');
+  await expect.poll(() => heard, patient).toBe('last');
+}
+
+/** Cheap calls just before a burst must not enlarge its slices. */
+async function broadcast(kv: CoterieKv): Promise<void> {
+  let calls = 0;
+  await Promise.all(Array.from({ length: 500 }, () => kv.subscribe('cheap', () => calls++, quiet)));
+  await kv.publish('cheap', '');
+  await expect.poll(() => calls, patient).toBe(500);
 }
 
 describe.each(kinds)('%s', (kind) => {
@@ -64,6 +68,7 @@ describe.each(kinds)('%s', (kind) => {
     };
     await kv.subscribe('c', styles[style](listener), quiet);
     await connected(publisher, kv);
+    if (from === 'itself') await broadcast(kv);
     const sent = Array.from({ length: work === spin ? 300 : 3_000 }, (_, n) => String(n));
     await Promise.all(sent.map((value) => publisher.publish('c', value)));
     await expect.poll(() => values, patient).toEqual(sent);
@@ -84,25 +89,6 @@ describe.each(kinds)('%s', (kind) => {
       expect(await longestRun(from, 'async', nothing)).toBeGreaterThan(40);
     });
   });
-});
-
-test('a broadcast to many cheap listeners does not enlarge the slices of a later burst', async () => {
-  await using site = await Site.of(1);
-  const kv = await site.open('peer', { logger: false });
-  const run = { length: 0, longest: 0, all: 0 };
-  const slowListener = () => {
-    if (run.length++ === 0) setImmediate(() => (run.length = 0));
-    run.longest = Math.max(run.longest, run.length);
-    run.all++;
-    spin();
-  };
-  await kv.subscribe('slow', styles.async(slowListener), quiet);
-  await Promise.all(Array.from({ length: 500 }, () => kv.subscribe('cheap', nothing, quiet)));
-  await kv.publish('cheap', '');
-  await sleep(1_200);
-  await Promise.all(Array.from({ length: 300 }, () => kv.publish('slow', '')));
-  await expect.poll(() => run.all, patient).toBe(300);
-  expect(run.longest).toBeLessThan(40);
 });
 
 test.each(['peer', 'thread'] as const)('leave() of a %s sends what was published', async (kind) => {

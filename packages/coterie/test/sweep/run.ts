@@ -3,6 +3,7 @@ import type { KvEngine } from '@coterie/kv';
 import { ChannelFeeds, ChannelHub } from '@coterie/kv/parts';
 import { ModelEngine } from '@coterie/kv/testing';
 import { VirtualTime } from '@coterie/raft/testing';
+import { sortedKeys } from '@coterie/store';
 import { App, ttlMs, virtualClock } from './app.js';
 import type { Condition, Fate } from './faulty-engine.js';
 
@@ -48,6 +49,7 @@ export class Run {
   readonly time = new VirtualTime();
   readonly #hub = new ChannelHub(
     { clock: { now: () => this.time.now }, turns: { defer: (fn) => this.time.schedule(0, fn) } },
+    sortedKeys(),
     () => 0,
   );
   readonly #store = Object.assign(

@@ -22,6 +22,18 @@ test('messages reach every member without a write, and carry the revision of the
   expect(await a.subscribers('c')).toEqual([{ channel: 'c', count: 3 }]);
 });
 
+test('a subscription that is not awaited gets the reply to a later message, although a member delays it', async () => {
+  await using cluster = await createTestCluster();
+  const [a, b] = cluster.peers;
+  await b.subscribe('requests', ({ value }) => b.publish(value, 'reply'), { onGap: () => undefined });
+  cluster.isolate('c');
+  const seen: string[] = [];
+  void a.subscribe('r/1', ({ value }) => seen.push(value), { onGap: () => undefined }).then(() => seen.push('started'));
+  void a.publish('requests', 'r/1');
+  await cluster.advance(1_000);
+  expect(seen).toEqual(['reply', 'started']);
+});
+
 test('a lost message is reported, even if no other follows it', async () => {
   await using cluster = await createTestCluster();
   const [a, b, c] = cluster.peers;

@@ -36,7 +36,7 @@ export class ChannelFeeds {
       if (this.#guard !== undefined) for (const earlier of this.#feeds.keys()) this.#end(earlier);
       feed = new Feed(hub, this.#clock, this.#guard?.());
       this.#feeds.set(id, feed);
-      return [id];
+      return [id, hub.startedMs];
     };
     const failed = (error: unknown): undefined => {
       if (closing.signal.aborted) return undefined;

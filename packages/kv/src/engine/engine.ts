@@ -170,7 +170,7 @@ export interface KvEngine {
   ): Promise<(RawLease & { readonly keys: readonly BinaryKey[] }) | undefined>;
   /** All leases, linearizable when it begins. */
   leases(request: LeasesRequest | null): EngineStream<RawLease>;
-  /** Connects a handle to the hub of channels. The first item is the feed's id, and the rest carry records. */
+  /** Connects a handle to the hub of channels. The feed's id and the hub's start come first, and then records. */
   channelFeed?(request: { readonly timeoutMs: 0 }): EngineStream<number | Uint8Array>;
   /** Resolves when the hub has handled the piece. Answers keep the order of their calls. */
   channelSend?(request: ChannelPiece, control: CallControl): Promise<HandledPiece>;

@@ -24,7 +24,7 @@ function encode(...records: ChannelRecord[]): Uint8Array {
 function slowMembers() {
   const forwarded: string[] = [];
   const members: OtherMembers & { credit: number } = {
-    ...{ announce: nothing, flush: nothing, forget: nothing, confirm: () => 1, names: () => [], count: () => 0 },
+    ...{ announce: nothing, flush: nothing, forget: nothing, confirm: () => 1, namesWith: () => [], count: () => 0 },
     credit: 0,
     admits: ({ kind }: ChannelRecord) => kind !== recordKinds.message || members.credit > 0,
     forward: ({ name }: ChannelRecord) => void (members.credit--, forwarded.push(name)),
@@ -43,7 +43,7 @@ async function openFeed(hub: ChannelHub, guard?: Partial<FeedGuard>) {
   const feeds = new ChannelFeeds(
     async () => hub,
     systemClock,
-    () => ({ authorize: nothing, hold, share: nothing, ...guard }),
+    () => ({ authorize: nothing, hold, mayGrow: () => true, share: nothing, ...guard }),
   );
   const stream = feeds.open();
   const feed = (await stream.next())![0] as number;
@@ -62,8 +62,9 @@ async function openFeed(hub: ChannelHub, guard?: Partial<FeedGuard>) {
   return { feeds, stream, memory, send, sendBytes, readUntil };
 }
 
+const unsorted = { set: nothing, delete: nothing, keys: () => [] };
 const newHub = (others?: OtherMembers) =>
-  new ChannelHub({ clock: systemClock, turns: systemScheduler }, () => 0, others);
+  new ChannelHub({ clock: systemClock, turns: systemScheduler }, unsorted, () => 0, others);
 
 test.each<[string, (end: Awaited<ReturnType<typeof openFeed>>) => Promise<unknown>]>([
   ['a missing piece', (end) => end.sendBytes(encode(message('c')), 1_000)],
@@ -119,6 +120,20 @@ test("a full account drops its queue with a gap, refuses subscriptions, and ends
   const upload = subscriber.sendBytes(encode(message('c', MiB)).subarray(0, 100));
   await expect(upload).rejects.toMatchObject({ code: 'ERR_OVERLOADED' });
   expect(subscriber.memory.bytes).toBe(0);
+});
+
+test('subscriptions that fill an account leave its feed messages, and more subscriptions get refusals', async () => {
+  const hub = newHub();
+  const [publisher, subscriber] = [await openFeed(hub), await openFeed(hub)];
+  subscriber.memory.limit = 100_000;
+  for (let from = 1; from < 1_000; from += 200) {
+    await subscriber.send(...Array.from({ length: 200 }, (_, at) => interest(`c${from + at}`, from + at)));
+    await subscriber.readUntil(({ kind, number }) => kind === recordKinds.refused && number === from + 199);
+  }
+  await publisher.send(message('c1', 20_000, 7));
+  const records = await subscriber.readUntil(({ kind }) => kind !== recordKinds.confirmed);
+  expect(records.at(-1)).toMatchObject({ kind: recordKinds.message, number: 7 });
+  expect(hub.counters.gaps.overflow).toBe(0);
 });
 
 test('a refusal fails only its own record', async () => {

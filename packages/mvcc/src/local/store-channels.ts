@@ -8,6 +8,7 @@ import {
   type RawChannelCount,
   type SubscribersRequest,
 } from '@coterie/kv/parts';
+import { sortedKeys } from '@coterie/store';
 
 interface StoreChannelsParts {
   readonly clock: KvClock;
@@ -27,7 +28,7 @@ export class StoreChannels implements ChannelSource {
   constructor({ clock, turns, requestTimeoutMs, patient }: StoreChannelsParts, revision: () => number) {
     this.timeoutMs = requestTimeoutMs;
     this.patient = patient;
-    this.hub = new ChannelHub({ clock, turns }, revision);
+    this.hub = new ChannelHub({ clock, turns }, sortedKeys(), revision);
     this.feeds = new ChannelFeeds(async () => this.hub, clock);
     this.#turns = turns;
   }

@@ -2,6 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import { systemClock, systemScheduler } from '@coterie/kv';
 import { ChannelFeeds, ChannelHub, ChannelRecord, RecordQueue, recordKinds } from '@coterie/kv/parts';
 import { fuzzSuite, type FuzzTarget } from '@coterie/raft/testing';
+import { sortedKeys } from '@coterie/store';
 import { expect, test } from 'vitest';
 import { ChannelLinks } from '../../src/network/channels/channel-links.js';
 import { uidOfPiece } from '../../src/network/channels/link-session.js';
@@ -93,7 +94,7 @@ const targets: readonly FuzzTarget[] = [
     share: 50,
     samples: [encode(ofHandle), encode([message('a')])],
     check: async (bytes) => {
-      const hub = new ChannelHub({ clock: systemClock, turns: systemScheduler }, () => 0);
+      const hub = new ChannelHub({ clock: systemClock, turns: systemScheduler }, sortedKeys(), () => 0);
       const feeds = new ChannelFeeds(async () => hub, systemClock);
       const stream = feeds.open();
       const feed = (await stream.next())![0] as number;

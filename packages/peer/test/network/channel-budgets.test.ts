@@ -2,6 +2,7 @@ import { systemClock, systemScheduler } from '@coterie/kv';
 import { ChannelFeeds, ChannelHub, ChannelRecord, RecordQueue, RecordReader, recordKinds } from '@coterie/kv/parts';
 import { VirtualTime } from '@coterie/raft/testing';
 import { Deadlines } from '@coterie/session';
+import { sortedKeys } from '@coterie/store';
 import { expect, test } from 'vitest';
 import { AccountLoad, ClientReads } from '../../src/clients/client-reads.js';
 import { feedGuard } from '../../src/clients/feed-guard.js';
@@ -12,7 +13,7 @@ const nothing = () => undefined;
 
 /** A hub with clients of one account, whose channels may use 8 MiB. Client n subscribes to `all` and to its number. */
 async function clientsOfOneAccount(count: number) {
-  const hub = new ChannelHub({ clock: systemClock, turns: systemScheduler }, () => 0);
+  const hub = new ChannelHub({ clock: systemClock, turns: systemScheduler }, sortedKeys(), () => 0);
   const account = new AccountLoad(64 * MiB);
   const open = async (n: number) => {
     const reads = new ClientReads(account, { whyClosed: undefined });
@@ -51,6 +52,42 @@ test.each([100, MiB])('stopped clients cannot exceed their account with messages
   expect(queued).toBeGreaterThan(4 * MiB);
   for (const stream of streams) stream.close();
   expect(isUnused()).toBe(true);
+});
+
+test.each([
+  [1, 100],
+  [1, 200_000],
+  [5, 20_000],
+  [5, MiB],
+])('%d stopped clients cost a healthy one no message of %d bytes', async (stopped, bytes) => {
+  const { hub, streams, publish } = await clientsOfOneAccount(1 + stopped);
+  const reader = new RecordReader();
+  const burst = Math.ceil(200_000 / bytes);
+  for (let sent = 0; sent < 24 * MiB; sent += burst * bytes) {
+    for (let n = 1; n <= stopped; n++) for (let left = burst; left > 0; left--) publish(String(n), bytes);
+    for (let left = burst; left > 0; left--) publish('0', bytes);
+    for (let left = burst; left > 0;) {
+      const kinds = reader.read(...((await streams[0]!.next()) as Uint8Array[])).map(({ kind }) => kind);
+      expect(kinds).not.toContain(recordKinds.gapBegan);
+      left -= kinds.filter((kind) => kind === recordKinds.message).length;
+    }
+  }
+  expect(hub.counters.gaps.overflow).toBeGreaterThan(0);
+});
+
+test('a list of channels looks only at the names that it returns, and at one more', () => {
+  const names = sortedKeys();
+  const hub = new ChannelHub({ clock: systemClock, turns: systemScheduler }, names, () => 0);
+  const connection = hub.connect({ receive: nothing, accepted: nothing, resume: nothing, lost: nothing });
+  for (let n = 0; n < 1_000; n++) connection.send(new ChannelRecord(recordKinds.name, n + 1, `${n % 100}/${n}`));
+  connection.send(new ChannelRecord(recordKinds.name, 0, '42/142'));
+  const keys = names.keys.bind(names);
+  let looks = 0;
+  names.keys = function* (lowest) {
+    for (const name of keys(lowest)) yield (looks++, name);
+  };
+  expect(hub.subscribers({ name: '42/', prefix: true, limit: 100 })).toHaveLength(9);
+  expect(looks).toBe(10);
 });
 
 test.each([

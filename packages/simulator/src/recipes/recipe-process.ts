@@ -53,7 +53,7 @@ export class RecipeProcess {
     this.member = member;
     this.ttlMs = ttlMs;
     const { process } = member;
-    const clock: Required<Omit<RecipeClock, 'forCalls' | 'waitFor'>> = {
+    const clock: Required<Omit<RecipeClock, 'forCalls' | 'waitFor' | 'originMs'>> = {
       now: () => process.clock.now(),
       // Set externally, so it keeps running while the machine is suspended.
       wallNow: () => epochMs + process.wallOffsetMs + world.time.now,

@@ -16,6 +16,8 @@ export class PendingCall {
   /** Whether the record has left the handle. */
   isSent = false;
   isSettled = false;
+  /** Set while a message waits for a shared peer's next host. The progress of later calls is then not its own. */
+  inDoubtSinceMs: number | undefined;
   /** Removes the listener of its signal. */
   unlisten: (() => void) | undefined;
   /** Its place in a `LinkedList`. */
@@ -103,10 +105,11 @@ export class CallTimer {
     }
   }
 
-  #deadlineOf({ control, startMs }: PendingCall): number {
+  #deadlineOf({ control, startMs, inDoubtSinceMs }: PendingCall): number {
     const { timeoutMs = this.#source.timeoutMs } = control;
     const restarts = control.timeoutMs === undefined && this.#source.patient === true;
-    return timeoutMs === 0 ? Infinity : (restarts ? Math.max(startMs, this.#progress.atMs) : startMs) + timeoutMs;
+    const fromMs = restarts ? Math.max(startMs, inDoubtSinceMs ?? this.#progress.atMs) : startMs;
+    return timeoutMs === 0 ? Infinity : fromMs + timeoutMs;
   }
 
   #sweep(): void {
