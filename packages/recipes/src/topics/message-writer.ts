@@ -22,6 +22,12 @@ export class MessageWriter {
     return this.#writeInTurn(place, key, text, call);
   }
 
+  /** Calls back once no message waits for a second commit, which a new writer's messages would overtake. */
+  whenIdle(callback: () => void): void {
+    if (this.#turn === undefined) callback();
+    else void this.#turn.then(() => this.whenIdle(callback));
+  }
+
   async #writeInTurn(place: TopicPlace, key: string, text: string, call: Call): Written {
     const earlier = this.#turn;
     let pass!: () => void;

@@ -1,7 +1,6 @@
 import { invalidWrite } from '@coterie/errors';
 import { isPlainObject, type CallOptions } from '@coterie/kv';
 import { optionsOf } from '../kernel/arguments.js';
-import { storeIsFull } from '../kernel/errors.js';
 import { integerIn, ttlMsMin, yearMs } from '../kernel/numbers.js';
 import type { Retention, TopicOptions, TopicPlace } from './topic-options.js';
 
@@ -36,16 +35,16 @@ export async function completed(place: TopicPlace, given: Retention, opts: CallO
   };
 }
 
-/** @param ms how long the topic's messages last */
-export async function storeRetention({ kv, retentionPrefix }: TopicPlace, given: Retention, ms: number): Promise<void> {
+/**
+ * Stores the parts that a handle was given, for as long as its messages last.
+ *
+ * @param laterMs for how much longer it may publish without storing them again
+ */
+export async function storeRetention(place: TopicPlace, laterMs: number): Promise<void> {
+  const { kv, retention, retentionPrefix } = place;
+  const ms = retention.ms ?? (await completed(place, {}, {})).ms ?? defaultRetention.ms;
   const success = parts
-    .filter((part) => given[part] !== undefined)
-    .map((part) => kv.op.put(retentionPrefix + part, String(given[part]), { ttlMs: ms }));
-  if (success.length === 0) return;
-  try {
-    await kv.txn({ success });
-  } catch (error) {
-    // Trimming must go on, because it frees space.
-    if (!storeIsFull(error)) throw error;
-  }
+    .filter((part) => retention[part] !== undefined)
+    .map((part) => kv.op.put(retentionPrefix + part, String(retention[part]), { ttlMs: ms + laterMs }));
+  await kv.txn({ success });
 }

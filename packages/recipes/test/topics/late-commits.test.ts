@@ -13,8 +13,7 @@ it('a trim whose first write is lost leaves no hole', async () => {
   const operations = Array.from({ length: 200 }, (_, n) => topic.publishOp(n));
   await world.settle();
   for (const operation of operations) await a.kv.txn({ success: [operation] });
-  // The write before it stores the retention.
-  a.fates.push('answered', 'lost');
+  a.fates.push('lost');
   await world.pass(5_000, 1_000);
   expect((await world.keys()).filter((key) => key.includes('/messages/'))).toHaveLength(200);
   expect(a.fates).toEqual([]);

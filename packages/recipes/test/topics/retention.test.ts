@@ -1,6 +1,13 @@
-import { createKv } from '@coterie/kv';
+import { createKv, type AnyKv } from '@coterie/kv';
+import fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
-import { createTopics, type TopicMessage, type TopicOptions, type TopicSubscription } from '../../src/index.js';
+import {
+  createLocks,
+  createTopics,
+  type TopicMessage,
+  type TopicOptions,
+  type TopicSubscription,
+} from '../../src/index.js';
 import { threeProcesses, type Process, type World } from '../world.js';
 
 const dayMs = 86_400_000;
@@ -20,6 +27,11 @@ const next = (subscription: TopicSubscription<number>): Promise<unknown> =>
     ({ value }) => (value as TopicMessage<number>).data,
     (error: unknown) => (error as { code: string }).code,
   );
+
+const daysOf = async (world: World, part: string): Promise<number[]> => {
+  const keys = (await world.keys()).filter((each) => each.startsWith(prefix + part));
+  return Promise.all(keys.map(async (key) => Math.round((await createKv(world.engine).ttl(key))! / dayMs)));
+};
 
 /** Creates a group, which has no subscriber while 3 of 5 messages are trimmed. `forgetCount` hides why. */
 async function groupWithGap() {
@@ -52,11 +64,54 @@ it('gives a group and its dead letters the stored retention', async () => {
   await using subscription = topicIn(b).subscribe({ group: 'g', maxAttempts: 1 });
   await ((await subscription.next()).value as TopicMessage<number>).nack();
   expect(await next(subscription)).toBe(1);
-  const days = async (part: string) => {
-    const key = (await world.keys()).find((each) => each.startsWith(prefix + part))!;
-    return Math.round((await createKv(world.engine).ttl(key))! / dayMs);
-  };
-  expect([await days('groups/g/cursor'), await days('dead/g/messages/')]).toEqual([60, 30]);
+  expect([await daysOf(world, 'groups/g/cursor'), await daysOf(world, 'dead/g/messages/')]).toEqual([[60], [30]]);
+});
+
+it.each(['its store', 'a lock'])('stores the retention before a publish through %s resolves', async (through) => {
+  const { world, a, b } = threeProcesses({ timesRecipes: true });
+  const retention = { ms: 30 * dayMs, count: 2 };
+  const configure = (kv: AnyKv) => createTopics(kv).topic('orders', { retention }).publish(0);
+  if (through === 'its store') await configure(a.kv);
+  else
+    await createLocks(a.kv)
+      .mutex('m')
+      .run((lock) => configure(lock.kv));
+  expect(await b.kv.get(`${prefix}retention/count`)).toMatchObject({ value: '2' });
+  await topicIn(b).publish(1);
+  expect(await daysOf(world, 'messages/')).toEqual([30, 30]);
+});
+
+it('gives dead letters, and later its cursor, a retention that was stored after the group had started', async () => {
+  const { world, a, b } = threeProcesses({ timesRecipes: true });
+  await using subscription = topicIn(b).subscribe({ group: 'g', maxAttempts: 1 });
+  await using idle = topicIn(b).subscribe({ group: 'idle' });
+  await Promise.all([subscription.ready, idle.ready]);
+  await publish(world, a, 2, { ms: 30 * dayMs });
+  await ((await subscription.next()).value as TopicMessage<number>).nack();
+  expect(await next(subscription)).toBe(1);
+  expect(await daysOf(world, 'dead/g/messages/')).toEqual([30]);
+  await world.pass(dayMs / 10, dayMs / 100);
+  expect(await daysOf(world, 'groups/idle/cursor')).toEqual([60]);
+});
+
+it('keeps the order of unawaited publishes through any mix of handles, across trims', async () => {
+  const retention = fc.record({ ms: fc.constant(30 * dayMs), count: fc.constant(200) }, { requiredKeys: [] });
+  const stretch = fc.record({ retention, length: fc.integer({ min: 1, max: 30 }), pause: fc.nat(8) });
+  await fc.assert(
+    fc.asyncProperty(retention, fc.array(stretch, { minLength: 2, maxLength: 6 }), async (stored, stretches) => {
+      const { world, a, b } = threeProcesses({ timesRecipes: true });
+      await publish(world, b, 1, stored);
+      const published: Promise<unknown>[] = [];
+      for (const { retention, length, pause } of stretches) {
+        for (let left = length; left > 0; left--) published.push(topicIn(a, retention).publish(published.length + 1));
+        for (let left = pause; left > 0; left--) await Promise.resolve();
+      }
+      await Promise.all(published);
+      await using subscription = topicIn(b).subscribe({ from: 'earliest' });
+      for (let n = 0; n <= published.length; n++) expect(await next(subscription)).toBe(n);
+    }),
+    { numRuns: 60 },
+  );
 });
 
 it('tells one subscriber of a group about a gap, also before its first message', async () => {

@@ -67,6 +67,9 @@ describe('without a group', () => {
     expect((await failure(topicIn(b).subscribe({ from: revision }).next())).code).toBe('ERR_COMPACTED');
     const received = collect(topicIn(b).subscribe({ from: 'earliest' }));
     await world.pass(2_100);
+    expect((await world.keys()).filter((key) => !key.includes('/retention/'))).toEqual([]);
+    // The options outlast the messages that are published until the next trim.
+    await world.pass(5_000, 1_000);
     expect([received, await world.keys(), a.clock.timers.size]).toEqual([upTo(100).slice(90), [], 0]);
   });
 });
