@@ -106,6 +106,19 @@ describe('requests', () => {
     await until(async () => expect(await a.io.serverSideEmitWithAck('ask')).toEqual([1]));
   });
 
+  test("take no acknowledgement of an unlisted server's client for that of another", async () => {
+    const { kv, a, bob } = await twoServers();
+    const listed = { prefix: 'socket.io/log/servers/' };
+    const before = (await kv.range(listed, { keysOnly: true })).entries.map(({ key }) => key);
+    const carl = await startClient(await startServer(kv));
+    const { key } = (await kv.range(listed, { keysOnly: true })).entries.find((entry) => !before.includes(entry.key))!;
+    carl.socket.on('ask', (ack: (value: string) => void) => ack('carl'));
+    // Later than carl, whose server is not listed at the broadcast.
+    bob.socket.on('ask', (ack: (value: string) => void) => setTimeout(() => ack('bob'), 100));
+    void kv.delete(key);
+    expect(await a.io.to([bob.id, carl.id]).timeout(10_000).emitWithAck('ask')).toContain('bob');
+  });
+
   test('find a server whose key was deleted', async () => {
     const { kv, a } = await twoServers();
     await kv.delete({ all: true });

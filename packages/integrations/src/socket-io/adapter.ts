@@ -1,43 +1,22 @@
 import type { CoterieError } from '@coterie/errors';
-import { setTimeout } from '@coterie/system';
-import { Adapter, type BroadcastOptions, type Room, type Session } from 'socket.io-adapter';
+import type { BroadcastOptions, Room, Session } from 'socket.io-adapter';
 import { offsetText } from './backlog.js';
+import { BaseAdapter, type Namespace, type Packet } from './base-adapter.js';
 import type { Channel, Message, Receiver } from './channel.js';
-import { acksOf, checkSocket, emitFromServer, namespacesOf, recoveryOf, sendPacket } from './internals.js';
-import { Recovery, type RecoverableSocket, type SavedSession } from './recovery.js';
-import { detailsOf } from './socket-details.js';
-
-/** What an adapter uses of a namespace, which `socket.io-adapter` leaves untyped. */
-export interface Namespace {
-  readonly name: string;
-  readonly adapter?: unknown;
-  readonly server: object;
-  readonly sockets: ReadonlyMap<string, Socket>;
-  listenerCount(event: unknown): number;
-}
-
-interface Socket extends RecoverableSocket {
-  readonly handshake: { readonly auth: unknown };
-  readonly data: unknown;
-}
-
-interface Packet {
-  readonly type: number;
-  readonly data: unknown[];
-  readonly id?: number;
-}
+import { checkSocket, emitFromServer, namespacesOf, recoveryOf, sendPacket } from './internals.js';
+import { Recovery, type SavedSession } from './recovery.js';
+import type { Ack } from './requests.js';
 
 const eventPacket = 2;
 
 /** The adapter of one namespace. Local sockets are served at once, so calls take effect in their order. */
-export class CoterieAdapter extends Adapter {
-  declare readonly nsp: Namespace;
+export class CoterieAdapter extends BaseAdapter {
   readonly #channel: Channel;
   readonly #recovery: Recovery | undefined;
   readonly #receiver: Receiver = (message, sender) => this.#receive(message, sender);
 
   constructor(namespace: Namespace, channel: Channel) {
-    super(namespace);
+    super(namespace, channel.parts.report);
     this.#channel = channel;
     const recovery = recoveryOf(namespace.server);
     if (recovery) this.#recovery = new Recovery(channel, namespace.name, recovery.maxDisconnectionDuration);
@@ -75,36 +54,6 @@ export class CoterieAdapter extends Adapter {
     this.#deliver(packet, opts);
   }
 
-  override broadcastWithAck(
-    packet: Packet,
-    opts: BroadcastOptions,
-    onCount: (clients: number) => void,
-    ack: (value: unknown) => void,
-  ): void {
-    const channel = this.#channel;
-    const counts: number[] = [];
-    let replies: Promise<unknown> = Promise.resolve();
-    if (!opts.flags?.local) {
-      const [request, timeoutMs] = [channel.next(), opts.flags?.timeout ?? 1];
-      channel.acks.set(request, ack);
-      setTimeout(() => channel.acks.delete(request), timeoutMs).unref();
-      replies = channel.request({ ...this.#message('broadcast', opts, { ...packet }), request }, timeoutMs, counts);
-    }
-    super.broadcastWithAck(packet, opts, (clients) => counts.push(clients), ack);
-    // Socket.IO waits for as many counts as `serverCount` gives now, even if servers depart. It has its own timeout.
-    Promise.all([this.serverCount(), replies]).then(
-      ([servers]) => {
-        for (let server = 1; server < servers; server++) onCount(0);
-        try {
-          onCount(counts.reduce((sum, clients) => sum + clients));
-        } catch (error) {
-          channel.parts.report('a handler failed', error);
-        }
-      },
-      () => undefined,
-    );
-  }
-
   override addSockets(opts: BroadcastOptions, rooms: Room[]): void {
     if (!opts.flags?.local) void this.#channel.send(this.#message('join', opts, rooms));
     super.addSockets(opts, rooms);
@@ -120,34 +69,25 @@ export class CoterieAdapter extends Adapter {
     super.disconnectSockets(opts, close);
   }
 
-  override async fetchSockets(opts: BroadcastOptions): Promise<unknown[]> {
-    const local = super.fetchSockets(opts) as Promise<unknown[]>;
-    const remote: unknown[] = [];
-    if (!opts.flags?.local) {
-      await this.#channel.request(this.#message('fetch', opts), opts.flags?.timeout, remote).catch((error: unknown) => {
-        // Disconnect handlers call this during a shutdown, where a rejection would crash the process.
-        if ((error as CoterieError).code !== 'ERR_CLOSED') throw error;
-      });
-    }
-    return [...(await local), ...remote];
+  protected override askClients(packet: Packet, opts: BroadcastOptions, counts: number[], ack: Ack): Promise<unknown> {
+    return this.#channel.request(this.#message('broadcast', opts, packet), opts.flags?.timeout ?? 1, counts, ack);
   }
 
-  override async sockets(rooms: Set<Room>): Promise<Set<string>> {
-    return new Set(((await this.fetchSockets({ rooms })) as Socket[]).map(({ id }) => id));
+  protected override async askSockets(opts: BroadcastOptions): Promise<unknown[]> {
+    const sockets: unknown[] = [];
+    await this.#channel.request(this.#message('fetch', opts), opts.flags?.timeout, sockets).catch((error: unknown) => {
+      // Disconnect handlers call this during a shutdown, where a rejection would crash the process.
+      if ((error as CoterieError).code !== 'ERR_CLOSED') throw error;
+    });
+    return sockets;
   }
 
-  override serverSideEmit(packet: unknown[]): void {
-    const ack = packet.at(-1) as (error: unknown, replies: unknown[]) => void;
-    const message = { type: 'emit', namespace: this.nsp.name } as const;
-    if (typeof ack !== 'function') return void this.#channel.send({ ...message, data: packet });
-    const replies: unknown[] = [];
-    this.#channel
-      .request({ ...message, data: packet.slice(0, -1) }, undefined, replies)
-      .then(
-        () => ack(null, replies),
-        (error: unknown) => ack(error, replies),
-      )
-      .catch((error: unknown) => this.#channel.parts.report('a handler failed', error));
+  protected override askServers(data: unknown[], replies: unknown[]): Promise<unknown> {
+    return this.#channel.request({ type: 'emit', namespace: this.nsp.name, data }, undefined, replies);
+  }
+
+  protected override notifyServers(data: unknown[]): void {
+    void this.#channel.send({ type: 'emit', namespace: this.nsp.name, data });
   }
 
   override persistSession(session: SavedSession): void {
@@ -175,7 +115,7 @@ export class CoterieAdapter extends Adapter {
       // There is no socket to check at the start, and Socket.IO would not catch the error.
       if (rooms.has(id)) checkSocket(socket, this.#recovery !== undefined);
     } catch (error) {
-      this.#channel.parts.report('this Socket.IO is not supported', error);
+      this.report('this Socket.IO is not supported', error);
     }
     for (const data of this.#recovery?.connect(socket) ?? []) sendPacket(socket, { type: eventPacket, data });
     this.#recovery?.join(id, rooms);
@@ -211,13 +151,13 @@ export class CoterieAdapter extends Adapter {
 
   async #receive({ type, rooms, except, flags = {}, data, request }: Message, sender: string): Promise<unknown[]> {
     const opts: BroadcastOptions = { rooms: new Set(rooms), except: new Set(except), flags };
-    if (type === 'broadcast' && request !== undefined) return this.#collectAcks(data as Packet, opts, request, sender);
+    if (type === 'broadcast' && request !== undefined)
+      return [this.deliverWithAck(data as Packet, opts, this.#ackSender(request, sender))];
     if (type === 'emit' && request !== undefined && this.nsp.listenerCount((data as unknown[])[0]) > 0)
       return new Promise((resolve) => {
         emitFromServer(this.nsp, [...(data as unknown[]), (reply: unknown) => resolve([reply])]);
       });
-    if (type === 'fetch')
-      return ((await super.fetchSockets(opts)) as Socket[]).map((each) => detailsOf(each, this.#channel.parts.report));
+    if (type === 'fetch') return this.describeSockets(opts);
     if (type === 'broadcast') this.#deliver(data as Packet, opts);
     else if (type === 'emit') emitFromServer(this.nsp, data as unknown[]);
     else if (type === 'save') await this.#recovery?.release(data as string);
@@ -227,22 +167,14 @@ export class CoterieAdapter extends Adapter {
     return [];
   }
 
-  #collectAcks(packet: Packet, opts: BroadcastOptions, request: number, sender: string): number[] {
-    let missing = 0;
-    const ack = (data: unknown): void => {
-      missing--;
+  #ackSender(request: number, to: string): Ack {
+    return (data) => {
       try {
-        void this.#channel.send({ type: 'ack', request, data }, sender);
+        void this.#channel.send({ type: 'ack', request, data }, to);
       } catch (error) {
         // The data comes from a client, and Socket.IO would not catch the error.
-        this.#channel.parts.report('cannot pass on an acknowledgement', error);
+        this.report('cannot pass on an acknowledgement', error);
       }
     };
-    super.broadcastWithAck(packet, opts, (clients) => (missing = clients), ack);
-    // Socket.IO forgets unanswered callbacks only on the server that has sent the broadcast.
-    setTimeout(() => {
-      if (missing > 0) for (const socket of this.nsp.sockets.values()) acksOf(socket).delete(packet.id);
-    }, opts.flags?.timeout).unref();
-    return [missing];
   }
 }

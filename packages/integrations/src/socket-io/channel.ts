@@ -1,10 +1,11 @@
 import { CoterieError, describeThrown } from '@coterie/errors';
 import type { Kv } from '@coterie/kv';
 import { TaskScope } from '@coterie/recipes/runtime';
-import { clearTimeout, setImmediate, setTimeout, systemRandom } from '@coterie/system';
+import { clearTimeout, setImmediate, setTimeout } from '@coterie/system';
 import type { Kept, Offset } from './backlog.js';
 import { MessageLog, type MessageLogParts } from './message-log.js';
 import { fromText, toText } from './message-text.js';
+import { newServerId, Requests, type Ack } from './requests.js';
 
 /** What servers send each other. Servers of other releases ignore the types that they do not know. */
 export interface Message {
@@ -27,31 +28,21 @@ export type Receiver = (message: Message, sender: string) => readonly unknown[] 
 /** What a {@link Channel} needs. */
 export type ChannelParts = Pick<MessageLogParts, 'ttlMs' | 'report' | 'backlog'> & { readonly kv: Kv };
 
-interface Request {
-  /** The servers that have not replied. Known once the request is seen in the log. */
-  missing?: Set<string>;
-  readonly values: unknown[];
-  readonly result: Promise<unknown[]>;
-  readonly end: (error?: Error) => void;
-}
-
 /** A request's default timeout exceeds a lease's TTL by this, so that it outlasts a server that has just crashed. */
 const replyMs = 5_000;
 const closeRounds = 3;
 
 /** The messages and requests of one Socket.IO server, for all its namespaces. */
 export class Channel {
-  readonly id = [0, 1, 2].map(() => systemRandom.nextInt(2 ** 30).toString(36)).join('');
+  readonly id = newServerId();
   readonly receivers = new Map<string, Receiver>();
-  /** The callbacks of broadcasts that wait for acknowledgements, by request. */
-  readonly acks = new Map<number, (value: unknown) => void>();
   readonly log: MessageLog;
   readonly parts: ChannelParts;
   /** The adapters that are not closed. */
   readonly adapters = new Set<object>();
   closing: Promise<void> | undefined;
   #closed = false;
-  readonly #requests = new Map<number, Request>();
+  readonly #requests = new Requests<number>(timedOut);
   readonly #writes = new Set<Promise<unknown>>();
   /** The pending writes that carry messages. */
   readonly #sends = new Set<Promise<unknown>>();
@@ -68,7 +59,7 @@ export class Channel {
       onMessage: (line, sender, position, live) => {
         this.#receive(line, sender, position, live).catch((error: unknown) => parts.report('a handler failed', error));
       },
-      onDeparture: (id) => this.#requests.forEach((request) => settle(request, id)),
+      onDeparture: (id) => this.#requests.depart(id),
     });
   }
 
@@ -115,25 +106,18 @@ export class Channel {
    * Collects the replies of the other servers in `values`. Servers that depart are not waited for. `'sync'` needs no
    * reply, and so resolves once this server has read the log up to now.
    */
-  request(message: Message, timeoutMs = this.parts.ttlMs + replyMs, values: unknown[] = []): Promise<unknown[]> {
-    const id = message.request ?? this.next();
+  request(
+    message: Message,
+    timeoutMs = this.parts.ttlMs + replyMs,
+    values: unknown[] = [],
+    ack?: Ack,
+  ): Promise<unknown[]> {
+    const id = this.next();
     if (this.#closed) return Promise.reject(closed());
-    let end!: Request['end'];
-    const result = new Promise<unknown[]>((resolve, reject) => {
-      end = (error) => {
-        clearTimeout(timer);
-        this.#requests.delete(id);
-        if (error === undefined) resolve(values);
-        else reject(error);
-      };
-    });
-    const request: Request = { values, result, end };
-    const timer = setTimeout(() => {
-      const cause = request.missing ? `no reply from ${request.missing.size} of the servers` : 'no commit';
-      end(new CoterieError('ERR_TIMEOUT', { message: `${cause} within ${timeoutMs} ms` }));
-    }, timeoutMs);
-    this.#requests.set(id, request);
-    (async () => this.send({ ...message, request: id }))().catch(end);
+    const result = this.#requests.start(id, timeoutMs, values, ack);
+    (async () => this.send({ ...message, request: id }))().catch((error: unknown) =>
+      this.#requests.fail(id, error as Error),
+    );
     return result;
   }
 
@@ -147,12 +131,11 @@ export class Channel {
     const late = new Promise((resolve) => (timer = setTimeout(resolve, this.parts.ttlMs)));
     // Disconnect handlers have just run. They often send a request, and then another with its result.
     for (let round = 0; round < closeRounds; round++) {
-      const requests = [...this.#requests.values()].map(({ result }) => result);
-      await Promise.race([late, Promise.allSettled([...requests, ...this.#writes])]);
+      await Promise.race([late, Promise.allSettled([this.#requests.ended(), ...this.#writes])]);
       await new Promise((resolve) => setImmediate(resolve));
     }
     this.#closed = true;
-    for (const { end } of this.#requests.values()) end(closed());
+    this.#requests.failAll(closed());
     await Promise.race([late, Promise.allSettled([this.log.close(), ...this.#writes])]);
     this.#scope.detach();
     clearTimeout(timer);
@@ -163,25 +146,21 @@ export class Channel {
     if (tab > 0 && line.slice(0, tab) !== this.id) return;
     const text = line.slice(tab + 1);
     const message = fromText(text) as Message;
-    const { type, request: id, sequence, data, error } = message;
+    const { type, request: id = 0, sequence, data, error } = message;
     const { backlog } = this.parts;
     if (sequence !== undefined && backlog !== undefined) {
       backlog.add(keptOf(message, sender, text), position);
       if (sender === this.id) backlog.committed(sequence);
     }
     if (!live) return;
-    const request = this.#requests.get(id ?? 0);
-    if (sender === this.id) {
-      if (request === undefined) return;
-      request.missing = new Set(type === 'sync' ? [] : this.log.servers);
-      settle(request, sender);
-    } else if (type === 'ack') this.acks.get(id!)?.(data);
-    else if (type === 'reply') {
-      if (request?.missing === undefined) return;
-      for (const value of (data ?? []) as unknown[]) request.values.push(value);
-      if (error === undefined) settle(request, sender);
-      else request.end(new CoterieError('ERR_PROTOCOL', { message: `another server could not reply: ${error}` }));
-    } else if (type !== 'sync') await this.#handle(message, sender);
+    const requests = this.#requests;
+    // The servers that are listed at a request's position in the log are those that receive it.
+    if (sender === this.id) requests.expect(id, type === 'sync' ? [] : this.log.servers);
+    else if (type === 'ack') requests.acknowledge(id, sender, data);
+    else if (type === 'reply' && error === undefined) requests.reply(id, sender, (data ?? []) as unknown[]);
+    else if (type === 'reply')
+      requests.fail(id, new CoterieError('ERR_PROTOCOL', { message: `another server could not reply: ${error}` }));
+    else if (type !== 'sync') await this.#handle(message, sender);
   }
 
   async #handle(message: Message, sender: string): Promise<void> {
@@ -199,9 +178,9 @@ export class Channel {
 
 const closed = (): CoterieError => new CoterieError('ERR_CLOSED', { message: 'the Socket.IO adapter is closed' });
 
-function settle({ missing, end }: Request, server: string): void {
-  missing?.delete(server);
-  if (missing?.size === 0) end();
+function timedOut(timeoutMs: number, missing: number | undefined): CoterieError {
+  const cause = missing === undefined ? 'no commit' : `no reply from ${missing} of the servers`;
+  return new CoterieError('ERR_TIMEOUT', { message: `${cause} within ${timeoutMs} ms` });
 }
 
 function keptOf(

@@ -3,7 +3,7 @@ import { checkMethods, type AnyKv, type CoterieKv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import type { Adapter } from 'socket.io-adapter';
 import { adapterView } from '../adapters/text-store.js';
-import type { Namespace } from './adapter.js';
+import type { Namespace } from './base-adapter.js';
 import { clusterAdapter, CoterieChannelAdapter } from './channel-adapter.js';
 import { checkNamespace, recoveryOf } from './internals.js';
 import { reporter } from './report.js';
