@@ -1,9 +1,16 @@
-import { expect, test, vi } from 'vitest';
+import fs from 'node:fs';
+import path from 'node:path';
+import { setTimeout } from 'node:timers/promises';
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { Server } from 'socket.io';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { freePort } from '@coterie/examples/free-ports';
 import { connect, openPeer } from 'coterie';
+import * as adapters from 'coterie/socket.io';
+import { importRelease } from '../../coterie/test/released/import-release.js';
 import { CutNetwork } from '../../coterie/test/surface/cut-network.js';
 import { temporaryFolder } from '../../coterie/test/thread/threaded.js';
-import { startChannelServer, startClient } from './socket-servers.js';
+import { loggingStore, startChannelServer, startClient, startServerWith } from './socket-servers.js';
 
 const patient = { timeout: 30_000 };
 
@@ -56,4 +63,83 @@ test('a named client needs write on ~socket.io/, and recovers once it is granted
   await vi.waitFor(() => expect(ann.names()).toEqual(['from the member']), patient);
   remote.io.emit('from the client');
   await vi.waitFor(() => expect(bob.names()).toEqual(['from the member', 'from the client']), patient);
+}, 120_000);
+
+test('a silent server departs and an idle one stays, although the system clock steps back', async () => {
+  const { kv } = await loggingStore();
+  const { io } = await startChannelServer(kv);
+  await startClient(await startChannelServer(kv));
+  const count = () => io.sockets.adapter.serverCount();
+  await kv.publish('~socket.io/%2F/all', '1 crashed [2,{}]');
+  await vi.waitFor(async () => expect(await count()).toBe(3), patient);
+  const now = Date.now;
+  const clock = vi.spyOn(Date, 'now').mockImplementation(() => now() - 3_600_000);
+  onTestFinished(() => clock.mockRestore());
+  await expect(io.timeout(50).fetchSockets()).rejects.toMatchObject({ code: 'ERR_TIMEOUT' });
+  expect(await io.timeout(30_000).fetchSockets()).toHaveLength(1);
+  expect(await count()).toBe(2);
+}, 120_000);
+
+test('servers of 0.9.0 and of this release see and answer each other, also after an idle time', async () => {
+  const folder = temporaryFolder();
+  const released = await importRelease('963696f', folder);
+  const library = fileURLToPath(new URL('../../../node_modules/socket.io-adapter', import.meta.url));
+  fs.symlinkSync(library, path.join(folder, 'node_modules/socket.io-adapter'), 'junction');
+  const entry = pathToFileURL(path.join(folder, 'node_modules/coterie/dist/socket.io.js')).href;
+  const { createChannelAdapter } = (await import(/* @vite-ignore */ entry)) as typeof adapters;
+  const port = await freePort();
+  const url = `ws://127.0.0.1:${port}`;
+  const cluster = { id: 'chat', secret: 'the secret of the cluster' };
+  const options = { name: 'a', listen: { port }, dataDir: temporaryFolder() };
+  await using peer = await openPeer({ ...options, cluster: { ...cluster, peers: { a: url } } });
+  await using client = await released.connect({ urls: [url], cluster });
+  const startOld = () => startServerWith({ adapter: createChannelAdapter(client) });
+  const servers = [await startOld(), await startChannelServer(peer), await startOld()];
+  const clients = await Promise.all(servers.map((server) => startClient(server)));
+  for (const [n, { io }] of servers.entries()) {
+    io.on('ask', (ack: (value: number) => void) => ack(n));
+    clients[n]!.socket.on('ask', (ack: (value: number) => void) => ack(n));
+  }
+  // Longer than either release waits for a heartbeat.
+  await setTimeout(12_500);
+  for (const [n, { io }] of servers.entries()) {
+    io.socketsJoin(`room ${n}`);
+    expect(await io.in(`room ${n}`).fetchSockets()).toHaveLength(3);
+    expect(((await io.timeout(10_000).emitWithAck('ask')) as number[]).sort()).toEqual([0, 1, 2]);
+    expect((await io.serverSideEmitWithAck('ask')).sort()).toEqual([0, 1, 2].filter((other) => other !== n));
+    io.emit('news', Buffer.of(n));
+    for (const { events } of clients)
+      await vi.waitFor(() => expect(events.at(-1)).toEqual(['news', Buffer.of(n)]), patient);
+  }
+  for (const left of [2, 1]) {
+    await servers.pop()!.io.close();
+    for (const { io } of servers)
+      await vi.waitFor(async () => expect(await io.sockets.adapter.serverCount()).toBe(left), { timeout: 4_000 });
+  }
+}, 120_000);
+
+test('requests are right while servers start and close on other members', async () => {
+  await using network = await CutNetwork.open(['a', 'b', 'c']);
+  const [a, b, c] = network.peers;
+  const { io } = await startChannelServer(a!);
+  const bob = await startClient(await startChannelServer(b!));
+  bob.socket.on('ask', (ack: (value: string) => void) => ack('bob'));
+  await vi.waitFor(async () => expect(await io.fetchSockets()).toHaveLength(1), patient);
+  const ask = async (server: Server) =>
+    expect(
+      await Promise.all([server.timeout(20_000).emitWithAck('ask'), server.timeout(20_000).fetchSockets()]),
+    ).toMatchObject([['bob'], [{ id: bob.id }]]);
+  let rounds = 0;
+  const restart = async () => {
+    for (; rounds < 100; rounds++) {
+      const starting = new Server({ adapter: adapters.createChannelAdapter(rounds % 2 === 0 ? b! : c!) });
+      // The others count a server from its first message on.
+      starting.serverSideEmit('hello');
+      await ask(starting).finally(async () => starting.sockets.adapter.close());
+    }
+  };
+  const keepAsking = async () => {
+    while (rounds < 100) await ask(io);
+  };
+  await Promise.all([restart(), restart(), keepAsking()]).finally(() => (rounds = Infinity));
 }, 120_000);

@@ -1,6 +1,8 @@
+import { createHook } from 'node:async_hooks';
 import { Server } from 'socket.io';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createChannelAdapter } from 'coterie/socket.io';
+import { heartbeatMs, ServerList, tickMs } from '../src/socket-io/server-list.js';
 import { loggingStore, recovery, startChannelServer, startClient } from './socket-servers.js';
 
 const until = <T>(check: () => T) => vi.waitFor(check, { timeout: 20_000, interval: 5 });
@@ -14,12 +16,13 @@ async function twoServers(options = {}) {
   return { kv, errors, a, b, ann: await startClient(a), bob: await startClient(b) };
 }
 
-/** Counts the running intervals, of which the base class has one for each adapter. */
+/** Counts the running intervals that have the periods of an adapter's. */
 function countIntervals(): () => number {
-  const started = vi.spyOn(globalThis, 'setInterval');
-  const stopped = vi.spyOn(globalThis, 'clearInterval');
-  onTestFinished(() => void vi.restoreAllMocks());
-  return () => started.mock.results.filter(({ value }) => !stopped.mock.calls.some(([each]) => each === value)).length;
+  const timers: { _repeat?: number; _destroyed?: boolean }[] = [];
+  const hook = createHook({ init: (_id, type, _trigger, timer) => type === 'Timeout' && timers.push(timer) });
+  hook.enable();
+  onTestFinished(() => void hook.disable());
+  return () => timers.filter((timer) => !timer._destroyed && [heartbeatMs, tickMs].includes(timer._repeat!)).length;
 }
 
 test('bad arguments are refused', async () => {
@@ -30,15 +33,16 @@ test('bad arguments are refused', async () => {
   expect(() => create(kv, { prefix: 'chat/' })).toThrow(refusal('kv.namespace'));
 });
 
-test('an old socket.io-adapter is refused, and createAdapter still works with it', async () => {
-  const { kv } = await loggingStore();
-  const { Adapter } = await import('socket.io-adapter');
-  vi.resetModules();
-  vi.doMock('socket.io-adapter', () => ({ Adapter, ClusterAdapterWithHeartbeat: undefined }));
-  onTestFinished(() => vi.doUnmock('socket.io-adapter'));
-  const entry = await import('../src/socket.io.js');
-  expect(() => entry.createChannelAdapter(kv)).toThrow(refusal('Socket.IO 4.8'));
-  expect(entry.createAdapter(kv)).toBeTypeOf('function');
+test('a server departs after ten ticks without a message', () => {
+  const departed: string[] = [];
+  const servers = new ServerList((uid) => departed.push(uid));
+  servers.hear('silent', false);
+  for (let ticks = 0; ticks <= 10; ticks++) {
+    expect(departed).toEqual([]);
+    if (ticks % 5 === 0) servers.hear('alive', false);
+    servers.tick();
+  }
+  expect([departed, servers.uids]).toEqual([['silent'], ['alive']]);
 });
 
 describe('broadcasts', () => {
@@ -115,6 +119,34 @@ describe('requests', () => {
     const io = new Server({ adapter: createChannelAdapter(kv) });
     const answers = [io.fetchSockets(), io.serverSideEmitWithAck('ask'), io.timeout(10_000).emitWithAck('ask')];
     expect(await Promise.all(answers)).toMatchObject([{ length: 2 }, [1, 1], [2, 2]]);
+  });
+
+  test('take no count or acknowledgement of a starting server for that of another', async () => {
+    const { kv, a, bob } = await twoServers();
+    await kv.subscribe('~socket.io/%2F/all', ({ value }) => {
+      const [, uid, requestId] = /^1 (\w+) .*"requestId":"(\w+)"/.exec(value) ?? [];
+      if (uid === undefined) return;
+      const reply = (type: number, data: object) =>
+        kv.publish(`~socket.io/%2F/to/${uid}`, `1 starting ${JSON.stringify([type, { requestId, ...data }])}`);
+      bob.socket.on('ask', async (ack: (value: string) => void) => {
+        await reply(11, { clientCount: 1 });
+        await reply(12, { packet: 'too late to be counted' });
+        ack('bob');
+      });
+    });
+    expect(await a.io.to(bob.id).timeout(10_000).emitWithAck('ask')).toEqual(['bob']);
+  });
+
+  test('that wait for the start are sent before a close, with their data at the call', async () => {
+    const { kv, bob } = await twoServers();
+    const io = new Server({ adapter: createChannelAdapter(kv) });
+    const data = { state: 'at the call' };
+    io.timeout(50).emit('first', data, () => undefined);
+    io.emit('second', data);
+    data.state = 'changed';
+    await io.sockets.adapter.close();
+    await until(() => expect(bob.names()).toEqual(['first', 'second']));
+    for (const [, received] of bob.events) expect(received).toEqual({ state: 'at the call' });
   });
 
   test('do not wait for a server that lacks the namespace or departs', async () => {

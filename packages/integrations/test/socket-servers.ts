@@ -22,14 +22,18 @@ export async function startServer(kv: AnyKv, options: Partial<ServerOptions> = {
   return { io, adapter, errors, port: (server.address() as AddressInfo).port };
 }
 
-/** The same with `createChannelAdapter`, which logs to its store. */
-export async function startChannelServer(kv: AnyKv, options: Partial<ServerOptions> = {}) {
+/** The same with an adapter that is ready when it has counted the servers. */
+export async function startServerWith(options: Partial<ServerOptions>) {
   const server = http.createServer().listen(0, '127.0.0.1');
-  const io = new Server(server, { adapter: createChannelAdapter(kv), ...options });
+  const io = new Server(server, options);
   onTestFinished(() => io.close());
   await Promise.all([once(server, 'listening'), io.sockets.adapter.serverCount()]);
   return { io, port: (server.address() as AddressInfo).port };
 }
+
+/** The same with `createChannelAdapter`, which logs to its store. */
+export const startChannelServer = (kv: AnyKv, options: Partial<ServerOptions> = {}) =>
+  startServerWith({ adapter: createChannelAdapter(kv), ...options });
 
 /** A store that records its errors. It is closed with the test. */
 export async function loggingStore() {

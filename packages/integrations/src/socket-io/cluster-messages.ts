@@ -6,7 +6,7 @@ import { fromText, toText } from './message-text.js';
  * the sender come first, so that a server skips its own messages without parsing them.
  */
 
-/** The numbers of Socket.IO's `MessageType`, which older releases do not export. */
+/** The numbers of Socket.IO's `MessageType`. */
 export const messageTypes = {
   initialHeartbeat: 1,
   heartbeat: 2,
@@ -29,7 +29,7 @@ type Fields = Readonly<Record<string, unknown>>;
 export interface Envelope {
   readonly uid: string;
   readonly type: number;
-  readonly data?: Fields | undefined;
+  readonly data: Fields;
 }
 
 const version = '1';
@@ -75,7 +75,7 @@ export function decodeMessage(text: string): Envelope {
 const refusal = (message: string): CoterieError => new CoterieError('ERR_PROTOCOL', { message });
 const isObject = (value: unknown): value is Fields => typeof value === 'object' && value !== null;
 
-/** Socket.IO trusts its messages. For example, it reads missing rooms as all sockets. */
+/** An incomplete message could do harm. For example, missing rooms would select all sockets. */
 function isComplete(type: number, { opts, packet, rooms, sockets, clientCount, requestId }: Fields): boolean {
   const selects = isObject(opts) && Array.isArray(opts['rooms']) && Array.isArray(opts['except']);
   const hasId = typeof requestId === 'string';

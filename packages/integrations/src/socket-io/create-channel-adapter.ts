@@ -4,7 +4,7 @@ import { inRootContext } from '@coterie/system';
 import type { Adapter } from 'socket.io-adapter';
 import { adapterView } from '../adapters/text-store.js';
 import type { Namespace } from './base-adapter.js';
-import { clusterAdapter, CoterieChannelAdapter } from './channel-adapter.js';
+import { CoterieChannelAdapter } from './channel-adapter.js';
 import { checkNamespace, recoveryOf } from './internals.js';
 import { reporter } from './report.js';
 
@@ -15,7 +15,7 @@ import { reporter } from './report.js';
  * Its channels begin with `~socket.io/`. To separate applications, give each a `kv.namespace()`. It never closes the
  * `Kv`, and reports background errors to its logger.
  *
- * @throws CoterieError ERR_INVALID_ARGUMENT, also if `socket.io-adapter` is too old
+ * @throws CoterieError ERR_INVALID_ARGUMENT
  * @experimental
  */
 export function createChannelAdapter(kv: AnyKv): (namespace: unknown) => Adapter;
@@ -25,8 +25,6 @@ export function createChannelAdapter(kv: AnyKv, options?: unknown): (namespace: 
   // An ignored `prefix` of `createAdapter` would connect applications that were separate.
   if (options !== undefined)
     throw invalid('options', 'are not accepted: pass kv.namespace(prefix), and set the logger where you open kv');
-  if (clusterAdapter === undefined)
-    throw invalid('socket.io-adapter', 'lacks ClusterAdapterWithHeartbeat: install Socket.IO 4.8 or newer');
   const report = reporter(kv);
   // Socket.IO calls it with `new`, which an arrow function refuses.
   return function adapterOf(given: unknown): Adapter {

@@ -25,13 +25,6 @@ export function checkSocket(socket: object, recoverable: boolean): void {
   checkPrivateFields(tested, socket, recoverable ? ['acks', 'packet', 'pid'] : ['acks']);
 }
 
-/** @throws CoterieError ERR_INVALID_ARGUMENT */
-export function checkClusterAdapter(adapter: object): void {
-  checkPrivateFields(tested, adapter, ['nodesMap']);
-}
-
-/** The ids of the other servers that a `ClusterAdapterWithHeartbeat` takes to be alive. */
-export const serversOf = (adapter: object) => [...(adapter as { nodesMap: Map<string, number> }).nodesMap.keys()];
 export const recoveryOf = (server: object) => (server as Server)._opts.connectionStateRecovery;
 export const namespacesOf = (server: object) => (server as Server)._nsps;
 export const sessionIdOf = (socket: object) => (socket as Socket).pid;

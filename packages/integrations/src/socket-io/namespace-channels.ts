@@ -89,20 +89,23 @@ export class NamespaceChannels {
     this.#attempt?.abort();
   }
 
-  /** The ids of the reachable servers that have this namespace, including this one. */
-  async servers(): Promise<string[]> {
+  /** The ids of the other reachable servers that have this namespace. */
+  async otherServers(): Promise<string[]> {
     const counts = await this.#parts.kv.subscribers({ prefix: this.#to }, { signal: this.#attempt?.signal });
-    return counts.map(({ channel }) => channel.slice(this.#to.length));
+    return counts.map(({ channel }) => channel.slice(this.#to.length)).filter((uid) => uid !== this.#parts.uid);
   }
 
-  /** Sends to one server or to all. It never throws or rejects, because Socket.IO would hide the error or crash. */
-  send(sender: string, type: number, data: object | undefined, to?: string): Promise<void> {
+  /**
+   * Encodes a message at once, because its data can change, and returns a function that sends it to one server or to
+   * all. Neither throws or rejects, because Socket.IO would hide the error or crash.
+   */
+  prepare(sender: string, type: number, data: object | undefined, to?: string): () => Promise<void> {
     try {
       const text = encodeMessage(sender, type, data);
-      return this.#parts.kv.publish(to === undefined ? this.#all : this.#to + to, text).catch(this.#notSent);
+      return () => this.#parts.kv.publish(to === undefined ? this.#all : this.#to + to, text).catch(this.#notSent);
     } catch (error) {
       this.#parts.report('cannot send a message, acknowledgement or reply that has no JSON form', error);
-      return Promise.resolve();
+      return () => Promise.resolve();
     }
   }
 
