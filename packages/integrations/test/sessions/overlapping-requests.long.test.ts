@@ -71,18 +71,27 @@ test.for([
   const savesAlways = !isExpress || settings.resave === true;
   const history = [`COTERIE_SESSION_SEED=${seed}`];
   const open: Open[] = [];
+  const sessions: Session[] = [];
   let writes = 0;
   let savesAfterLogout = 0;
 
   async function login(finish: Finish): Promise<Session | undefined> {
     const { cookie, id, value } = await finish('login', ++writes);
-    return value === writes ? { cookie: cookie!, id, value, isLoggedOut: false } : undefined;
+    if (value !== writes) return undefined;
+    sessions.push({ cookie: cookie!, id, value, isLoggedOut: false });
+    return sessions.at(-1);
+  }
+
+  /** Fastify keeps the key at a login, so the logout or expiry of an earlier cookie also ends the later ones. */
+  function deleteKey(id: string): void {
+    for (const session of sessions) if (session.id === id) session.value = undefined;
   }
 
   async function finishOne({ session, loaded, finish }: Open, action: Action): Promise<void> {
     const value = ++writes;
     await finish(action, value);
     if (loaded === undefined) return;
+    if (action === 'logout') deleteKey(session.id);
     if (action === 'logout') Object.assign(session, { value: undefined, isLoggedOut: true });
     else if (session.isLoggedOut) savesAfterLogout++;
     // Express saves a session that has only expired. Fastify's contract forbids that.
@@ -115,7 +124,7 @@ test.for([
       await (
         await load(pick(ports))
       )('expire', request.session.id);
-      request.session.value = undefined;
+      deleteKey(request.session.id);
     } else if (kind === 'race' && request.loaded !== undefined) {
       const others = open.splice(0).filter(({ session }) => session === request.session);
       await Promise.all([...others.map(({ finish }) => finish('save', ++writes)), finishOne(request, 'logout')]);
