@@ -1,4 +1,5 @@
 import { fork } from 'node:child_process';
+import { createHmac } from 'node:crypto';
 import { once } from 'node:events';
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
@@ -9,8 +10,10 @@ import { expect, onTestFinished, test } from 'vitest';
 const seed = Number(process.env.COTERIE_SESSION_SEED ?? 1);
 const steps = Number(process.env.COTERIE_SESSION_STEPS ?? 250);
 const newPath = temporaryPaths();
+const secret = 's'.repeat(32);
 
-type Action = 'login' | 'save' | 'save at once' | 'touch' | 'logout' | 'expire';
+const logouts = ['logout', 'end the cookie and save'] as const;
+type Action = 'login' | 'save' | 'save at once' | 'touch' | 'expire' | (typeof logouts)[number];
 type Answer = { readonly cookie: string | undefined; readonly id: string; readonly value: number | undefined };
 type Finish = (action: Action, value?: number | string) => Promise<Answer>;
 
@@ -27,6 +30,8 @@ interface Open {
   readonly session: Session;
   readonly loaded: number | undefined;
   readonly finish: Finish;
+  /** It has created and saved its session. Express then saves only a further change, even with `resave`. */
+  readonly isCreator?: true;
 }
 
 async function startProcess(settings: object): Promise<number> {
@@ -41,8 +46,8 @@ async function startProcess(settings: object): Promise<number> {
 }
 
 /** Like a browser that follows a redirect, it goes on as soon as it has the headers. */
-async function load(port: number, cookie = ''): Promise<Finish> {
-  const headers = { cookie, expect: '100-continue', 'content-type': 'application/x-action' };
+async function load(port: number, cookie = '', more: http.OutgoingHttpHeaders = {}): Promise<Finish> {
+  const headers = { ...more, cookie, expect: '100-continue', 'content-type': 'application/x-action' };
   const request = http.request({ host: '127.0.0.1', port, method: 'POST', headers, agent: false });
   request.on('error', () => undefined).flushHeaders();
   await once(request, 'continue');
@@ -57,6 +62,15 @@ async function load(port: number, cookie = ''): Promise<Finish> {
   };
 }
 
+/** An Express request that creates and saves a session, and goes on while others use it, as a streamed page does. */
+async function create(port: number, value: number): Promise<Open> {
+  const id = `created-${value}`;
+  const signature = createHmac('sha256', secret).update(id).digest('base64').replace(/=+$/, '');
+  const cookie = `connect.sid=${encodeURIComponent(`s:${id}.${signature}`)}`;
+  const finish = await load(port, '', { 'x-new-id': id, 'x-new-value': value });
+  return { session: { cookie, id, value, isLoggedOut: false }, loaded: value, finish, isCreator: true };
+}
+
 test.for([
   { framework: 'express', resave: false, maxAge: 3_600_000 },
   { framework: 'express', resave: true, storeOptions: { touchAfterMs: 60_000 } },
@@ -64,7 +78,7 @@ test.for([
   { framework: 'fastify', storeOptions: { touchAfterMs: 60_000 } },
 ])('overlapping requests of one session follow the model: %j', { timeout: 60_000 + 500 * steps }, async (settings) => {
   const dataDir = newPath();
-  const ports = await Promise.all([0, 1, 2].map(() => startProcess({ ...settings, dataDir })));
+  const ports = await Promise.all([0, 1, 2].map(() => startProcess({ ...settings, dataDir, secret })));
   const random = new SeededRandom(seed);
   const pick = <T>(choices: readonly T[]): T => choices[Math.floor(random.next() * choices.length)]!;
   const isExpress = settings.framework === 'express';
@@ -87,17 +101,17 @@ test.for([
     for (const session of sessions) if (session.id === id) session.value = undefined;
   }
 
-  async function finishOne({ session, loaded, finish }: Open, action: Action): Promise<void> {
+  async function finishOne({ session, loaded, finish, isCreator }: Open, action: Action): Promise<void> {
     const value = ++writes;
     await finish(action, value);
     if (loaded === undefined) return;
     if (action === 'logout') deleteKey(session.id);
-    if (action === 'logout') Object.assign(session, { value: undefined, isLoggedOut: true });
+    if (logouts.some((logout) => logout === action)) Object.assign(session, { value: undefined, isLoggedOut: true });
     else if (session.isLoggedOut) savesAfterLogout++;
     // Express saves a session that has only expired. Fastify's contract forbids that.
     else if (isExpress || session.value !== undefined) {
       if (action !== 'touch') session.value = value;
-      else if (savesAlways) session.value = loaded;
+      else if (savesAlways && !isCreator) session.value = loaded;
     }
   }
 
@@ -109,14 +123,22 @@ test.for([
 
   let current = (await login(await load(pick(ports))))!;
   for (let step = 0; step < steps; step++) {
-    const kind = pick(['load', 'load', 'load', 'finish', 'finish', 'finish', 'expire', 'race', 'login'] as const);
+    // With fewer open requests, a save would rarely follow a logout.
+    const kind = random.chance(open.length < 3 ? 0.7 : 0.2)
+      ? 'load'
+      : pick(['finish', 'finish', 'finish', 'finish', 'expire', 'race', 'login'] as const);
     const request = kind === 'load' ? undefined : open.splice(Math.floor(random.next() * open.length), 1)[0];
     history.push(request === undefined ? 'load' : `${kind} a request that has loaded ${request.loaded}`);
-    if (request === undefined) {
+    if (request === undefined && isExpress && current.value === undefined && random.chance(0.5)) {
+      history.push('  and create a session');
+      open.push(await create(pick(ports), ++writes));
+      current = open.at(-1)!.session;
+      sessions.push(current);
+    } else if (request === undefined) {
       if (current.value === undefined && random.next() < 0.5) current = (await login(await load(pick(ports))))!;
       open.push({ session: current, loaded: current.value, finish: await load(pick(ports), current.cookie) });
     } else if (kind === 'finish') {
-      const action = pick(['save', 'save at once', 'touch', 'logout'] as const);
+      const action = pick(['save', 'save at once', 'touch', pick(logouts)] as const);
       history.push(`  with ${action}`);
       await finishOne(request, action);
     } else if (kind === 'expire') {

@@ -1,5 +1,6 @@
 // One process of an application with sessions. A request loads its session, answers `100 Continue`, and acts when its
 // body arrives. So a test decides how requests overlap.
+import { randomUUID } from 'node:crypto';
 import http from 'node:http';
 import { json } from 'node:stream/consumers';
 import fastifyCookie from '@fastify/cookie';
@@ -10,10 +11,10 @@ import express from 'express';
 import expressSession from 'express-session';
 import fastify from 'fastify';
 
-const { dataDir, framework, storeOptions, resave, maxAge } = JSON.parse(process.argv[2] ?? '');
+const { dataDir, secret, framework, storeOptions, resave, maxAge } = JSON.parse(process.argv[2] ?? '');
 const kv = await openSharedPeer({ name: 'a', dataDir, cluster: { id: 'shop', solo: true }, logger: false });
 const store = new CoterieStore(kv, storeOptions);
-const options = { store, secret: 's'.repeat(32), saveUninitialized: false, cookie: { secure: false, maxAge } };
+const options = { store, secret, saveUninitialized: false, cookie: { secure: false, maxAge } };
 
 /**
  * @param {any} request the framework's
@@ -21,13 +22,19 @@ const options = { store, secret: 's'.repeat(32), saveUninitialized: false, cooki
  * @param {http.ServerResponse} response
  */
 async function act(request, body, response) {
-  response.writeContinue();
-  const { action, value } = /** @type {{ action: string, value: number }} */ (await json(body));
   const call = (/** @type {string} */ method) =>
     new Promise((resolve) =>
       request.session[method]((/** @type {unknown} */ error) => resolve(error === undefined || error === null)),
     );
+  if (body.headers['x-new-value'] !== undefined) {
+    request.session.value = Number(body.headers['x-new-value']);
+    await call('save');
+  }
+  response.writeContinue();
+  const { action, value } = /** @type {{ action: string, value: number }} */ (await json(body));
   if (action === 'logout') await call('destroy');
+  if (action.startsWith('end the cookie')) request.session.cookie.expires = new Date(1);
+  if (action.endsWith('and save')) await call('save');
   if (action === 'login' && (await call('regenerate'))) request.session.value = value;
   if (action.startsWith('save') && request.session.value !== undefined) request.session.value = value;
   if (action === 'save at once' && request.session.value !== undefined) await call('save');
@@ -40,7 +47,13 @@ async function act(request, body, response) {
 /** @returns {Promise<http.RequestListener>} */
 async function application() {
   if (framework === 'express') {
-    return express().use(expressSession({ ...options, resave }), async (request, response) => {
+    const genid = (/** @type {http.IncomingMessage} */ { headers }) => {
+      const id = headers['x-new-id'] ?? randomUUID();
+      // A later login of the same request needs another id.
+      delete headers['x-new-id'];
+      return String(id);
+    };
+    return express().use(expressSession({ ...options, resave, genid }), async (request, response) => {
       response.set('x-session', JSON.stringify(await act(request, request, response))).redirect('/');
     });
   }
