@@ -1,6 +1,17 @@
+import { once } from 'node:events';
 import { SeededRandom } from '@coterie/raft/testing';
 import { expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
-import { createCache, createQueue, createSingletons, createTopics, openPeer, type Jsonified } from '../src/index.js';
+import {
+  createCache,
+  createElections,
+  createQueue,
+  createRegistry,
+  createSingletons,
+  createTopics,
+  openPeer,
+  type ExtendedQueueJob,
+  type Jsonified,
+} from '../src/index.js';
 
 const seed = Number(process.env.COTERIE_JSON_SEED ?? 1);
 const rounds = Number(process.env.COTERIE_JSON_VALUES ?? 60);
@@ -73,8 +84,24 @@ async function openWays() {
   queue.process(({ data }) => (data === 'return' ? toReturn : data));
   const service = createSingletons(kv).singleton('s', { echo: (args: unknown) => args, give: () => toReturn });
   const cache = createCache(kv, { name: 'c', load: () => toReturn });
+  const reporting = createQueue(kv, { name: 'reporting' });
+  await reporting.add(null, { id: 'job' });
+  const running = await new Promise<ExtendedQueueJob<unknown>>((resolve) =>
+    reporting.process((job) => {
+      resolve(job);
+      return once(job.signal, 'abort');
+    }),
+  );
+  const election = createElections(kv).election('e');
+  const registry = createRegistry(kv);
   const stored = async () => (await json.get('k'))!.value;
   const message = async () => (await messages.next()).value!.data;
+  async function proclaimed(campaign: unknown, proclaim?: unknown): Promise<unknown> {
+    await using lead = await election.campaign({ value: campaign });
+    if (proclaim !== undefined) await lead.proclaim(proclaim);
+    for await (const leader of election.observe()) return leader?.value;
+    return undefined;
+  }
   let ids = 0;
   const argumentWays: Record<string, (sent: unknown) => Promise<unknown>> = {
     put: (sent) => json.put('k', sent).then(stored),
@@ -88,6 +115,15 @@ async function openWays() {
       kv.txn({ success: [queue.addOp(sent, { id: `${++ids}` })] }).then(() => queue.result(`${ids}`)),
     call: (sent) => service.call('echo', sent),
     set: (sent) => cache.set('k', sent).then(() => cache.get('k')),
+    progress: async (sent) => running.progress(sent).then(async () => (await reporting.get('job'))!.progress),
+    campaign: (sent) => proclaimed(sent),
+    proclaim: (sent) => proclaimed(undefined, sent),
+    async register(sent) {
+      const name = `service-${++ids}`;
+      const registration = await registry.register({ name, address: '127.0.0.1', port: 1, meta: sent as object });
+      await using service = registry.service(name);
+      return await service.call(({ meta }) => meta).finally(() => registration.close());
+    },
   };
   const resultWays: Record<string, () => Promise<unknown>> = {
     async job() {
