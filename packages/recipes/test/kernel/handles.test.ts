@@ -65,10 +65,13 @@ describe.each(seeds)('handles of seed %i', (seed) => {
     await users[0]!.handle().publish(-1);
     await world.pass(5_000, 1_000);
     let next = 0;
+    let retained = 1;
     for (const user of [...users, random.pick(users)]) {
+      // A few messages get only one trim, so a later one cannot hide its mistake.
+      const added = user === users[0] ? 40 : random.pick([4, 40]);
       // Some start while earlier ones are unanswered.
       const publishes: Promise<unknown>[] = [];
-      for (let n = 0; n < 40; n++) {
+      for (let n = 0; n < added; n++) {
         publishes.push(user.handle().publish(next++));
         for (let ticks = random.nextInt(8); ticks > 0; ticks--) await Promise.resolve();
       }
@@ -78,10 +81,14 @@ describe.each(seeds)('handles of seed %i', (seed) => {
       const messages = [...entries].sort((a, b) => a.modRevision - b.modRevision);
       expect(messages.length).toBeGreaterThanOrEqual(Math.min(...counts, next));
       expect(messages.length).toBeLessThanOrEqual(Math.max(...counts));
+      // A handle's own options override the stored ones.
+      const { count, ms } = user.options ?? {};
+      if (count !== undefined) expect(messages.length).toBe(Math.min(count, retained + added));
+      retained = messages.length;
       expect(messages.map(({ value }) => Number(value))).toEqual([-1, ...upTo(next)].slice(-messages.length));
-      for (const { key } of messages.slice(-20)) {
+      for (const { key } of messages.slice(-Math.min(added, 20))) {
         const leftMs = (await store.ttl(key))!;
-        expect(lifetimes.map((ms) => Math.abs(ms - leftMs) < 60_000)).toContain(true);
+        expect((ms === undefined ? lifetimes : [ms]).map((each) => Math.abs(each - leftMs) < 60_000)).toContain(true);
       }
     }
   });
@@ -100,6 +107,12 @@ describe.each(seeds)('handles of seed %i', (seed) => {
     const rest = await granted(40);
     expect(rest).toBeGreaterThanOrEqual(users.some(({ options }) => options?.burst === 50) ? 10 : 20);
     expect(rest).toBeLessThanOrEqual(20);
+    // Sharing must not give a handle the options of another.
+    for (const [at, { handle, options }] of users.entries()) {
+      const take = handle().take(`only for ${at}`);
+      await world.pass(500);
+      expect(await take).toMatchObject({ ok: true, remaining: (options?.burst ?? 60) - 1 });
+    }
   });
 
   it('give every waiter of a limiter its turn, within the limit', async () => {
