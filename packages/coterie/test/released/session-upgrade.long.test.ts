@@ -1,0 +1,84 @@
+import { once } from 'node:events';
+import fs from 'node:fs';
+import type { AddressInfo } from 'node:net';
+import os from 'node:os';
+import path from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import { freePorts } from '@coterie/examples/free-ports';
+import { CoterieStore } from 'coterie/express-session';
+import express from 'express';
+import session from 'express-session';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import * as current from '../../src/index.js';
+import { importRelease } from './import-release.js';
+import { checkout, lastRelease } from './released-build.mjs';
+
+const cluster = { id: 'released', secret: 'the secret of this test' };
+const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-sessions-'));
+const builds = { current: { ...current, CoterieStore }, released: { ...current, CoterieStore } };
+const names = ['current', 'released'] as const;
+
+beforeAll(async () => {
+  const build = await importRelease(lastRelease, folder);
+  // The application installs the framework.
+  const framework = 'node_modules/express-session';
+  fs.symlinkSync(path.join(checkout, framework), path.join(folder, framework), 'junction');
+  const adapter = pathToFileURL(path.join(folder, 'node_modules/coterie/dist/express-session.js')).href;
+  const released = (await import(/* @vite-ignore */ adapter)) as { CoterieStore: typeof CoterieStore };
+  builds.released = { ...build, CoterieStore: released.CoterieStore };
+});
+afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
+
+/** A shop whose sessions have a cart. */
+async function startShop(build: keyof typeof builds, url: string) {
+  const client = await builds[build].connect({ urls: [url], cluster });
+  onTestFinished(() => client.close());
+  const store = new builds[build].CoterieStore(client);
+  const options = { store, secret: cluster.secret, resave: false, saveUninitialized: false };
+  const app = express().use(session({ ...options, cookie: { maxAge: 3_600_000 } }), (request, response) => {
+    const data = request.session as { cart?: string[] };
+    if (request.method === 'DELETE') return void request.session.destroy(() => response.json([]));
+    if (request.method === 'PUT') data.cart = [...(data.cart ?? []), request.path.slice(1)];
+    response.json(data.cart ?? []);
+  });
+  const server = app.listen(0, '127.0.0.1');
+  onTestFinished(() => server.close().closeAllConnections());
+  await once(server, 'listening');
+  const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  async function send(method: 'GET' | 'PUT' | 'DELETE', cookie = '', item = '') {
+    const response = await fetch(`${origin}/${item}`, { method, headers: { cookie } });
+    return { cart: await response.json(), cookie: response.headers.get('set-cookie')?.split(';')[0] };
+  }
+  return { send, ids: async () => Object.keys((await promisify(store.all.bind(store))())!) };
+}
+
+test.each(names)('no session is lost beside processes of the last release, on a %s member', async (member) => {
+  const [port] = await freePorts(1);
+  const url = `ws://127.0.0.1:${port!}`;
+  const peers = { a: url };
+  const options = { name: 'a', dataDir: ':memory:', listen: { port: port! }, cluster: { ...cluster, peers } };
+  const peer = await builds[member].openPeer(options);
+  onTestFinished(() => peer.close());
+  await peer.ready();
+  const shops = { current: await startShop('current', url), released: await startShop('released', url) };
+
+  /** A read also touches the session, so each build is asked again after the other. */
+  async function expectCart(cookie: string | undefined, cart: string[]): Promise<void> {
+    for (const build of [...names, ...names]) expect((await shops[build].send('GET', cookie)).cart).toEqual(cart);
+  }
+
+  const bystander = await shops.released.send('PUT', '', 'kept');
+  const routes = names.flatMap((login) => names.flatMap((save) => names.map((logout) => ({ login, save, logout }))));
+  for (const { login, save, logout } of routes) {
+    const { cookie } = await shops[login].send('PUT', '', 'tea');
+    await expectCart(cookie, ['tea']);
+    await shops[save].send('PUT', cookie, 'milk');
+    await expectCart(cookie, ['tea', 'milk']);
+    await shops[logout].send('DELETE', cookie);
+    await expectCart(cookie, []);
+  }
+  await expectCart(bystander.cookie, ['kept']);
+  // The last release lists every key, and must take the note of a logout for an expired session.
+  for (const build of names) expect(await shops[build].ids(), build).toHaveLength(1);
+});
