@@ -12,7 +12,7 @@ const steps = Number(process.env.COTERIE_SESSION_STEPS ?? 250);
 const newPath = temporaryPaths();
 const secret = 's'.repeat(32);
 
-const logouts = ['logout', 'end the cookie and save'] as const;
+const logouts = ['logout', 'end the cookie and save', 'end the cookie'] as const;
 type Action = 'login' | 'save' | 'save at once' | 'touch' | 'expire' | (typeof logouts)[number];
 type Answer = { readonly cookie: string | undefined; readonly id: string; readonly value: number | undefined };
 type Finish = (action: Action, value?: number | string) => Promise<Answer>;
@@ -138,7 +138,9 @@ test.for([
       if (current.value === undefined && random.next() < 0.5) current = (await login(await load(pick(ports))))!;
       open.push({ session: current, loaded: current.value, finish: await load(pick(ports), current.cookie) });
     } else if (kind === 'finish') {
-      const action = pick(['save', 'save at once', 'touch', pick(logouts)] as const);
+      // Express calls no store for a changed cookie of a session that the same request has saved first.
+      const logout = pick(request.isCreator ? logouts.slice(0, -1) : logouts);
+      const action = pick(['save', 'save at once', 'touch', logout] as const);
       history.push(`  with ${action}`);
       await finishOne(request, action);
     } else if (kind === 'expire') {
