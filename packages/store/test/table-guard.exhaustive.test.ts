@@ -13,6 +13,7 @@ import { hasSingleVersions } from '../src/level/guard/single-versions.js';
 import { Stretch } from '../src/level/guard/system-live-tables.js';
 import { TableCopies } from '../src/level/guard/table-copies.js';
 import { TableFile } from '../src/level/guard/table-file.js';
+import { TableGuard } from '../src/level/guard/table-guard.js';
 import { filterHash } from '../src/level/guard/table-map.js';
 import type { OrderedStore } from '../src/ordered/ordered-store.js';
 import { bytes, text } from './fixture.js';
@@ -173,6 +174,29 @@ describe.each([0, 1_000_000])('with %i bytes for copies, a read refuses', (table
     // The key then lies outside the range.
     flip(directory, lost, 0, bits);
     await expect(nextPage(store.iterate(range))).rejects.toMatchObject(corrupt);
+  });
+
+  test.each([0, 1, 2, 3, 4])('range %i of several that are verified together', async (damaged) => {
+    const keys = Array.from({ length: 2_500 }, (_, n) => `k${1_000 + n}`);
+    const directory = await withTables([Object.fromEntries(keys.map((key) => [key, `${key}!`.padEnd(600)]))]);
+    const store = await open(directory, { tableCopyBytes });
+    // They overlap, are out of order, and have more bytes than one piece.
+    const ranges = [
+      ['k3000', 'k3500', 'k3490'],
+      ['k1000', 'k1900', 'k1001'],
+      ['k1100', 'k1200', 'k1150'],
+      ['k1800', 'k2700', 'k2690'],
+      ['k2900', 'k2910', 'k2905'],
+    ] as const;
+    const pages = ranges.map(([start, end]) => ({ start, end, reverse: false, pageBytes: 1_000_000 }));
+    flip(directory, `${ranges[damaged]![2]}!`, 0);
+    const resume = holdSweep();
+    const offered = vi.spyOn(TableGuard.prototype, 'verifyPage');
+    onTestFinished(() => offered.mockRestore());
+    const read = Promise.allSettled(pages.map((range) => nextPage(store.iterate(range))));
+    await eventually(() => expect(offered).toHaveBeenCalledTimes(pages.length));
+    resume();
+    expect((await read)[damaged]).toMatchObject({ reason: corrupt });
   });
 
   test.each([
@@ -365,7 +389,7 @@ test.each([false, true])('the map of a table finds each key, with compression %s
   await level.close();
   const [number, described] = [...(await levelVersion(directory))!.tables][0]!;
   const [deep, other, shallow] = [3, 3, 1].map((at) => new TableFile(directory, number, { ...described, level: at }));
-  expect(deep!.verify(() => ({ first: 0, last: Infinity }))).toBeUndefined();
+  expect(deep!.verify(() => [{ first: 0, last: Infinity }], true)).toEqual([]);
   expect(await hasSingleVersions(deep!, new AbortController().signal)).toBe(true);
 
   const bytesMax = 1.5 * deep!.readMap().bytes;

@@ -25,7 +25,7 @@ const followMs = 1000;
 /** Writes wait while consumed tables of this size are not verified, because their pins take disk space. */
 const retiredBytesMax = 32 * 1024 * 1024;
 
-const allBlocks: Blocks = { first: 0, last: Infinity };
+const allBlocks: readonly Blocks[] = [{ first: 0, last: Infinity }];
 
 /** Divides long synchronous work among event-loop iterations. */
 export class Stretch {
@@ -134,13 +134,20 @@ export class LiveTables {
     }
   }
 
-  /** @throws CoterieError */
-  async verify(table: TableFile, choose: (map: TableMap) => Blocks, stretch: Stretch): Promise<void> {
-    let left: Blocks | undefined;
+  /** Verifies what scans or a compaction have read. @throws CoterieError */
+  async verify(table: TableFile, choose: (map: TableMap) => readonly Blocks[], stretch: Stretch): Promise<void> {
+    let left: Blocks[] | undefined;
     do {
       if (stretch.isOver) await stretch.rest();
-      left = this.read(table, () => table.verify((map) => left ?? choose(map)));
-    } while (left !== undefined);
+      left = this.read(table, () => table.verify((map) => left ?? choose(map), false));
+    } while (left !== undefined && left.length > 0);
+  }
+
+  /** Like `verify`, without a pause. @throws CoterieError */
+  verifySync(table: TableFile, choose: (map: TableMap) => readonly Blocks[], usesFilter: boolean): void {
+    let left: Blocks[] | undefined;
+    do left = this.read(table, () => table.verify((map) => left ?? choose(map), usesFilter));
+    while (left !== undefined && left.length > 0);
   }
 
   /**
@@ -160,11 +167,7 @@ export class LiveTables {
   verifyRetiredSync(): void {
     this.follow();
     for (const table of this.#retired) {
-      let left: Blocks | undefined = allBlocks;
-      while (left !== undefined) {
-        const blocks: Blocks = left;
-        left = this.read(table, () => table.verify(() => blocks));
-      }
+      this.verifySync(table, () => allBlocks, false);
       this.#release(table);
     }
   }

@@ -3,6 +3,8 @@ import type { TableMap } from './table-map.js';
 
 /** The objects around a copy, roughly. */
 const overheadBytes = 1024;
+/** A tail is about 1.5 % of its table, and more if the records are small. */
+const tailShareMax = 0.1;
 
 /**
  * Keeps the tails of as many tables in memory as fit, so that most gets need no disk call.
@@ -29,6 +31,11 @@ export class TableCopies {
     this.bytes += table.copy.bytes + overheadBytes;
     (this.#levels[table.level] ??= new Set()).add(table);
     return table.copy;
+  }
+
+  /** Makes a copy only while memory is plentiful, so that scans neither displace those of gets nor read in vain. */
+  offer(table: TableFile): void {
+    if (this.bytes + table.bytes * tailShareMax <= this.#bytesMax) this.mapOf(table);
   }
 
   drop(table: TableFile): void {

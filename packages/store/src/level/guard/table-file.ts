@@ -104,7 +104,7 @@ export class TableFile implements LevelTable {
 
   /** Verifies the tail as the file has it now. Unless the result is the copy, it is valid until the next read. */
   readMap(): TableMap {
-    return this.#withFile((file) => this.#readMap(file));
+    return this.#withFile((file) => this.#readMap(file, true));
   }
 
   /** A map that stays valid. */
@@ -117,31 +117,43 @@ export class TableFile implements LevelTable {
   /**
    * Verifies the tail, and about a megabyte of the blocks that `choose` names.
    *
-   * @returns the blocks that are left, if any
+   * @param usesFilter false for a scan, which depends only on the index
+   * @returns the blocks that are left
    */
-  verify(choose: (map: TableMap) => Blocks): Blocks | undefined {
+  verify(choose: (map: TableMap) => readonly Blocks[], usesFilter: boolean): Blocks[] {
     return this.#withFile((file) => {
-      const map = this.#readMap(file);
-      const chosen = choose(map);
-      const last = Math.min(chosen.last, map.blocks - 1);
-      let next = Math.max(0, chosen.first);
-      const from = map.handleOf(next).offset;
-      const handles = [];
-      let end = from;
-      while (next <= last && end - from < pieceBytes) {
-        const handle = map.handleOf(next++);
-        const large = this.#largeBlocks?.get(handle.offset);
-        if (large !== undefined) {
-          checkLargeBlock(large, (start, to) => pieces.read(file, start, to));
-          break;
-        }
-        handles.push(handle);
-        end = handle.offset + handle.size + trailerBytes;
+      const map = this.#readMap(file, usesFilter);
+      const left = disjoint(choose(map), map.blocks);
+      for (let bytes = 0; left.length > 0 && bytes < pieceBytes;) {
+        const { first, last } = left.pop()!;
+        const verified = this.#verifyPiece(file, map, first, last);
+        bytes += verified.bytes;
+        if (verified.next <= last) left.push({ first: verified.next, last });
       }
-      const piece = pieces.read(file, from, end);
-      for (const handle of handles) this.#checkBlock(piece, handle, from);
-      return next <= last ? { first: next, last } : undefined;
+      return left;
     });
+  }
+
+  #verifyPiece(file: number, map: TableMap, first: number, last: number): { next: number; bytes: number } {
+    const from = map.handleOf(first).offset;
+    const handles = [];
+    let next = first;
+    let end = from;
+    let largeBytes = 0;
+    while (next <= last && end - from < pieceBytes) {
+      const handle = map.handleOf(next++);
+      const large = this.#largeBlocks?.get(handle.offset);
+      if (large !== undefined) {
+        checkLargeBlock(large, (start, to) => pieces.read(file, start, to));
+        largeBytes = largeValueBytesMin;
+        break;
+      }
+      handles.push(handle);
+      end = handle.offset + handle.size + trailerBytes;
+    }
+    const piece = pieces.read(file, from, end);
+    for (const handle of handles) this.#checkBlock(piece, handle, from);
+    return { next, bytes: piece.length + largeBytes };
   }
 
   #checkBlock(piece: Buffer, handle: Handle, from: number): void {
@@ -151,12 +163,14 @@ export class TableFile implements LevelTable {
     if (large !== undefined) (this.#largeBlocks ??= new Map()).set(handle.offset, large);
   }
 
-  #readMap(file: number): TableMap {
+  #readMap(file: number, usesFilter: boolean): TableMap {
     const layout = (this.#tail ??= this.#verifyTail(file));
-    const tail = tails.read(file, layout.at, this.bytes);
-    const same = this.copy === undefined ? crc32(tail) === layout.checksum : tail.equals(this.copy.tail);
+    const { copy } = this;
+    const skipped = copy === undefined || usesFilter ? 0 : layout.index.offset;
+    const tail = tails.read(file, layout.at + skipped, this.bytes);
+    const same = copy === undefined ? crc32(tail) === layout.checksum : tail.equals(copy.tail.subarray(skipped));
     if (!same) throw corruptLevel('its index or filter has changed');
-    return this.copy ?? new TableMap(tail, layout);
+    return copy ?? new TableMap(tail, layout);
   }
 
   #verifyTail(file: number): TailLayout & { readonly at: number; readonly checksum: number } {
@@ -200,4 +214,18 @@ export class TableFile implements LevelTable {
 export interface Blocks {
   readonly first: number;
   readonly last: number;
+}
+
+/** Names each existing block once, the lowest ones last. */
+function disjoint(chosen: readonly Blocks[], count: number): Blocks[] {
+  const merged: Blocks[] = [];
+  let unnamed = 0;
+  for (const blocks of chosen.toSorted((a, b) => a.first - b.first)) {
+    const first = Math.max(unnamed, blocks.first);
+    const last = Math.min(blocks.last, count - 1);
+    if (first > last) continue;
+    merged.push({ first, last });
+    unnamed = last + 1;
+  }
+  return merged.reverse();
 }

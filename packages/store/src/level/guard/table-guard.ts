@@ -15,6 +15,13 @@ const scansMax = 3;
 const storedBytes = (key: string): string =>
   Buffer.byteLength(key) === key.length ? key : Buffer.from(key).toString('latin1');
 
+/** The stored keys that a page has passed, both included. */
+interface Scanned {
+  readonly start: string;
+  readonly end: string;
+  readonly reverse: boolean;
+}
+
 /**
  * Does what LevelDB's `verify_checksums` and `paranoid_checks` would, which classic-level does not offer (ADR 0001). A
  * result is used only after the blocks that could have changed it are verified. All methods throw CoterieErrors.
@@ -27,6 +34,8 @@ export class TableGuard {
   readonly #copies: TableCopies;
   readonly #closing = new AbortController();
   readonly #scans = new Set<Promise<void>>();
+  /** The pages that have been read, and whose verification has not begun. */
+  #pages: { readonly scanned: Scanned[]; readonly verified: Promise<void> } | undefined;
 
   /** @param copyBytes memory for copies of the tables' filters and indexes */
   constructor(
@@ -54,12 +63,8 @@ export class TableGuard {
       if (only.hasSingleVersions) return;
       if (++only.doubtfulGets >= doubtfulGetsMax) this.#scan(only);
     }
-    const around = (map: TableMap): Blocks => ({ first: map.blockOf(stored), last: map.blockOf(stored, true) });
-    for (const table of having) {
-      let left: Blocks | undefined;
-      do left = this.tables.read(table, () => table.verify((map) => left ?? around(map)));
-      while (left !== undefined);
-    }
+    const around = (map: TableMap): Blocks[] => [{ first: map.blockOf(stored), last: map.blockOf(stored, true) }];
+    for (const table of having) this.tables.verifySync(table, around, true);
   }
 
   async verifyGets(keys: readonly string[], values: readonly unknown[]): Promise<void> {
@@ -71,20 +76,33 @@ export class TableGuard {
   }
 
   /** @param ended whether the page is the last one. Damage can end a scan early, so all of the range counts then */
-  async verifyPage(range: OrderedRange, page: readonly OrderedEntry[], ended: boolean): Promise<void> {
-    await this.tables.verifyRetired();
+  verifyPage(range: OrderedRange, page: readonly OrderedEntry[], ended: boolean): Promise<void> {
     const { reverse } = range;
     const edge = ended || page.length === 0 ? undefined : farthestKey(range, page);
     const start = storedBytes(reverse ? (edge ?? range.start) : range.start);
     const end = storedBytes(reverse ? range.end : (edge ?? range.end));
+    if (this.#pages === undefined) {
+      const scanned: Scanned[] = [];
+      this.#pages = { scanned, verified: this.#verifyPages(scanned) };
+    }
+    this.#pages.scanned.push({ start, end, reverse });
+    return this.#pages.verified;
+  }
+
+  /** Every page depends on the few tables of the upper levels, so those of one iteration share their checks. */
+  async #verifyPages(pages: readonly Scanned[]): Promise<void> {
     const stretch = new Stretch();
-    for (const table of this.tables.runs.scanned(start, end, reverse)) {
-      // The entry beyond the range may be in the next block. A reverse scan seeks first, so it has one at each end.
-      const scanned = (map: TableMap): Blocks => ({
-        first: map.blockOf(start) - (reverse ? 1 : 0),
-        last: table.smallest > end ? 0 : map.blockOf(end, true) + 1,
-      });
-      await this.tables.verify(table, scanned, stretch);
+    await stretch.rest();
+    this.#pages = undefined;
+    await this.tables.verifyRetired();
+    const byTable = new Map<TableFile, Scanned[]>();
+    for (const page of pages) {
+      for (const table of this.tables.runs.scanned(page.start, page.end, page.reverse))
+        if (byTable.get(table)?.push(page) === undefined) byTable.set(table, [page]);
+    }
+    for (const [table, ofTable] of byTable) {
+      if (table.copy === undefined) this.tables.read(table, () => this.#copies.offer(table));
+      await this.tables.verify(table, (map) => ofTable.map((page) => blocksOf(page, table, map)), stretch);
     }
   }
 
@@ -120,6 +138,14 @@ export class TableGuard {
     });
     this.#scans.add(scan);
   }
+}
+
+/** The entry beyond the range may be in the next block. A reverse scan seeks first, so it has one at each end. */
+function blocksOf({ start, end, reverse }: Scanned, table: TableFile, map: TableMap): Blocks {
+  return {
+    first: map.blockOf(start) - (reverse ? 1 : 0),
+    last: table.smallest > end ? 0 : map.blockOf(end, true) + 1,
+  };
 }
 
 /** The last key of an intact page. Damage can put keys out of order. */
