@@ -140,4 +140,6 @@ export default tseslint.config(
       '@typescript-eslint/unbound-method': 'off',
     },
   },
+  // The root does not install their applications, so their types are checked only by `npm run adapters`.
+  { files: ['examples/adapters/**/*.ts'], extends: [tseslint.configs.disableTypeChecked] },
 );

@@ -40,7 +40,8 @@ const released = [
 ];
 const drill = 'packages/backups/test/drill.long.test.ts';
 const slow = [long, exhaustive, ...tidy];
-const installed = ['**/node_modules/**', '**/dist/**', 'build/**'];
+// The adapters need packages of their own, so only `npm run adapters` runs their tests.
+const installed = ['**/node_modules/**', '**/dist/**', 'build/**', 'examples/adapters/**'];
 const setupFiles = ['packages/test-support/log-warnings.ts'];
 const afterOthers = { maxWorkers: 2, sequence: { groupOrder: 1 } };
 

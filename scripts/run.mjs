@@ -54,6 +54,7 @@ const tasks = {
     ),
   bench: program('benchmarks/dist/main.js'),
   soak: program('benchmarks/dist/soak/main.js'),
+  adapters: program('scripts/adapters.mjs'),
   outside: program('scripts/install/main.mjs'),
   release: program('scripts/release/main.mjs'),
   platforms: program('scripts/platforms/main.mjs'),

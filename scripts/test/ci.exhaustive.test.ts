@@ -126,7 +126,7 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', { timeout: 180_000 }, () => {
 
   it('counts every step, and lists what it skipped', () => {
     expect(usual.status).toBe(0);
-    expect(usual.commands).toEqual(expect.arrayContaining(['npm test', 'npm run -s check']));
+    expect(usual.commands).toEqual(expect.arrayContaining(['npm test', 'npm run -s check', 'npm run -s adapters']));
     expect(usual.commands.filter((command) => /--newest|^\.ci\/node /.test(command))).toEqual([]);
     expect(usual.summary).toMatch(/^(not run: \S+\.long\.test\.ts\n){12}skipped: /);
     expect(usual.summary).toContain("skipped: 1 tests in the step 'long tests");
