@@ -35,7 +35,14 @@ const jobsMax = 100_000;
 /** A week. */
 const minutesMax = 7 * 24 * 60;
 /** A round of `cluster`, `network`, `app` or `channels` already repeats each row until it is stable. */
-const repeatDefaults: Readonly<Record<string, number>> = { overview: 1, cluster: 2, network: 2, app: 2, channels: 1 };
+const repeatDefaults: Readonly<Record<string, number>> = {
+  overview: 1,
+  cluster: 2,
+  network: 2,
+  app: 2,
+  channels: 1,
+  moleculer: 2,
+};
 const repeatDefault = { quick: 1, full: 3 };
 const secondsMin = 0.1;
 const secondsMax = 600;
@@ -48,7 +55,7 @@ const suitesAgainst = [...suitesInTurns, 'queue', 'costs'];
 /** The suites that accept each of these options. */
 const suitesOf = {
   urls: ['overview', 'cluster'],
-  seconds: [...suitesInTurns, 'app', 'channels'],
+  seconds: [...suitesInTurns, 'app', 'channels', 'moleculer'],
   'rtt-ms': clusterSuites,
   'sync-ms': clusterSuites,
 };

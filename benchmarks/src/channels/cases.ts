@@ -36,3 +36,9 @@ export const broadcastCases: Readonly<Record<string, ChannelCase>> = {
   'broadcast-1': { ...small, inFlight: 1, echo: true, warmUp: 3_000, required: { 'channel-adapter': 0.6 } },
   'broadcast-64': { ...small, echo: true, required: { 'channel-adapter': 0.6 } },
 };
+
+/** The cases of Moleculer. A message is a call with its result. */
+export const callCases: Readonly<Record<string, ChannelCase>> = {
+  'call-1': { ...small, inFlight: 1, echo: true, warmUp: 5_000, required: { coterie: 0.9 } },
+  'call-64': { ...small, echo: true, required: { coterie: 1.4 } },
+};

@@ -6,6 +6,7 @@ import { obeyOrders } from '../groups/deployed-process.js';
 import type { TurnLimit } from '../method/turn-limit.js';
 import { coterieBus, redisBus, type Fail, type RedisConnections } from './buses.js';
 import type { Load } from './cases.js';
+import { answerCalls, startCaller, type Transport } from './moleculer-calls.js';
 import { answerMessages, startPublisher, type Bus, type RunLoad } from './traffic.js';
 
 /** What the process opens. Socket.IO's clients need `nothing`. */
@@ -18,7 +19,7 @@ export type Opening =
 
 /** A request to the process. `failure` is answered only with an error. */
 export type Order =
-  | { readonly type: 'leads' | 'publish' | 'failure' }
+  | { readonly type: 'leads' | 'publish' | 'answer calls' | 'call' | 'failure' }
   | { readonly type: 'subscribe'; readonly subscriber: number }
   | { readonly type: 'serve'; readonly onLog: boolean }
   | { readonly type: 'broadcast'; readonly ports: readonly number[] }
@@ -51,6 +52,8 @@ const redis = await openRedis(given);
 let fail: Fail;
 const failure = new Promise<unknown>((resolve) => (fail = resolve));
 const openBus = (): Bus => (kv === undefined ? redisBus(redis!, fail) : coterieBus(kv, fail));
+const transport = (): Transport =>
+  given.open === 'redis' ? { port: given.port, enableAutoPipelining: given.pipelined } : { kv: kv! };
 let run: RunLoad;
 
 async function obey(order: Order): Promise<unknown> {
@@ -66,6 +69,11 @@ async function obey(order: Order): Promise<unknown> {
       return (await import('./broadcasts.js')).serveBroadcasts(kv ?? redis!, order.onLog);
     case 'broadcast':
       run = await (await import('./broadcasts.js')).startBroadcaster(order.ports, fail);
+      return null;
+    case 'answer calls':
+      return answerCalls(transport());
+    case 'call':
+      run = await startCaller(transport());
       return null;
     case 'run':
       return run(order.load, order.limit);

@@ -2,7 +2,7 @@ import { marginText, verdictOf, type Round, type Verdict } from '../method/stabi
 import { whole } from '../report/tables.js';
 import type { MicroRow } from '../suite.js';
 import { table } from '../table.js';
-import { broadcastCases, messageCases } from './cases.js';
+import { broadcastCases, callCases, messageCases } from './cases.js';
 
 /** One case on one system. */
 export interface ChannelRow extends MicroRow, Verdict {
@@ -47,7 +47,7 @@ export function channelTable(title: string, rows: readonly ChannelRow[]): string
 /** A line for each ratio to Redis that is below its requirement. */
 export function missedRequirements(rows: readonly ChannelRow[]): string[] {
   return rows.flatMap(({ case: name, system, ratios }) => {
-    const required = (messageCases[name] ?? broadcastCases[name])!.required[system] ?? 0;
+    const required = (messageCases[name] ?? broadcastCases[name] ?? callCases[name])!.required[system] ?? 0;
     const ratio = ratios?.[0]?.value ?? Infinity;
     return ratio < required ? [`${name}, ${system}: ${ratio.toFixed(2)} times Redis, but ${required} is required`] : [];
   });

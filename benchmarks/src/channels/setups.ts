@@ -109,6 +109,15 @@ function broadcasts(start: (setup: Setup) => Promise<Worker[]>, onLog = false): 
   };
 }
 
+function calls(start: (setup: Setup) => Promise<Worker[]>): StartSystem {
+  return async (setup) => {
+    const [caller, ...servers] = await start(setup);
+    await askAll(servers, { type: 'answer calls' } satisfies Order);
+    await caller!.ask({ type: 'call' } satisfies Order);
+    return caller!;
+  };
+}
+
 /** The systems of `messageCases`. */
 export const messageSystems: Readonly<Record<string, StartSystem>> = {
   redis: messages((setup) => setup.redis(false)),
@@ -127,4 +136,11 @@ export const broadcastSystems: Readonly<Record<string, StartSystem>> = {
   'redis-pipelined': broadcasts((setup) => setup.redis(true)),
   'log-adapter': broadcasts((setup) => setup.members('peer'), true),
   'channel-adapter': broadcasts((setup) => setup.members('peer')),
+};
+
+/** The systems of `callCases`. */
+export const callSystems: Readonly<Record<string, StartSystem>> = {
+  redis: calls((setup) => setup.redis(false)),
+  'redis-pipelined': calls((setup) => setup.redis(true)),
+  coterie: calls((setup) => setup.members('peer')),
 };
