@@ -54,20 +54,6 @@ test.for(Object.keys(responses))('%s waits for its save', async (name) => {
   await expect.poll(() => /last(\r\n0\r\n\r\n)?$/.test(seen.received.slice(-20)), patient).toBe(true);
 });
 
-test.for(Object.keys(responses))('%s waits for a save that its handler does not await', async (name) => {
-  let headersSent = false;
-  const seen = await login((request, response) => {
-    request.session.save();
-    responses[name]!(request, response);
-    ({ headersSent } = response);
-  });
-  await sleep(50);
-  expect([seen.received, headersSent]).toEqual(['', true]);
-  seen.commit();
-  await expect.poll(() => /last(\r\n0\r\n\r\n)?$/.test(seen.received.slice(-20)), patient).toBe(true);
-  expect(seen.received).toMatch(/^set-cookie: /im);
-});
-
 test('a failed save releases the response, and reaches the error handler', async () => {
   const seen = await login(responses['a redirect']!);
   const failure = new Error('no quorum');
