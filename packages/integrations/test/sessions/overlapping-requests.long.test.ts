@@ -73,6 +73,8 @@ async function create(port: number, value: number): Promise<Open> {
 
 test.for([
   { framework: 'express', resave: false, maxAge: 3_600_000 },
+  // express-session's way to ask for a cookie that ends with the browser.
+  { framework: 'express', resave: false, maxAge: false },
   { framework: 'express', resave: true, storeOptions: { touchAfterMs: 60_000 } },
   { framework: 'fastify', maxAge: 3_600_000 },
   { framework: 'fastify', storeOptions: { touchAfterMs: 60_000 } },
