@@ -1,5 +1,5 @@
 import { invalidWrite } from '@coterie/errors';
-import { isPlainObject, type CallOptions } from '@coterie/kv';
+import { isPlainObject, type AnyOp, type CallOptions } from '@coterie/kv';
 import { optionsOf } from '../kernel/arguments.js';
 import { integerIn, ttlMsMin, yearMs } from '../kernel/numbers.js';
 import type { Retention, TopicOptions, TopicPlace } from './topic-options.js';
@@ -42,9 +42,16 @@ export async function completed(place: TopicPlace, given: Retention, opts: CallO
  */
 export async function storeRetention(place: TopicPlace, laterMs: number): Promise<void> {
   const { kv, retention, retentionPrefix } = place;
-  const ms = retention.ms ?? (await completed(place, {}, {})).ms ?? defaultRetention.ms;
-  const success = parts
-    .filter((part) => retention[part] !== undefined)
-    .map((part) => kv.op.put(retentionPrefix + part, String(retention[part]), { ttlMs: ms + laterMs }));
-  await kv.txn({ success });
+  const putsFor = (ms: number): AnyOp[] =>
+    parts
+      .filter((part) => retention[part] !== undefined)
+      .map((part) => kv.op.put(retentionPrefix + part, String(retention[part]), { ttlMs: ms + laterMs }));
+  if (retention.ms !== undefined) {
+    await kv.txn({ success: putsFor(retention.ms) });
+    return;
+  }
+  // It writes before it reads, so that it shares the message's commit, and precedes the release of a fence's lock.
+  const { results } = await kv.txn({ success: [kv.op.get(`${retentionPrefix}ms`), ...putsFor(defaultRetention.ms)] });
+  const [stored] = results;
+  if (stored !== undefined) await kv.txn({ success: putsFor(Number(stored.value)) });
 }

@@ -81,6 +81,18 @@ it.each(['its store', 'a lock'])('stores the retention before a publish through 
   expect(await daysOf(world, 'messages/')).toEqual([30, 30]);
 });
 
+it('stores a count from a transaction of a lock, for as long as the stored age', async () => {
+  const { world, a, b } = threeProcesses({ timesRecipes: true });
+  const topicOf = (kv: AnyKv) => createTopics(kv).topic('orders', { retention: { count: 2 } });
+  await createLocks(a.kv)
+    .mutex('m')
+    .run((lock) => lock.kv.txn({ success: [topicOf(lock.kv).publishOp(0)] }));
+  expect(await daysOf(world, 'retention/count')).toEqual([1]);
+  await publish(world, b, 1, { ms: 30 * dayMs });
+  await topicOf(a.kv).publish(1);
+  expect(await daysOf(world, 'retention/count')).toEqual([30]);
+});
+
 it('gives dead letters, and later its cursor, a retention that was stored after the group had started', async () => {
   const { world, a, b } = threeProcesses({ timesRecipes: true });
   await using subscription = topicIn(b).subscribe({ group: 'g', maxAttempts: 1 });
