@@ -134,19 +134,20 @@ export class LiveTables {
     }
   }
 
-  /** Verifies what scans or a compaction have read. @throws CoterieError */
+  /** Verifies what scans have read, or all of a retired table. @throws CoterieError */
   async verify(table: TableFile, choose: (map: TableMap) => readonly Blocks[], stretch: Stretch): Promise<void> {
     let left: Blocks[] | undefined;
     do {
       if (stretch.isOver) await stretch.rest();
-      left = this.read(table, () => table.verify((map) => left ?? choose(map), false));
+      // A get that is still under way may have used the filter of a retired table.
+      left = this.read(table, () => table.verify((map) => left ?? choose(map), this.#retired.has(table)));
     } while (left !== undefined && left.length > 0);
   }
 
-  /** Like `verify`, without a pause. @throws CoterieError */
-  verifySync(table: TableFile, choose: (map: TableMap) => readonly Blocks[], usesFilter: boolean): void {
+  /** Like `verify`, without a pause, and always with the filter. @throws CoterieError */
+  verifySync(table: TableFile, choose: (map: TableMap) => readonly Blocks[]): void {
     let left: Blocks[] | undefined;
-    do left = this.read(table, () => table.verify((map) => left ?? choose(map), usesFilter));
+    do left = this.read(table, () => table.verify((map) => left ?? choose(map), true));
     while (left !== undefined && left.length > 0);
   }
 
@@ -167,7 +168,7 @@ export class LiveTables {
   verifyRetiredSync(): void {
     this.follow();
     for (const table of this.#retired) {
-      this.verifySync(table, () => allBlocks, false);
+      this.verifySync(table, () => allBlocks);
       this.#release(table);
     }
   }

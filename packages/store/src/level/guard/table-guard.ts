@@ -64,7 +64,7 @@ export class TableGuard {
       if (++only.doubtfulGets >= doubtfulGetsMax) this.#scan(only);
     }
     const around = (map: TableMap): Blocks[] => [{ first: map.blockOf(stored), last: map.blockOf(stored, true) }];
-    for (const table of having) this.tables.verifySync(table, around, true);
+    for (const table of having) this.tables.verifySync(table, around);
   }
 
   async verifyGets(keys: readonly string[], values: readonly unknown[]): Promise<void> {
