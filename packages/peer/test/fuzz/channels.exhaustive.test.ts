@@ -84,7 +84,7 @@ const targets: readonly FuzzTarget[] = [
       sender.send(message('afterwards'));
       settle();
       expect(receiver.received.at(-1)?.name).toBe('afterwards');
-      expect([...receiver.links.names()]).toEqual([]);
+      expect([...receiver.links.namesWith('')]).toEqual([]);
       receiver.links.close(stopped);
       if (hasBroken) throw new CoterieError('ERR_PROTOCOL', { message: 'the piece has broken the session' });
     },
