@@ -2,13 +2,17 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 
-/** Publishes faster than its subscriber receives, until a call is refused. */
+/**
+ * Publishes faster than its subscriber receives, until a call is refused. Before that, it sends more than a small
+ * heap's limit in awaited batches, which must leave the limit unused.
+ */
 const program = `
 import { setImmediate } from 'node:timers/promises';
 import { openPeer } from 'coterie';
 
 const kv = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'x', solo: true }, logger: false });
 const prefix = 'c'.repeat(Number(process.argv[1]));
+for (let batch = 0; batch < 100; batch++) await Promise.all(Array.from({ length: 1_000 }, () => kv.publish('c', 'x')));
 await kv.subscribe({ prefix }, () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1));
 let sent = 0;
 const refused = (error) => (console.log(JSON.stringify({ code: error.code, sent })), process.exit());

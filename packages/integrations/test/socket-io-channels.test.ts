@@ -2,6 +2,7 @@ import { createHook } from 'node:async_hooks';
 import { Server } from 'socket.io';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createChannelAdapter } from 'coterie/socket.io';
+import { Requests } from '../src/socket-io/requests.js';
 import { heartbeatMs, ServerList, tickMs } from '../src/socket-io/server-list.js';
 import { loggingStore, recovery, startChannelServer, startClient } from './socket-servers.js';
 
@@ -43,6 +44,21 @@ test('a server departs after ten ticks without a message', () => {
     servers.tick();
   }
   expect([departed, servers.uids]).toEqual([['silent'], ['alive']]);
+});
+
+test("a broadcast's callback is kept after the last count, and dropped at the timeout", async () => {
+  const requests = new Requests<number>(() => new Error('timed out'));
+  const ack = vi.fn();
+  const counts = requests.start(1, 1, [], ack);
+  requests.expect(1, ['b']);
+  requests.reply(1, 'b', [2]);
+  requests.acknowledge(1, 'b', 'in time');
+  expect([await counts, ack.mock.calls]).toEqual([[2], [['in time']]]);
+  await until(() => {
+    ack.mockClear();
+    requests.acknowledge(1, 'b', 'late');
+    expect(ack).not.toHaveBeenCalled();
+  });
 });
 
 describe('broadcasts', () => {

@@ -29,7 +29,7 @@ async function clientsOfOneAccount(count: number) {
   const streams = await Promise.all(Array.from({ length: count }, (_, n) => open(n)));
   const publish = (name: string, bytes: number) =>
     hub.deliver(new ChannelRecord(recordKinds.message, 0, name, new Uint8Array(bytes)));
-  return { hub, streams, publish, isUnused: () => account.fits(16 * MiB, 1) };
+  return { hub, account, streams, publish, isUnused: () => account.fits(16 * MiB, 1) };
 }
 
 test('a message counts once toward an account, however many of its clients wait for it', async () => {
@@ -73,6 +73,15 @@ test.each([
     }
   }
   expect(hub.counters.gaps.overflow).toBeGreaterThan(0);
+});
+
+test('a client of a full account still gets a burst of small messages', async () => {
+  const { hub, account, publish } = await clientsOfOneAccount(1);
+  account.hold(8 * MiB, Infinity);
+  for (let left = 100; left > 0; left--) publish('0', 100);
+  expect(hub.counters.gaps.overflow).toBe(0);
+  publish('0', 100_000);
+  expect(hub.counters.gaps.overflow).toBe(1);
 });
 
 test('a list of channels looks only at the names that it returns, and at one more', () => {
