@@ -46,6 +46,20 @@ test('a server departs after ten ticks without a message', () => {
   expect([departed, servers.uids]).toEqual([['silent'], ['alive']]);
 });
 
+test.each(['a farewell', 'a list', 'silence', 'a close'])('only a farewell completes a broadcast: %s', async (how) => {
+  const requests = new Requests<number>(() => new Error('timed out'));
+  const servers = new ServerList((uid, hasClosed) => requests.depart(uid, hasClosed));
+  servers.hear('b', false);
+  const results = Promise.allSettled([requests.start(1, 50, []), requests.start(2, 50, [], () => undefined)]);
+  for (const id of [1, 2]) requests.expect(id, servers.uids);
+  if (how === 'a farewell') servers.hear('b', true);
+  else if (how === 'a list') await servers.correct(() => Promise.resolve([]));
+  else if (how === 'a close') servers.clear();
+  else for (let ticks = 0; ticks <= 10; ticks++) servers.tick();
+  const ofBroadcast = how === 'a farewell' ? 'fulfilled' : 'rejected';
+  expect((await results).map(({ status }) => status)).toEqual(['fulfilled', ofBroadcast]);
+});
+
 test("a broadcast's callback is kept after the last count, and dropped at the timeout", async () => {
   const requests = new Requests<number>(() => new Error('timed out'));
   const ack = vi.fn();

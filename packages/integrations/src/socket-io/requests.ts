@@ -73,9 +73,13 @@ export class Requests<Id> {
     if (broadcast?.counted.has(server)) broadcast.ack(value);
   }
 
-  /** Stops waiting for a server. */
-  depart(server: string): void {
-    for (const request of this.#pending.values()) settle(request, server);
+  /**
+   * Stops waiting for a server.
+   *
+   * @param hasClosed false if it only seems gone. Its clients may then have missed a broadcast, which must time out
+   */
+  depart(server: string, hasClosed = true): void {
+    for (const [id, request] of this.#pending) if (hasClosed || !this.#broadcasts.has(id)) settle(request, server);
   }
 
   fail(id: Id, error: Error): void {

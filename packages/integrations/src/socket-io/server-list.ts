@@ -13,9 +13,9 @@ export class ServerList {
   readonly #silentTicks = new Map<string, number>();
   /** For each pending list of subscribers, the servers that have sent a message since, which may be newer. */
   readonly #heard = new Set<Set<string>>();
-  readonly #onDeparture: (uid: string) => void;
+  readonly #onDeparture: (uid: string, hasClosed: boolean) => void;
 
-  constructor(onDeparture: (uid: string) => void) {
+  constructor(onDeparture: (uid: string, hasClosed: boolean) => void) {
     this.#onDeparture = onDeparture;
   }
 
@@ -26,7 +26,7 @@ export class ServerList {
   /** Records a message of a server. */
   hear(uid: string, isFarewell: boolean): void {
     for (const heard of this.#heard) heard.add(uid);
-    if (isFarewell) this.#remove(uid);
+    if (isFarewell) this.#remove(uid, true);
     else this.#silentTicks.set(uid, 0);
   }
 
@@ -49,7 +49,7 @@ export class ServerList {
     for (const uid of this.uids) this.#remove(uid);
   }
 
-  #remove(uid: string): void {
-    if (this.#silentTicks.delete(uid)) this.#onDeparture(uid);
+  #remove(uid: string, hasClosed = false): void {
+    if (this.#silentTicks.delete(uid)) this.#onDeparture(uid, hasClosed);
   }
 }
