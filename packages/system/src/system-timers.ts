@@ -5,6 +5,7 @@ import { inRootContext } from './root-context.js';
 // Captured when Coterie is loaded. An application's test that fakes timers later affects only its own code: a timer of
 // ours that was started on the fake would never fire once the real timers are back.
 const { setTimeout: nodeSetTimeout, setInterval: nodeSetInterval, setImmediate: nodeSetImmediate } = timers;
+const { clearImmediate } = timers;
 const nextTick = process.nextTick.bind(process);
 
 // Timers start in the root context. Most of them serve many calls, and outlive the one that happens to start them.
@@ -60,8 +61,21 @@ export function pause(ms: number, { signal, ref }: { signal?: AbortSignal; ref?:
 /** `setImmediate` of the running process. */
 export const setImmediate = ((fn: Callback, ...args: unknown[]): NodeJS.Immediate =>
   inRootContext(() => nodeSetImmediate(fn, ...args))) as typeof timers.setImmediate;
-/** Runs a function once no microtask is left, as a tick does that a microtask has queued. */
-export const afterMicrotasks = (fn: () => void): void => void Promise.resolve().then(() => nextTick(fn));
+/**
+ * Runs a function once no microtask is left, as a tick does that a microtask has queued. Jest can fake `nextTick`
+ * before Coterie is loaded, but not `node:timers`, so an immediate stands in for a tick that never comes.
+ */
+export function afterMicrotasks(fn: () => void): void {
+  let hasRun = false;
+  const run = (): void => {
+    if (hasRun) return;
+    hasRun = true;
+    clearImmediate(immediate);
+    fn();
+  };
+  const immediate = setImmediate(run);
+  void Promise.resolve().then(() => nextTick(run));
+}
 /** `performance.now` of the running process. */
 export const monotonicNow = performance.now.bind(performance);
 /** When {@link monotonicNow} was 0, by the monotonic clock that all processes of the machine share. */
