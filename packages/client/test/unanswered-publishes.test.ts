@@ -120,7 +120,7 @@ describe.each(['directly', 'after another member'])('a worker that reaches a hos
   test.each([
     ['the host is the same', 'host', firstStartMs, unknown],
     ['another member has left them unanswered', 'other member', originMs, unknown],
-    ['the host is of 0.9.0', 'host', undefined, 'ERR_TIMEOUT, unknown'],
+    ['the host is of 0.9.0', 'host', undefined, unknown],
     ['the host has a clock of its own', 'host', originMs + 3_600_000, 'ERR_TIMEOUT, unknown'],
   ])('fails its unanswered messages, and repeats none, if %s', async (_, lost, hubStartedMs, outcome) => {
     const worker = await afterBreak(lost);
