@@ -141,7 +141,9 @@ export class CoteriePresence implements Presence {
   /** Unlike in Redis, a field or member that is written later does not expire. */
   expire(key: string, seconds: number): Promise<unknown> {
     const expire = (field: string) => this.kv.expire(at(key, field), { ttlMs: seconds * 1000 });
-    return this.order.write(this.smembers(key).then((fields) => Promise.all(fields.map(expire))));
+    const ofFields = this.smembers(key).then((fields) => Promise.all(fields.filter(Boolean).map(expire)));
+    // A string's expiry does not wait for the list of fields, or it would overtake a later `set`.
+    return this.order.write(Promise.all([expire(''), ofFields]));
   }
 
   del(key: string): Promise<unknown> {

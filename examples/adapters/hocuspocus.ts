@@ -81,7 +81,8 @@ class Channels extends EventEmitter {
     this.unsubscribe(channel);
     const subscription = new AbortController();
     this.#subscriptions.set(channel, subscription);
-    const options = { signal: subscription.signal, onGap: () => void this.emit('gap') };
+    // The extension subscribes to its replies only once, perhaps before the cluster has formed.
+    const options = { signal: subscription.signal, timeoutMs: Infinity, onGap: () => void this.emit('gap') };
     const receive = ({ value }: { value: Uint8Array }): void => {
       this.emit('messageBuffer', Buffer.from(channel), Buffer.from(value.buffer, value.byteOffset, value.length));
     };

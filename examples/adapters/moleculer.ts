@@ -79,7 +79,7 @@ export class CoterieCacher extends Cachers.Base<CoterieCacherOptions> {
 
   async get(key: string): Promise<Record<string, unknown> | null> {
     await this.#writing.get(key);
-    const entry = await this.#kv.get(this.prefix + key);
+    const entry = await this.#kv.get(this.#nameOf(key));
     const data: unknown = entry ? this.#serializer.deserialize(bufferOf(entry.value)) : this.opts.missingResponse;
     return data as Record<string, unknown> | null;
   }
@@ -87,7 +87,7 @@ export class CoterieCacher extends Cachers.Base<CoterieCacherOptions> {
   /** `ttl` is the time left in seconds, or null for a key that is missing or does not expire. */
   async getWithTTL(key: string): Promise<{ data: unknown; ttl: number | null }> {
     await this.#writing.get(key);
-    const [data, ms = Infinity] = await Promise.all([this.get(key), this.#kv.ttl(this.prefix + key)]);
+    const [data, ms = Infinity] = await Promise.all([this.get(key), this.#kv.ttl(this.#nameOf(key))]);
     return { data, ttl: ms === Infinity ? null : Math.ceil(ms / 1000) };
   }
 
@@ -103,7 +103,7 @@ export class CoterieCacher extends Cachers.Base<CoterieCacherOptions> {
   }
 
   async del(keys: string | string[]): Promise<void> {
-    await Promise.all([keys].flat().map((key) => this.#kv.delete(this.prefix + key)));
+    await Promise.all([keys].flat().map((key) => this.#kv.delete(this.#nameOf(key))));
   }
 
   /** In a pattern, `*` matches any text, as in Moleculer's Redis cacher. There are no other wildcards. */
@@ -122,18 +122,23 @@ export class CoterieCacher extends Cachers.Base<CoterieCacherOptions> {
   }
 
   async lock(key: string, durationMs?: number): Promise<Unlock> {
-    return this.#limit(await this.#locks.mutex(this.prefix + key).acquire(), durationMs);
+    return this.#limit(await this.#locks.mutex(this.#nameOf(key)).acquire(), durationMs);
   }
 
   async tryLock(key: string, durationMs?: number): Promise<Unlock> {
-    const lock = await this.#locks.mutex(this.prefix + key).tryAcquire();
+    const lock = await this.#locks.mutex(this.#nameOf(key)).tryAcquire();
     if (!lock) throw new Error(`${key} is locked`);
     return this.#limit(lock, durationMs);
   }
 
+  /** Replaces half an emoji, at which Moleculer may cut long parameters. Its hash keeps such keys distinct. */
+  #nameOf(key: string): string {
+    return Buffer.from(this.prefix + key).toString();
+  }
+
   async #put(key: string, data: unknown, seconds: number | undefined): Promise<void> {
     const value = this.#serializer.serialize(data as Record<string, unknown>);
-    await this.#kv.put(this.prefix + key, value, seconds ? { ttlMs: seconds * 1000 } : {});
+    await this.#kv.put(this.#nameOf(key), value, seconds ? { ttlMs: seconds * 1000 } : {});
   }
 
   async #keys(start = ''): Promise<string[]> {

@@ -39,8 +39,8 @@ await test('Moleculer on three members', { timeout }, async (t) => {
   });
 
   await t.test('caches a call whose parameters are longer than a key', async () => {
-    const params = { id: 'x'.repeat(10_000) };
-    assert.equal(await b.call.action('shop.price', params), await c.call.action('shop.price', params));
+    for (const id of ['x'.repeat(10_000), '😀'.repeat(150), `x${'😀'.repeat(150)}`])
+      assert.equal(await b.call.action('shop.price', { id }), await c.call.action('shop.price', { id }));
   });
 
   await t.test('releases a lock after its duration', async () => {
