@@ -61,7 +61,10 @@ function sharedWorker() {
   async function publish(name: string, options?: { signal: AbortSignal }): Promise<void> {
     kv.publish(name, '', options).then(
       () => (outcomes[name] = 'resolved'),
-      (error: CoterieError) => (outcomes[name] = `${error.code}, ${error.outcome}`),
+      (error: unknown) => {
+        const { code, outcome } = error as CoterieError;
+        outcomes[name] = `${code}, ${outcome}`;
+      },
     );
     await pass(10);
   }
