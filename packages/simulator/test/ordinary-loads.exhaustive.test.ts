@@ -49,3 +49,14 @@ it.each<[string, Partial<Capacities>]>([
 ])('%s', async (_, choice) => {
   expect((await runCapacities(1, { ...usual, outage: undefined, ...choice })).problems).toEqual([]);
 });
+
+it("a stalled follower is not blamed for the other one's upload, and a real delay is still found", async () => {
+  const thin = { ...fast, linkRate: 625 };
+  const outage = { machines: [2], part: 'diskRate', rate: 0, afterMs: 3_000, forMs: 3_500 } as const;
+  const common = { ...usual, kind: 'slow minority', minority: [2], outage, rounds: 1, valueBytes: 100_000 } as const;
+  expect((await runCapacities(1, { ...common, members: [fast, thin, thin], values: 79 })).problems).toEqual([]);
+  // Both disks are slow, so the commits wait as if the leader needed the minority.
+  const both = { ...outage, machines: [1, 2], rate: 100, afterMs: 0 };
+  const { problems } = await runCapacities(1, { ...common, outage: both, values: 20 });
+  expect(problems).toContainEqual(expect.stringContaining('beside a slow minority, small puts'));
+});
