@@ -100,7 +100,7 @@ export const channelMutants = [
       },
     also: { place: ['peer/network/channels/member-route', 'MemberRoute.skipped'], broken: () => () => undefined },
     why: 'a subscription that has started without a silent member misses its messages',
-    seed: 778,
+    seed: 40682080,
     world: channels({ scenario: 'faults', rounds: 5, faults: ['slow link', 'pause'] }),
   },
   {

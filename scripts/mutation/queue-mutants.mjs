@@ -80,7 +80,7 @@ export const queueMutants = [
     place: ['recipes/queues/drain-jobs', 'drainJobs'],
     broken: withRemovals((removal) => ({ ...removal, compare: [] })),
     why: 'a drain does not compare the job that it has read, so it counts a running job and frees its id',
-    seed: 1,
+    seed: 40682080,
     world: drained,
   },
   {
