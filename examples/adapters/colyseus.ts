@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { logger, type IRoomCache, type MatchMakerDriver, type Presence, type SortOptions } from '@colyseus/core';
-import { createLocks, type CoterieKv, type Lock, type Locks } from 'coterie';
+import { createLocks, type Kv, type Lock, type Locks } from 'coterie';
 
 type Listener = Parameters<EventEmitter['on']>[1];
 
@@ -37,11 +37,11 @@ class CallOrder {
  * because a commit for each would make a crowd wait several times longer. So each process creates one room at a time.
  */
 class CreationTurns {
-  readonly #locks: Locks<CoterieKv>;
+  readonly #locks: Locks<Kv>;
   /** For each room type and filter: the end of the newest turn, and a function that ends the running one. */
   readonly #queues = new Map<string, { ended?: Promise<void>; end?: () => void }>();
 
-  constructor(kv: CoterieKv) {
+  constructor(kv: Kv) {
     this.#locks = createLocks(kv);
   }
 
@@ -80,13 +80,13 @@ const at = (key: string, field = ''): string => `${key}\0${field}`;
 
 /** It has no `#private` members, because each room calls it through `Object.create(presence)`. */
 export class CoteriePresence implements Presence {
-  private readonly kv: CoterieKv;
+  private readonly kv: Kv;
   private readonly turns: CreationTurns;
   private readonly order = new CallOrder();
   private readonly listeners = new EventEmitter().setMaxListeners(0);
   private readonly subscriptions = new Map<string, { started: Promise<unknown>; ending: AbortController }>();
 
-  constructor(kv: CoterieKv) {
+  constructor(kv: Kv) {
     this.kv = kv.namespace('presence/');
     this.turns = new CreationTurns(kv);
   }
@@ -295,10 +295,10 @@ type Conditions = Partial<IRoomCache>;
 
 /** Stores the listing of each room in a key. Only the room's own process changes it. */
 export class CoterieDriver implements MatchMakerDriver {
-  readonly #kv: CoterieKv;
+  readonly #kv: Kv;
   readonly #order = new CallOrder();
 
-  constructor(kv: CoterieKv) {
+  constructor(kv: Kv) {
     this.#kv = kv.namespace('rooms/');
   }
 

@@ -4,13 +4,13 @@ import { randomUUID } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import { Redis, type Configuration, type RedisInstance } from '@hocuspocus/extension-redis';
 import type { afterStoreDocumentPayload, onChangePayload, onStoreDocumentPayload } from '@hocuspocus/server';
-import { createLocks, type CoterieKv, type Lock, type Locks } from 'coterie';
+import { createLocks, type Kv, type Lock, type Locks } from 'coterie';
 
 type Setting = 'identifier' | 'prefix' | 'lockTimeout' | 'disconnectDelay' | 'awaitInitialSyncTimeout';
 
 /** The handle, and those options of the Redis extension that do not describe a connection. */
 export interface CoterieOptions extends Partial<Pick<Configuration, Setting>> {
-  kv: CoterieKv;
+  kv: Kv;
 }
 
 /** Longer than the 10 s for which a crashed server keeps its lock. After it, the document stays in memory. */
@@ -18,7 +18,7 @@ const lockWaitMs = 30_000;
 
 /** Keeps the documents of several servers in sync, and lets one server at a time store a document. */
 export class Coterie extends Redis {
-  readonly #locks: Locks<CoterieKv>;
+  readonly #locks: Locks<Kv>;
   readonly #held = new Map<string, Lock>();
   #resync: NodeJS.Immediate | undefined;
 
@@ -63,11 +63,11 @@ export class Coterie extends Redis {
 
 /** The few calls that the Redis extension makes on its clients. */
 class Channels extends EventEmitter {
-  readonly #kv: CoterieKv<string, Uint8Array>;
+  readonly #kv: Kv<string, Uint8Array>;
   readonly #id = randomUUID();
   readonly #subscriptions = new Map<string, AbortController>();
 
-  constructor(kv: CoterieKv) {
+  constructor(kv: Kv) {
     super();
     this.#kv = kv.withEncoding({ value: 'bytes' });
   }

@@ -1,5 +1,5 @@
 // A transporter and a cacher for Moleculer 0.15. Each takes a handle, and never closes it.
-import { createLocks, type CoterieKv, type Lock, type Locks } from 'coterie';
+import { createLocks, type Kv, type Lock, type Locks } from 'coterie';
 import { Cachers, Serializers, Transporters, type ServiceBroker } from 'moleculer';
 
 type CacherOptions = Omit<Cachers.Memory['opts'], 'clone'>;
@@ -9,10 +9,10 @@ const bufferOf = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.
 
 /** Sends Moleculer's packets over channels. Set the broker's `requestTimeout`, or a lost call may wait forever. */
 export class CoterieTransporter extends Transporters.Base {
-  readonly #kv: CoterieKv<string, Uint8Array>;
+  readonly #kv: Kv<string, Uint8Array>;
   #connection = new AbortController();
 
-  constructor({ kv }: { kv: CoterieKv }) {
+  constructor({ kv }: { kv: Kv }) {
     super({});
     this.#kv = kv.withEncoding({ value: 'bytes' });
   }
@@ -52,14 +52,14 @@ export interface CoterieCacherOptions extends CacherOptions {
 
 /** Stores cached results in keys. Set `ttl`, in seconds, because a full store evicts nothing. */
 export class CoterieCacher extends Cachers.Base<CoterieCacherOptions> {
-  readonly #kv: CoterieKv<string, Uint8Array>;
-  readonly #locks: Locks<CoterieKv>;
+  readonly #kv: Kv<string, Uint8Array>;
+  readonly #locks: Locks<Kv>;
   readonly #serializer: Serializers.Base;
   /** Moleculer does not await `set`, but expects later calls to come after it, as on one Redis connection. */
   readonly #writing = new Map<string, Promise<unknown>>();
   declare prefix: string;
 
-  constructor({ kv, ...options }: CoterieCacherOptions & { kv: CoterieKv }) {
+  constructor({ kv, ...options }: CoterieCacherOptions & { kv: Kv }) {
     // Keys and the names of locks are limited, so Moleculer must hash long parameters.
     super({ maxParamsLength: 256, ...options });
     this.#kv = kv.withEncoding({ value: 'bytes' });

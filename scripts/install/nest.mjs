@@ -48,7 +48,7 @@ import { Controller, Get, Global, Injectable, Module, type INestApplication } fr
 import { APP_GUARD } from '@nestjs/core';
 import { HealthCheck, HealthCheckService, TerminusModule } from '@nestjs/terminus';
 import { ThrottlerGuard, ThrottlerModule } from '@nestjs/throttler';
-import type { CoterieKv, CronRun } from 'coterie';
+import type { Kv, CronRun } from 'coterie';
 import { COTERIE, CoterieCron, CoterieHealthIndicator, CoterieModule, InjectCoterie } from 'coterie/nestjs';
 import type { CoterieModuleOptions } from 'coterie/nestjs';
 import { CoterieThrottlerStorage } from 'coterie/rate-limit';
@@ -71,12 +71,12 @@ class Housekeeping {}
 class Reports {
   savedAtShutdown = false;
   savedByGlobalModule = false;
-  constructor(@InjectCoterie() readonly kv: CoterieKv, cleanup: Cleanup) {
+  constructor(@InjectCoterie() readonly kv: Kv, cleanup: Cleanup) {
     cleanup.tasks.push(async () => (this.savedByGlobalModule = (await kv.put('cleaned', 'yes')).ok));
   }
 
   @CoterieCron('* * * * * *')
-  async report(run: CronRun<CoterieKv>) {
+  async report(run: CronRun<Kv>) {
     await run.kv.put('report', 'done');
   }
 
@@ -88,7 +88,7 @@ class Reports {
 @Controller()
 class Home {
   constructor(
-    @InjectCoterie() private readonly kv: CoterieKv,
+    @InjectCoterie() private readonly kv: Kv,
     private readonly health: HealthCheckService,
     private readonly coterie: CoterieHealthIndicator,
   ) {}
@@ -115,7 +115,7 @@ class Settings {}
     TerminusModule,
     ThrottlerModule.forRootAsync({
       inject: [COTERIE],
-      useFactory: (kv: CoterieKv) => ({
+      useFactory: (kv: Kv) => ({
         throttlers: [{ ttl: 60_000, limit: 2 }],
         storage: new CoterieThrottlerStorage(kv),
       }),

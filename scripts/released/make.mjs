@@ -5,7 +5,7 @@
 //
 // - `build.br`: the packages as they run
 // - `data.br`: data directories and backups that they wrote, with what they read of them
-// - `documented.txt`: the exported names that its user docs mention
+// - `documented.txt`: the names that it promises, as `import path: name`
 // - `manifest.json`: the commit, its version and its feature level
 //
 // With `--build-only`, it repacks `build.br` and keeps the other files. With `--check`, it writes nothing, and fails if
@@ -17,10 +17,10 @@ import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
 import { filesBelow, pack, unpack } from '@coterie/test-support/archive';
-import { packagesIn } from '@coterie/test-support/exported-names';
+import { exportedNames, packagesIn } from '@coterie/test-support/exported-names';
 import { checkout, fixture, linkDependencies } from '../../packages/coterie/test/released/released-build.mjs';
 import { buildFiles } from './build-files.mjs';
-import { documentedNames } from './documented-names.mjs';
+import { publicNames } from './public-names.mjs';
 
 /** @param {string[]} args */
 const git = (...args) => execFileSync('git', ['-C', checkout, ...args], { encoding: 'utf8' }).trim();
@@ -139,7 +139,7 @@ async function make(given, name, flags) {
     fs.mkdirSync(fixture(release, ''), { recursive: true });
     fs.writeFileSync(fixture(release, 'build.br'), pack(files));
     fs.writeFileSync(fixture(release, 'data.br'), pack(data));
-    fs.writeFileSync(fixture(release, 'documented.txt'), `${documentedNames(commit, modules).join('\n')}\n`);
+    fs.writeFileSync(fixture(release, 'documented.txt'), `${publicNames(exportedNames(modules)).join('\n')}\n`);
     fs.writeFileSync(fixture(release, 'manifest.json'), `${JSON.stringify(manifest, null, 2)}\n`);
     const bytes = [...filesBelow(fixture(release, '')).values()].reduce((sum, { length }) => sum + length, 0);
     console.log(`packages/coterie/test/released/${release}: ${Math.round(bytes / 1024)} KiB`);

@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { standAlonePackages } from '../install/workspace.mjs';
+import { publicNames } from '../released/public-names.mjs';
 import { checkout, installRelease, lastRelease } from '../../packages/coterie/test/released/released-build.mjs';
 
 /**
@@ -34,14 +34,6 @@ additions.push(
     ...['impliedType', 'jsonTypeOf', 'listStoredJobs', 'queuePlaceOf'],
   ].map((name) => `@coterie/recipes/layout: ${name}`),
 );
-
-/** The names in the packages that users install. */
-function publicNames(all: ExportedNames): string[] {
-  const installed = ['coterie', ...standAlonePackages().map(({ name }) => name)];
-  return Object.entries(all)
-    .filter(([entry]) => installed.some((name) => `${entry}/`.startsWith(`${name}/`)))
-    .flatMap(([entry, names]) => Object.keys(names).map((name) => `${entry}: ${name}`));
-}
 
 function namesOf(release: string): ExportedNames {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-exports-'));

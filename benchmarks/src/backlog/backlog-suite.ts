@@ -1,4 +1,4 @@
-import { createQueue, openPeer, type CoterieQueue } from 'coterie';
+import { createQueue, openPeer, type Queue } from 'coterie';
 import { median } from '../row.js';
 import { inFolder, type MicroRow, type Suite, type SuiteOptions } from '../suite.js';
 import { table } from '../table.js';
@@ -12,8 +12,6 @@ const roundsPerRepeat = 5;
 /** A page and a limited count may take this share of the time of a full count. */
 const shareMax = 0.1;
 const timeoutMs = 600_000;
-
-type Queue = CoterieQueue<string>;
 
 interface BacklogRow extends MicroRow {
   readonly call: string;
@@ -31,14 +29,14 @@ async function timed(call: () => Promise<number>, expected: number): Promise<num
 }
 
 /** Cursors that are spread over the queue, so that no round reads the page of another. */
-async function cursorsOf(queue: Queue, jobs: number, rounds: number): Promise<string[]> {
+async function cursorsOf(queue: Queue<string>, jobs: number, rounds: number): Promise<string[]> {
   const all: string[] = [];
   while ((all.length + 1) * pageJobs < jobs)
     all.push((await queue.list('waiting', { after: all.at(-1), limit: pageJobs })).at(-1)!.cursor);
   return Array.from({ length: rounds }, (_, round) => all[Math.floor((round * all.length) / rounds)]!);
 }
 
-async function measure(queue: Queue, name: keyof typeof sizes, options: SuiteOptions): Promise<BacklogRow[]> {
+async function measure(queue: Queue<string>, name: keyof typeof sizes, options: SuiteOptions): Promise<BacklogRow[]> {
   const jobs = options.quick ? jobCounts.quick : jobCounts.full;
   const limits = { signal: options.signal, timeoutMs };
   const data = 'x'.repeat(sizes[name]);

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import http from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { createAdapter as createRedisAdapter } from '@socket.io/redis-adapter';
-import type { CoterieKv } from 'coterie';
+import type { Kv } from 'coterie';
 import { createAdapter, createChannelAdapter } from 'coterie/socket.io';
 import { Server } from 'socket.io';
 import { io as connect, type Socket } from 'socket.io-client';
@@ -19,7 +19,7 @@ const room = 'room';
  * @param onLog chooses `createAdapter` instead of `createChannelAdapter`
  * @returns its port, once the adapter has subscribed
  */
-export async function serveBroadcasts(backend: CoterieKv | RedisConnections, onLog: boolean): Promise<number> {
+export async function serveBroadcasts(backend: Kv | RedisConnections, onLog: boolean): Promise<number> {
   const server = http.createServer();
   const io = new Server(server, { transports: ['websocket'] });
   if ('publisher' in backend) {

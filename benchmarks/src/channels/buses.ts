@@ -1,4 +1,4 @@
-import type { CoterieKv } from 'coterie';
+import type { Kv } from 'coterie';
 import type { Redis } from 'ioredis';
 import type { Bus } from './traffic.js';
 
@@ -12,7 +12,7 @@ export interface RedisConnections {
 }
 
 /** Coterie would only log a listener's error. */
-export function coterieBus(kv: CoterieKv, fail: Fail): Bus {
+export function coterieBus(kv: Kv, fail: Fail): Bus {
   const view = kv.withEncoding({ value: 'bytes' });
   return {
     publish: (channel, message) => void view.publish(channel, message).catch(fail),

@@ -25,9 +25,7 @@ export type Order =
   | { readonly type: 'broadcast'; readonly ports: readonly number[] }
   | { readonly type: 'run'; readonly load: Load; readonly limit: TurnLimit };
 
-async function openKv(
-  opening: Opening,
-): Promise<coterie.Peer | coterie.SharedPeer | coterie.ClusterClient | undefined> {
+async function openKv(opening: Opening): Promise<coterie.Peer | coterie.SharedPeer | coterie.Client | undefined> {
   if (opening.open === 'client') return coterie.connect(opening.options);
   if (opening.open !== 'peer' && opening.open !== 'shared peer') return undefined;
   const peer = await (opening.open === 'peer'

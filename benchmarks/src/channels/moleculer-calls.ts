@@ -1,12 +1,12 @@
 // Moleculer is not among the root's dependencies, so its brokers come from examples/adapters.
 import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import type { CoterieKv } from 'coterie';
+import type { Kv } from 'coterie';
 import { runTurn, type Admit, type Drive } from '../method/turn-limit.js';
 import type { RunLoad } from './traffic.js';
 
 /** A handle, or the options of Moleculer's Redis transporter. */
-export type Transport = { readonly kv: CoterieKv } | { readonly port: number; readonly enableAutoPipelining: boolean };
+export type Transport = { readonly kv: Kv } | { readonly port: number; readonly enableAutoPipelining: boolean };
 
 interface Brokers {
   serveEcho(transport: Transport): Promise<void>;

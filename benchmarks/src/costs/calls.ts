@@ -6,7 +6,7 @@ import type * as Sessions from 'coterie/express-session';
 export interface Scene {
   readonly coterie: typeof Coterie;
   readonly sessions: () => Promise<typeof Sessions>;
-  readonly kv: Coterie.CoterieKv;
+  readonly kv: Coterie.Kv;
   /** How many keys the store has. Recipes use as many names. */
   readonly keys: number;
   readonly values: readonly string[];

@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createQueue, type AnyKv, type CoterieQueue, type Queue } from 'coterie';
+import { createQueue, type AnyKv, type Queue } from 'coterie';
 import { cycling, growthCase, inTurn, type GrowthCase, type Round, type Scene } from './growth-case.js';
 
 const documented = 'docs/recipes/queues.md';
 const hourMs = 3_600_000;
 const pollMs = 20;
 
-const queueOf = (kv: AnyKv, name = 'jobs'): CoterieQueue<unknown> => createQueue(kv, { name });
+const queueOf = (kv: AnyKv, name = 'jobs'): Queue<unknown> => createQueue(kv, { name });
 const addMany = (queue: Queue<unknown>, jobs: number, job: { delayMs?: number } = {}) =>
   queue.addBulk(Array.from({ length: jobs }, (_, n) => ({ data: n, ...job })));
 

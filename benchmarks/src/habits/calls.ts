@@ -1,4 +1,4 @@
-import type { CallOptions, CoterieKv, ErrorCode } from 'coterie';
+import type { CallOptions, Kv, ErrorCode } from 'coterie';
 import { callKinds, keyOf, type Call, type Scene } from '../costs/calls.js';
 import { fill } from '../growth/growth-case.js';
 
@@ -45,7 +45,7 @@ function using<H>(
 let channelsUsed = 0;
 
 /** Subscribes to a new channel, as a request does for its reply, and publishes to it. */
-async function receivesOwnMessage(kv: CoterieKv, opts?: CallOptions): Promise<boolean> {
+async function receivesOwnMessage(kv: Kv, opts?: CallOptions): Promise<boolean> {
   const channel = `reply/${channelsUsed++}`;
   let settle!: (isRight: boolean) => void;
   const received = new Promise<boolean>((resolve) => (settle = resolve));

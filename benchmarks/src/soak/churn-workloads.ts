@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { freePorts } from '@coterie/examples/free-ports';
-import { connect, createLocks, openPeer, openSharedPeer, type CoterieKv, type Peer } from 'coterie';
+import { connect, createLocks, openPeer, openSharedPeer, type Kv, type Peer } from 'coterie';
 import { atOnce } from '../growth/growth-case.js';
 import { longSession, smallestBudget as memoryBytes, smallLimits as limits, type Workload } from './workload.js';
 
@@ -29,7 +29,7 @@ async function openMembers(folder: string, names: readonly string[]): Promise<{ 
 }
 
 /** A write, a read, a watch, a lock and a message, so that the handle has a session, a stream, a lease and a feed. */
-async function use(kv: CoterieKv, key: string): Promise<void> {
+async function use(kv: Kv, key: string): Promise<void> {
   await kv.put(key, 'v'.repeat(1_000));
   await kv.get(key);
   await using watch = kv.watch(key, { initial: true });
@@ -41,7 +41,7 @@ async function use(kv: CoterieKv, key: string): Promise<void> {
 }
 
 /** Sends one message to a new subscription. A sample blocks the process for seconds, which can cause a gap instead. */
-async function exchange(from: CoterieKv, to: CoterieKv, name: string, n: number): Promise<void> {
+async function exchange(from: Kv, to: Kv, name: string, n: number): Promise<void> {
   const ending = new AbortController();
   let settle!: () => void;
   const settled = new Promise<void>((resolve) => (settle = resolve));

@@ -1,4 +1,4 @@
-import { connect, type ClusterClient } from 'coterie/client';
+import { connect, type Client } from 'coterie/client';
 
 /** A cluster to connect to. It is passed to client processes as an argument, so it contains no secret. */
 export interface Target {
@@ -13,7 +13,7 @@ export interface Target {
 }
 
 /** @throws CoterieError as `connect` */
-export function connectTo({ urls, cluster, name, insecure, credentials = false }: Target): Promise<ClusterClient> {
+export function connectTo({ urls, cluster, name, insecure, credentials = false }: Target): Promise<Client> {
   const variable = (suffix: string): string | undefined =>
     (credentials && process.env[`COTERIE_${suffix}`]) || undefined;
   const files = { caFile: variable('CA_FILE'), certFile: variable('CERT_FILE'), keyFile: variable('KEY_FILE') };

@@ -1,11 +1,11 @@
 // The broker of `npm run bench -- moleculer`. It is here because only this folder has Moleculer installed.
 import assert from 'node:assert/strict';
-import type { CoterieKv } from 'coterie';
+import type { Kv } from 'coterie';
 import { ServiceBroker, Transporters, type Context } from 'moleculer';
 import { CoterieTransporter } from '../moleculer.js';
 import { eventually } from './cluster.js';
 
-type Transport = { kv: CoterieKv } | { port: number; enableAutoPipelining: boolean };
+type Transport = { kv: Kv } | { port: number; enableAutoPipelining: boolean };
 
 async function startBroker(transport: Transport): Promise<ServiceBroker> {
   const transporter =

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CoterieError, type ClusterClient, type Peer } from 'coterie';
+import { CoterieError, type Client, type Peer } from 'coterie';
 import { Workload, type Load } from './clients/workload.js';
 import type { Answers, Asked, ProcessOptions, Said, Stopping } from './process-contract.js';
 import { ProcessLog } from './process-log.js';
@@ -21,7 +21,7 @@ export function say(said: Said): void {
  */
 export function attend(
   { log, originNs, seed, clientsFrom, watchFrom }: ProcessOptions,
-  kv: Peer | ClusterClient,
+  kv: Peer | Client,
   load: Load,
 ): Workload {
   const clients = new Workload({

@@ -1,5 +1,5 @@
 // One process of the run that has no replica, and uses the store through the members.
-import { connect, CoterieError, type ClusterClient } from 'coterie';
+import { connect, CoterieError, type Client } from 'coterie';
 import { attend, say } from './attend.js';
 import { ofRemote } from './clients/workload.js';
 import type { ProcessOptions } from './process-contract.js';
@@ -7,7 +7,7 @@ import type { ProcessOptions } from './process-contract.js';
 const options = JSON.parse(process.argv[2] ?? '{}') as ProcessOptions;
 
 /** Goes on while no member answers. @returns undefined: the run has ended */
-async function enter({ urls, tls, secret }: ProcessOptions): Promise<ClusterClient | undefined> {
+async function enter({ urls, tls, secret }: ProcessOptions): Promise<Client | undefined> {
   while (process.connected) {
     try {
       // Without certificates in the network of the run, its members speak ws: as well.

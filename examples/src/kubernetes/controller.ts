@@ -1,4 +1,4 @@
-import { connect, type ClusterClient } from 'coterie';
+import { connect, type Client } from 'coterie';
 import { execFile } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
@@ -63,7 +63,7 @@ export class Controller {
   }
 
   /** A client that knows the address of one pod only. */
-  connect(): Promise<ClusterClient> {
+  connect(): Promise<Client> {
     const file = (name: string): string => path.join(this.#folder, name);
     return connect({
       urls: [`wss://${this.pods[0]!.ip}:${portOf(this.#container, 'peer')}`],

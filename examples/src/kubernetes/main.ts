@@ -1,5 +1,5 @@
 // Plays the manifests of examples/kubernetes with local processes, under load. Exits 0 if no put fails.
-import type { ClusterClient } from 'coterie';
+import type { Client } from 'coterie';
 import { Controller } from './controller.js';
 import { Load } from './load.js';
 import { until } from './until.js';
@@ -9,7 +9,7 @@ import { usageOf } from './usage.js';
 const measureMs = 10_000;
 
 /** Waits until the members are exactly the running pods, all healthy, with the wanted number of voters. */
-async function settled(pods: Controller, client: ClusterClient, what: string): Promise<void> {
+async function settled(pods: Controller, client: Client, what: string): Promise<void> {
   const names = pods.pods.map(({ name }) => name).sort();
   const voters = names.length >= 7 ? 5 : 3;
   let seen = '';
@@ -24,12 +24,12 @@ async function settled(pods: Controller, client: ClusterClient, what: string): P
 }
 
 /** The voters' names, the leader's first. */
-async function votersOf(client: ClusterClient): Promise<string[]> {
+async function votersOf(client: Client): Promise<string[]> {
   const members = await client.members.list();
   return ['leader', 'voter'].flatMap((wanted) => members.filter(({ role }) => role === wanted).map(({ name }) => name));
 }
 
-async function deploys(pods: Controller, client: ClusterClient): Promise<string> {
+async function deploys(pods: Controller, client: Client): Promise<string> {
   const load = new Load(client, 300);
   // The client learns the other addresses from its first pod, which is the first to go.
   await settled(pods, client, 'the start');
@@ -45,7 +45,7 @@ async function deploys(pods: Controller, client: ClusterClient): Promise<string>
   return load.finish();
 }
 
-async function fleet(pods: Controller, client: ClusterClient): Promise<string> {
+async function fleet(pods: Controller, client: Client): Promise<string> {
   const load = new Load(client, 50);
   for (const replicas of [3, 30]) {
     await pods.scale(replicas);

@@ -91,7 +91,7 @@ export function checkCommandLine(
     throw invalid(help.rawName, `cannot be combined with arguments; ${dashHint}`);
   }
   const [name, action] = 'subcommands' in spec ? subcommandOf(command, spec, line) : [command, spec];
-  const known = [...(action.options ?? []), ...(action.ignoredOptions ?? []), ...commonOptions(spec.offline)];
+  const known = [...(action.options ?? []), ...commonOptions(spec.offline)];
   const options = checkOptions(name, known, line.options);
   checkOperands(name, action, operands);
   const own = line.ownArguments === undefined ? {} : { ownArguments: line.ownArguments };

@@ -1,4 +1,4 @@
-import type { ClusterClient } from '@coterie/client';
+import type { Client } from '@coterie/client';
 import type { Kv } from '@coterie/kv';
 import type { OptionName, Options } from './options.js';
 import type { Output } from './output.js';
@@ -25,7 +25,7 @@ export interface Call extends Request {
 
 /** A connection that lasts until the command ends. */
 export interface Connection {
-  readonly client: ClusterClient;
+  readonly client: Client;
   /** The same store with binary keys and values, because a shell has no encoding. */
   readonly kv: Kv<Uint8Array, Uint8Array>;
 }
@@ -39,8 +39,6 @@ export interface Action {
   readonly usage: readonly string[];
   /** Accepted in addition to the connection options. */
   readonly options?: readonly OptionName[];
-  /** Accepted for compatibility, but without effect and not shown in the help. */
-  readonly ignoredOptions?: readonly OptionName[];
   /** The number of positional arguments. */
   readonly operands: readonly [min: number, max: number];
   /** Imports the implementation on demand: loading a peer's native modules takes longer than a whole `put`. */

@@ -1,5 +1,5 @@
 import fs from 'node:fs';
-import { connect, connectLocal, type ClientOptions, type ClusterClient } from '@coterie/client';
+import { connect, connectLocal, type ClientOptions, type Client } from '@coterie/client';
 import { CoterieError, hasCode, invalid } from '@coterie/errors';
 import { monotonicNow, pause } from '@coterie/system';
 import { readSecretFile } from './input.js';
@@ -12,7 +12,7 @@ import { environment } from './system-process.js';
  *
  * @throws CoterieError as `connect`; ERR_INVALID_ARGUMENT that names the option and the variable
  */
-export async function connectWith(options: Options, keepAliveMs?: number): Promise<ClusterClient> {
+export async function connectWith(options: Options, keepAliveMs?: number): Promise<Client> {
   if (options['data-dir'] !== undefined) return attach(options['data-dir'], options, keepAliveMs);
   const urls = options.urls ?? variable('COTERIE_URLS') ?? '';
   const id = options.cluster ?? variable('COTERIE_CLUSTER') ?? '';
@@ -47,7 +47,7 @@ function secretError(secret: string | undefined, cause: CoterieError): CoterieEr
 const takeoverMs = 1_500;
 
 /** The directory names the cluster and grants full access, so the variables are ignored. */
-async function attach(given: string, options: Options, keepAliveMs?: number): Promise<ClusterClient> {
+async function attach(given: string, options: Options, keepAliveMs?: number): Promise<Client> {
   const other = (['urls', 'cluster', 'insecure', ...credentialOptions] as const).find((name) => name in options);
   if (other !== undefined) throw invalid('--data-dir', `cannot be combined with --${other}`);
   if (given === '') throw invalid('--data-dir', 'is empty: pass the dataDir of a running shared peer');
@@ -71,7 +71,7 @@ async function attach(given: string, options: Options, keepAliveMs?: number): Pr
 /** An empty variable counts as unset. */
 const variable = (name: string): string | undefined => environment[name] || undefined;
 
-function tlsOf(options: Options): ClientOptions<'secret'>['tls'] {
+function tlsOf(options: Options): ClientOptions['tls'] {
   const file = (['ca-file', 'cert-file', 'key-file'] as const).find((name) => options[name] !== undefined);
   const mode = options.tls ?? (file === undefined ? variable('COTERIE_TLS') : undefined);
   if (mode !== undefined) {

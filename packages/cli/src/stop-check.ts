@@ -1,4 +1,4 @@
-import type { ClusterClient } from '@coterie/client';
+import type { Client } from '@coterie/client';
 import { CoterieError, hasCode, invalid } from '@coterie/errors';
 import { featureLevels } from '@coterie/kv/commands';
 import type { MemberInfo } from '@coterie/peer';
@@ -51,7 +51,7 @@ const quorumOf = ({ voters }: View): number => Math.floor(voters.length / 2) + 1
  * @throws CoterieError ERR_INVALID_ARGUMENT for an unknown name; as a write if the cluster is unavailable
  */
 export async function whyNotStop(
-  client: ClusterClient,
+  client: Client,
   name: string,
   reportsOf: (voters: readonly MemberInfo[]) => Promise<readonly Status[]>,
 ): Promise<string | undefined> {
@@ -77,7 +77,7 @@ export async function whyNotStop(
   throw new CoterieError('ERR_NO_LEADER', { message: 'the leader or the voters keep changing' });
 }
 
-async function viewOf(client: ClusterClient): Promise<View> {
+async function viewOf(client: Client): Promise<View> {
   const askedMs = monotonicNow();
   const voters = (await client.members.list()).filter(({ voter }) => voter);
   const fast = monotonicNow() - askedMs < freshListMs;
@@ -90,7 +90,7 @@ function leadershipOf({ status, voters }: View): string {
 }
 
 /** Attaching goes through the log, changes no revision, and needs neither a role nor free quota. */
-async function commitProbe(client: ClusterClient): Promise<void> {
+async function commitProbe(client: Client): Promise<void> {
   try {
     await client.attachLease(unusedLease);
   } catch (error) {

@@ -1,4 +1,4 @@
-import type { ClusterClient } from '@coterie/client';
+import type { Client } from '@coterie/client';
 import { CoterieError } from '@coterie/errors';
 import type { MemberInfo } from '@coterie/peer';
 import { expect, test, vi } from 'vitest';
@@ -43,7 +43,7 @@ function hasMajority(voters: readonly Condition[], without?: string): boolean {
   return 2 * voters.filter((each, at) => each === 'up' && `v${at}` !== without).length > voters.length;
 }
 
-function clientOf({ voters, asked, load, joint }: State): ClusterClient {
+function clientOf({ voters, asked, load, joint }: State): Client {
   const startIndex = 5000;
   let commitIndex = startIndex;
   let probes = 0;
@@ -78,7 +78,7 @@ function clientOf({ voters, asked, load, joint }: State): ClusterClient {
     if (probes++ === 0) firstProbeMs = time.nowMs;
     throw new CoterieError('ERR_LEASE_NOT_FOUND', { message: 'no such lease' });
   };
-  return { members: { list }, status, attachLease } as unknown as ClusterClient;
+  return { members: { list }, status, attachLease } as unknown as Client;
 }
 
 const noReports = async (): Promise<Status[]> => [];

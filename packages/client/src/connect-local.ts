@@ -3,7 +3,7 @@ import { loggerFor, type KvLimits, type Logger } from '@coterie/kv';
 import { monotonicNow, parseUrl, pause, timerMsMax } from '@coterie/system';
 import { lastingFault, MemberDialler, type MemberDiallerOptions } from '@coterie/transport-ws';
 import { LocalDialler, readEndpoint, type ExpectedPeer } from '@coterie/transport-ws/local';
-import { openClient, type ClusterClient, type Dialler } from './connect.js';
+import { openClient, type Client, type Dialler } from './connect.js';
 import { FollowPolicy } from './follow-policy.js';
 
 /** Options of {@link connectLocal}. */
@@ -26,7 +26,7 @@ export interface LocalClientOptions {
   readonly whyUnhosted?: () => string | undefined;
 }
 
-interface OtherMembers extends Pick<MemberDiallerOptions<'secret'>, 'clusterId' | 'secrets' | 'tls' | 'insecure'> {
+interface OtherMembers extends Pick<MemberDiallerOptions, 'clusterId' | 'secrets' | 'tls' | 'insecure'> {
   readonly streams?: MemberDiallerOptions['streams'];
   /** Whether `ws:` addresses may be dialled. */
   readonly plain: boolean;
@@ -43,7 +43,7 @@ const redialMs = 15;
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT if the directory has no usable socket file; as `connect`
  */
-export async function connectLocal(options: LocalClientOptions): Promise<ClusterClient> {
+export async function connectLocal(options: LocalClientOptions): Promise<Client> {
   const { dataDir, expected, others, keepAliveMs = 1_000, requestTimeoutMs } = options;
   try {
     readEndpoint(dataDir);

@@ -10,10 +10,8 @@ import {
   systemScheduler,
   type CallOptions,
   type Closable,
-  type CoterieKv,
   type Kv,
   type KvLimits,
-  type OrSilent,
 } from '@coterie/kv';
 import {
   memberCalls,
@@ -37,7 +35,11 @@ import { checkMs, troubleCheck } from './trouble.js';
 /** The status of the responding member, as returned by its `peer.status()`. */
 export type MemberStatus = Readonly<Record<string, unknown>> & { readonly name: string; readonly state: string };
 
-/** A remote client: a `Kv` without a local replica. An open client keeps the process alive (see `unref`). */
+/**
+ * A remote client: a `Kv` without a local replica. An open client keeps the process alive (see `unref`).
+ *
+ * To manage the cluster, a named client needs `manage: true` in its account, and otherwise gets `ERR_PERMISSION`.
+ */
 export interface Client extends Kv, Closable {
   /** Returns the status of the connected member, including its view of the cluster. */
   status(opts?: CallOptions): Promise<MemberStatus>;
@@ -45,17 +47,6 @@ export interface Client extends Kv, Closable {
   ref(): this;
   /** Lets the process exit while the client is open, once no call is pending. */
   unref(): this;
-}
-
-/**
- * What {@link connect} returns: a {@link Client} that can also manage the cluster. A named client needs `manage: true`
- * in its account for that, and otherwise gets `ERR_PERMISSION`.
- */
-export interface ClusterClient extends Client, CoterieKv {
-  /** Returns a view that adds `prefix` to keys. */
-  namespace: CoterieKv['namespace'];
-  /** Returns a view of the same keys with another encoding. */
-  withEncoding: CoterieKv['withEncoding'];
   /** Lists and changes the members, like a peer's `members`. Every client may list them. */
   readonly members: Members;
   /**
@@ -68,7 +59,7 @@ export interface ClusterClient extends Client, CoterieKv {
   transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void>;
 }
 
-class ClientHandle extends KvHandle implements ClusterClient {
+class ClientHandle extends KvHandle implements Client {
   readonly members: Members;
   readonly #engine: RemoteEngine;
 
@@ -108,8 +99,8 @@ class ClientHandle extends KvHandle implements ClusterClient {
  * @throws CoterieError ERR_INVALID_ARGUMENT, also if `cluster.id` differs from the members'; ERR_UNAUTHENTICATED;
  *   ERR_NO_LEADER, with the cause for each member, if none responds within `requestTimeoutMs`
  */
-export async function connect(options: OrSilent<ClientOptions<'secret'>>): Promise<ClusterClient> {
-  const times = checkClientOptions(options as ClientOptions<'secret'>);
+export async function connect(options: ClientOptions): Promise<Client> {
+  const times = checkClientOptions(options);
   const { urls, cluster, name, tls, streams } = options;
   const logger = loggerFor(options.logger);
   const insecure = cluster.insecure === true;
@@ -151,7 +142,7 @@ interface ClientParts extends PoolOptions, Pick<ClientPorts, 'logger' | 'lasting
 }
 
 /** Resolves once a member has accepted the client. */
-export async function openClient(parts: ClientParts): Promise<ClusterClient> {
+export async function openClient(parts: ClientParts): Promise<Client> {
   const { dialler, logger, urls, member, limits = {}, closeTimeoutMs = 5_000 } = parts;
   const clock = new SystemClock();
   const ports = portsOf(parts, clock, () => engine.pool.report?.members ?? []);

@@ -13,7 +13,7 @@
  * }
  * ```
  */
-export { connect, memberMetrics, streamBackup, type Client, type ClusterClient, type MemberStatus } from './connect.js';
+export { connect, memberMetrics, streamBackup, type Client, type MemberStatus } from './connect.js';
 export { connectLocal, type LocalClientOptions } from './connect-local.js';
 export type { ClientOptions } from './options.js';
 export type { ClientPorts, MemberLink } from './ports.js';

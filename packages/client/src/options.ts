@@ -3,8 +3,8 @@ import { checkMethods, checkName, checkOptionNames, type Logger } from '@coterie
 import { checkTlsOptions, type CertificateFiles, type Streams } from '@coterie/transport-ws';
 import type { SecureContextOptions } from 'node:tls';
 
-/** Options of {@link connect}. `undefined` selects the default. `ClientOptions<'secret'>` also allows that `tls`. */
-export interface ClientOptions<Tls extends 'secret' = never> {
+/** Options of {@link connect}. `undefined` selects the default. */
+export interface ClientOptions {
   /** The URLs of some or all members, or of a load balancer. The client learns the other members' URLs. */
   urls: readonly string[];
   cluster: {
@@ -23,7 +23,7 @@ export interface ClientOptions<Tls extends 'secret' = never> {
    * characters, authenticates both ends. Otherwise options of `tls.connect`, or certificate files that can be renewed.
    * With `servername`, the members' certificates must be valid for that name instead of the hosts in `urls`.
    */
-  tls?: (SecureContextOptions & CertificateFiles & { servername?: string | undefined }) | Tls | undefined;
+  tls?: (SecureContextOptions & CertificateFiles & { servername?: string | undefined }) | 'secret' | undefined;
   /** Opens the connections instead of TCP, for members with `listen.streams`. They never count as loopback. */
   streams?: (Pick<Streams, 'dial'> & Partial<Streams>) | undefined;
   /** The connection timeout per member, in ms. Default 2,000. */
@@ -40,7 +40,7 @@ export interface ClientOptions<Tls extends 'secret' = never> {
   /** Makes `connect` return without waiting for a member. Calls then wait for one, and report a refusal. */
   lazy?: boolean | undefined;
   /** Without a logger, problems that need an operator become process warnings. `false` turns those off. */
-  logger?: Logger | undefined;
+  logger?: Logger | false | undefined;
 }
 
 const times = { dialTimeoutMs: 2_000, requestTimeoutMs: 10_000, keepAliveMs: 1_000, idleTimeoutMs: 300_000 } as const;
@@ -54,7 +54,7 @@ const example = "{ urls: ['ws://127.0.0.1:7001'], cluster: { id: 'orders' } }";
  * @returns the times with their defaults
  * @throws CoterieError ERR_INVALID_ARGUMENT that names the option
  */
-export function checkClientOptions(options: ClientOptions<'secret'>): Readonly<Record<keyof typeof times, number>> {
+export function checkClientOptions(options: ClientOptions): Readonly<Record<keyof typeof times, number>> {
   if (!isObject(options)) throw invalid('options', `must be an object such as ${example}`);
   checkOptionNames('', options, known satisfies Record<keyof ClientOptions, unknown>);
   const { urls, cluster, name } = options as { readonly [K in keyof ClientOptions]: unknown };

@@ -1,5 +1,5 @@
 import { freePort } from '@coterie/examples/free-ports';
-import type { ChannelGap, CoterieKv } from '@coterie/kv';
+import type { ChannelGap, Kv } from '@coterie/kv';
 import { openPeer, type Peer } from '@coterie/peer';
 import { expect, onTestFinished, test } from 'vitest';
 import { connect } from '../src/index.js';
@@ -8,7 +8,7 @@ import { clientOf, eventually, gatedMember } from './proxied-cluster.js';
 const nothing = () => undefined;
 const quiet = { debug: nothing, info: nothing, warn: nothing, error: nothing };
 
-async function listen(kv: CoterieKv) {
+async function listen(kv: Kv) {
   const seen: string[] = [];
   const onGap = ({ resumed }: ChannelGap) => seen.push(resumed ? 'resumed' : 'gap');
   await kv.subscribe('c', ({ value }) => seen.push(value.slice(0, 20)), { onGap });

@@ -1,5 +1,5 @@
 import { freePort } from '@coterie/examples/free-ports';
-import { kvSuite, type KvUnderTest } from '@coterie/kv/testing';
+import { kvSuite, type KvUnderTest } from '../../kv/test/suite/kv-suite.js';
 import { openPeer } from '@coterie/peer';
 import { afterAll, describe, it } from 'vitest';
 import { connect } from '../src/index.js';

@@ -6,7 +6,7 @@ import { freePort } from '@coterie/examples/free-ports';
 import type { Watch } from '@coterie/kv';
 import { openPeer, type Peer } from '@coterie/peer';
 import { onTestFinished, vi } from 'vitest';
-import { connect, type ClusterClient } from '../src/index.js';
+import { connect, type Client } from '../src/index.js';
 
 /** A TCP proxy on loopback that can lose answers, reset its connections and refuse new ones. */
 export class Gate {
@@ -112,7 +112,7 @@ export async function gatedMember(joins?: GatedMember, open = openPeer): Promise
   return member;
 }
 
-export async function clientOf(members: readonly GatedMember[], open = connect): Promise<ClusterClient> {
+export async function clientOf(members: readonly GatedMember[], open = connect): Promise<Client> {
   const client = await open({ urls: members.map(({ front }) => front.url), cluster: { id } });
   onTestFinished(() => client.close());
   return client;

@@ -1,6 +1,6 @@
 import { freePort } from '@coterie/examples/free-ports';
 import { CoterieError } from '@coterie/errors';
-import { cmp, op, type CoterieKv, type Kv } from '@coterie/kv';
+import { cmp, op, type Kv } from '@coterie/kv';
 import { newestFeatureLevel } from '@coterie/kv/commands';
 import { openPeer, type ClientAccount, type Peer, type PeerStatus } from '@coterie/peer';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
@@ -69,7 +69,7 @@ type Right = 'read' | 'write';
 /** Every kind of request that touches keys, with the role that it takes. */
 const requests: Readonly<Record<string, readonly [Right, (kv: Kv, prefix: string) => Promise<unknown>]>> = {
   get: ['read', (kv, p) => kv.get(`${p}k`)],
-  history: ['read', (kv, p) => first((kv as CoterieKv).history(`${p}k`))],
+  history: ['read', (kv, p) => first((kv as Kv).history(`${p}k`))],
   'get, serializable': ['read', (kv, p) => kv.get(`${p}k`, { consistency: 'serializable' })],
   range: ['read', (kv, p) => kv.range({ prefix: p }, { limit: 3 })],
   'a count': ['read', (kv, p) => kv.range({ prefix: p }, { countOnly: true })],

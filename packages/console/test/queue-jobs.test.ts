@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { CoterieError } from '@coterie/errors';
 import { openPeer, type Peer } from '@coterie/peer';
 import { gatewayHostOf } from '@coterie/peer/gateway';
-import { createQueue, type CoterieQueue } from '@coterie/recipes';
+import { createQueue, type Queue } from '@coterie/recipes';
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { limits } from '../src/limits.js';
 import type { Page, UnfinishedJob } from '../src/protocol.js';
@@ -14,7 +14,7 @@ const patiently = { timeout: 20_000 };
 
 let peer: Peer;
 let page: Visitor;
-let queue: CoterieQueue<unknown>;
+let queue: Queue<unknown>;
 let logged: object[];
 beforeEach(async () => {
   logged = [];

@@ -13,6 +13,6 @@
  * }
  * ```
  */
-export { connect, type Client, type ClientOptions, type ClusterClient, type MemberStatus } from '@coterie/client';
+export { connect, type Client, type ClientOptions, type MemberStatus } from '@coterie/client';
 export { CoterieError } from '@coterie/errors';
 export { clear, type Cleared, type ClearOptions } from '@coterie/kv';

@@ -1,7 +1,7 @@
 import { Writable } from 'node:stream';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { createLocks, op, openPeer } from '../src/index.js';
-import type { CoterieError, CoterieKv, Lease, Peer } from '../src/index.js';
+import type { CoterieError, Kv, Lease, Peer } from '../src/index.js';
 
 /** A valid value for every option of any call. */
 const values: Readonly<Record<string, unknown>> = {
@@ -14,15 +14,15 @@ const rows = { prefix: 'rows/' };
 const key = 'rows/1';
 
 let peer: Peer;
-let fenced: CoterieKv;
+let fenced: Kv;
 
 async function open(): Promise<() => Promise<void>> {
   peer = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'options', solo: true }, logger: false });
-  fenced = (await createLocks(peer, { ttlMs: 600_000 }).mutex('m').acquire()).kv as CoterieKv;
+  fenced = (await createLocks(peer, { ttlMs: 600_000 }).mutex('m').acquire()).kv as Kv;
   return () => peer.close();
 }
 
-type Call = (opts: never, kv: CoterieKv) => Promise<unknown>;
+type Call = (opts: never, kv: Kv) => Promise<unknown>;
 
 async function first(items: AsyncIterable<unknown>): Promise<unknown> {
   for await (const item of items) return item;
@@ -84,7 +84,7 @@ const calls: Readonly<Record<string, Call>> = {
 };
 
 /** Returns the message if the call is refused, and checks that it then wrote nothing. */
-async function refusal(call: Call, kv: CoterieKv, opts: object): Promise<string | undefined> {
+async function refusal(call: Call, kv: Kv, opts: object): Promise<string | undefined> {
   const { revision } = await peer.put(key, '1');
   try {
     await call(opts as never, kv);
@@ -97,7 +97,7 @@ async function refusal(call: Call, kv: CoterieKv, opts: object): Promise<string 
 }
 
 /** A call that uses an option rejects a value of the wrong type. What each option does has tests of its own. */
-async function treatment(name: string, kv: CoterieKv, option: string): Promise<string> {
+async function treatment(name: string, kv: Kv, option: string): Promise<string> {
   const call = calls[name]!;
   const wrongType = await refusal(call, kv, { [option]: [] });
   const used = wrongType?.includes(`${option} must`) === true;

@@ -9,7 +9,7 @@ import {
   createSingletons,
   createTopics,
   openPeer,
-  type ExtendedQueueJob,
+  type QueueJob,
   type Jsonified,
 } from '../src/index.js';
 
@@ -86,7 +86,7 @@ async function openWays() {
   const cache = createCache(kv, { name: 'c', load: () => toReturn });
   const reporting = createQueue(kv, { name: 'reporting' });
   await reporting.add(null, { id: 'job' });
-  const running = await new Promise<ExtendedQueueJob<unknown>>((resolve) =>
+  const running = await new Promise<QueueJob<unknown>>((resolve) =>
     reporting.process((job) => {
       resolve(job);
       return once(job.signal, 'abort');

@@ -119,7 +119,7 @@ test.each([
     const [ports, dataDirs] = [await freePorts(3), names.map(() => fresh())];
     const start = (i: number, { tls, secret, lenient, scheme }: Round, founding = false): Promise<Peer> => {
       const urls = ports.map((port) => `${scheme ?? 'wss'}://127.0.0.1:${port}`);
-      const listen: ListenOptions<'secret'> = {
+      const listen: ListenOptions = {
         port: ports[i]!,
         tls: tls === 'certificates' ? certificate(names[i]!) : tls,
       };

@@ -8,7 +8,7 @@ import { Test } from '@nestjs/testing';
 import fastify from 'fastify';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import coterie, { type FastifyCoterieOptions } from 'coterie/fastify';
-import { openPeer, openSharedPeer, type CoterieKv } from 'coterie';
+import { openPeer, openSharedPeer, type Kv } from 'coterie';
 import { COTERIE, CoterieCron, CoterieHealthIndicator, CoterieModule } from 'coterie/nestjs';
 import { createTestCluster } from 'coterie/testing';
 import { solo, temporaryFolder } from '../../coterie/test/thread/threaded.js';
@@ -139,8 +139,8 @@ describe('NestJS', () => {
 
   test("logs through Nest, and closes its peer after the application's hooks", async () => {
     const logs: string[] = [];
-    const written = vi.fn((kv: CoterieKv) => kv.put('k', 'v'));
-    const useFactory = (kv: CoterieKv) => ({ onApplicationShutdown: () => written(kv) });
+    const written = vi.fn((kv: Kv) => kv.put('k', 'v'));
+    const useFactory = (kv: Kv) => ({ onApplicationShutdown: () => written(kv) });
     const module = CoterieModule.forRootAsync({ useFactory: async () => ({ sharedPeer: sharedPeer() }) });
     const providers = [{ provide: 'p', inject: [COTERIE], useFactory }];
     class Core {
@@ -148,7 +148,7 @@ describe('NestJS', () => {
     }
     const app = await start({ imports: [{ module: Core, global: true, imports: [module], providers }] }, logs);
     expect(await app.get(CoterieHealthIndicator).isHealthy('kv')).toEqual({ kv: { status: 'up' } });
-    const kv = app.get<CoterieKv>(COTERIE);
+    const kv = app.get<Kv>(COTERIE);
     await app.close();
     expect(written.mock.settledResults).toMatchObject([{ type: 'fulfilled' }]);
     await expect(kv.get('k')).rejects.toMatchObject({ code: 'ERR_CLOSED' });
@@ -253,7 +253,7 @@ describe('NestJS', () => {
     }
     Reflect.defineMetadata('websockets:is_gateway', true, Gateway);
     const app = await start({ imports: [CoterieModule.forRoot({ sharedPeer: sharedPeer() })], providers: [Gateway] });
-    const kv = app.get<CoterieKv>(COTERIE);
+    const kv = app.get<Kv>(COTERIE);
     const handler = new Promise((resolve) => setTimeout(resolve, 100)).then(() => kv.put('online', '0'));
     await app.close();
     expect((await handler).ok).toBe(true);

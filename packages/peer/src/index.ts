@@ -13,7 +13,7 @@
  * ```
  */
 export { restoreBackup, type RestoreOptions } from './offline/restore-backup.js';
-export type { Logger, OrSilent } from '@coterie/kv';
+export type { Logger } from '@coterie/kv';
 export type { Access, ClientAccount, ClientRole } from './options/client-accounts.js';
 export { closeOnSignals, type CloseOnSignalsOptions } from './signals/close-on-signals.js';
 export {

@@ -14,11 +14,7 @@ export { PortStorage } from './data-dir/port-storage.js';
 export type { MemberLog, PeerStorage } from './data-dir/storage.js';
 export { PeerEngine } from './calls/peer-engine.js';
 export { PeerHandle } from './calls/peer-handle.js';
-export {
-  ClientHandler,
-  /** @deprecated Use {@link ClientHandler}. */
-  ClientHandler as ClientDesk,
-} from './clients/client-handler.js';
+export { ClientHandler } from './clients/client-handler.js';
 export { Rights } from './clients/rights.js';
 export type { IntegrityOptions } from './integrity/integrity-monitor.js';
 export type { PeerParts } from './lifecycle/peer-parts.js';

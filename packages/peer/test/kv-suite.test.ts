@@ -1,5 +1,5 @@
 import { connectEngine, serveEngine } from '@coterie/kv';
-import { kvSuite, type KvUnderTest } from '@coterie/mvcc/testing';
+import { kvSuite, type KvUnderTest } from '../../kv/test/suite/kv-suite.js';
 import { MessageChannel } from 'node:worker_threads';
 import { afterAll, describe, it } from 'vitest';
 import { engineSurface, openPeer, openPeerEngine, PeerHandle, type Engine } from '../src/index.js';

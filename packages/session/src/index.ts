@@ -23,11 +23,7 @@ export {
   type KnownMember,
   type MemberEngine,
   type MemberReport,
-  /** @deprecated Use `MemberReport`. */
-  type MemberReport as MemberNews,
   type SessionEvent,
-  /** @deprecated Use `SessionEvent`. */
-  type SessionEvent as SessionNews,
 } from './member-surface.js';
 export { memberCalls, transferRequest, type ManagementEngine } from './member-calls.js';
 export type { MemberChange, MemberInfo, Members } from './members.js';
@@ -39,10 +35,4 @@ export { ownerOf } from './session-opening.js';
 export { closedError, sessionExpiredError, withOutcome } from './write-errors.js';
 export { requestBytes } from '@coterie/kv/commands';
 export { refuseLater, WriteQueue, type WriteQueueOptions } from './write-queue.js';
-export {
-  /** @deprecated Use `WriteQueue`. */
-  WriteQueue as WriteLine,
-  /** @deprecated Use `WriteQueueOptions`. */
-  type WriteQueueOptions as WriteLineOptions,
-} from './write-queue.js';
 export { drawRestoredUid, isRestoredUid } from './cluster-uid.js';

@@ -1,6 +1,6 @@
-import type { ClusterClient } from '@coterie/client';
+import type { Client } from '@coterie/client';
 import { hasCode } from '@coterie/errors';
-import type { CoterieKv } from '@coterie/kv';
+import type { Kv } from '@coterie/kv';
 import type { HostedMember } from '@coterie/peer/parts';
 import type { Hosting } from './hosting.js';
 import type { SharedPeer } from './shared-peer.js';
@@ -8,7 +8,7 @@ import type { SharedPeer } from './shared-peer.js';
 /** What a handle is a view of. */
 export interface HandleParts {
   readonly name: string;
-  readonly client: ClusterClient;
+  readonly client: Client;
   readonly member: HostedMember;
   readonly hosting: Pick<Hosting, 'peer' | 'fault'>;
   release(): Promise<void>;
@@ -23,7 +23,7 @@ export function handleOf(parts: HandleParts): SharedPeer {
   let closing: Promise<void> | undefined;
   const close = (): Promise<void> => (closing ??= parts.release());
   const ownStatus = () => member.status({ timeoutMs: ownStatusMs });
-  const own: Omit<SharedPeer, keyof CoterieKv> = {
+  const own: Omit<SharedPeer, keyof Kv> = {
     name,
     get peer() {
       return hosting.peer;

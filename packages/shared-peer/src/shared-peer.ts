@@ -1,9 +1,9 @@
-import type { ClusterClient, MemberStatus } from '@coterie/client';
+import type { Client, MemberStatus } from '@coterie/client';
 import type { CallOptions } from '@coterie/kv';
 import type { Peer, PeerOptions, PeerStatus, ReplicaOptions } from '@coterie/peer';
 
 /** Options of {@link openSharedPeer}: those of `openPeer`, and two more. `dataDir` cannot be `':memory:'`. */
-export type SharedPeerOptions<On = never> = (PeerOptions<'secret', On> | ReplicaOptions<'secret', On>) & {
+export type SharedPeerOptions = (PeerOptions | ReplicaOptions) & {
   /**
    * Runs whenever this process starts to host the peer. Start the etcd gateway or the console here, and stop
    * them in `peer.onClose`. It is not awaited, and its errors are logged.
@@ -15,9 +15,7 @@ export type SharedPeerOptions<On = never> = (PeerOptions<'secret', On> | Replica
 
 /** A handle of the peer that the processes of a host share. It stays valid when another process takes the peer over. */
 export interface SharedPeer
-  extends
-    ClusterClient,
-    Pick<Peer, 'name' | 'ready' | 'statusChanges' | 'quotas' | 'backup' | 'metrics' | 'diagnostics'> {
+  extends Client, Pick<Peer, 'name' | 'ready' | 'statusChanges' | 'quotas' | 'backup' | 'metrics' | 'diagnostics'> {
   /** Returns the status of this host's member. While that is not ready, another member's may be returned. */
   status(opts?: CallOptions): Promise<MemberStatus & PeerStatus>;
   /** Removes this host's member from the cluster, as `members.remove` does, and then closes this handle. */

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backUpOffline } from '@coterie/peer/parts';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { createLocks, openPeer, openSharedPeer, recoverCluster, restoreBackup, type ExtendedKv } from 'coterie';
+import { createLocks, openPeer, openSharedPeer, recoverCluster, restoreBackup, type Kv } from 'coterie';
 import { openStore, restoreStore } from 'coterie/mvcc';
 import { solo, temporaryFolder } from '../../coterie/test/thread/threaded.js';
 import { hostOptions } from './hosts.js';
@@ -46,7 +46,7 @@ afterEach(() => void vi.restoreAllMocks());
 interface Way {
   open(
     dir: string,
-  ): Promise<ExtendedKv & AsyncDisposable & { close(): Promise<void>; backup(to: fs.WriteStream): Promise<unknown> }>;
+  ): Promise<Kv & AsyncDisposable & { close(): Promise<void>; backup(to: fs.WriteStream): Promise<unknown> }>;
   restore(from: fs.ReadStream, dir: string): Promise<unknown>;
 }
 

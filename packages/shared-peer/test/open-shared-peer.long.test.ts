@@ -1,3 +1,4 @@
+import type { Logger } from '@coterie/kv';
 import { fork, spawn } from 'node:child_process';
 import fs from 'node:fs';
 import http from 'node:http';
@@ -33,7 +34,7 @@ function endpointOf(dataDir: string): { address: string; token: string } {
   return JSON.parse(fs.readFileSync(path.join(dataDir, 'SOCKET'), 'utf8'));
 }
 
-function recordingLogger(): { lines: string[]; logger: NonNullable<SharedPeerOptions['logger']> } {
+function recordingLogger(): { lines: string[]; logger: Logger } {
   const lines: string[] = [];
   const log = (fields: object, message?: string): void => void lines.push(`${message} ${JSON.stringify(fields)}`);
   return { lines, logger: { debug: () => undefined, info: () => undefined, warn: log, error: log } };

@@ -21,7 +21,7 @@ import { maxIncarnationBytes } from './wire/hello.js';
 export type TlsListenOptions = TlsServerOptions & CertificateFiles;
 
 /** Listens on a dedicated port. */
-export interface ListenOnPort<Tls extends 'secret' = never> {
+export interface ListenOnPort {
   /** 0 picks a free port, which `WsTransport.address` reports. */
   readonly port: number;
   /** Default `127.0.0.1`. A non-loopback host requires `insecure`, or TLS with `secrets` or `requestCert`. */
@@ -29,7 +29,7 @@ export interface ListenOnPort<Tls extends 'secret' = never> {
   /** The URL path of the WebSocket upgrade. Default `/`. */
   readonly path?: string | undefined;
   /** Serves `wss:`. `'secret'` needs no certificate, and serves only callers whose `tls` is `'secret'`. */
-  readonly tls?: TlsListenOptions | Tls | undefined;
+  readonly tls?: TlsListenOptions | 'secret' | undefined;
   readonly streams?: undefined;
 }
 
@@ -107,17 +107,14 @@ export interface WsTransportLimits {
   readonly certificateRefreshMs: number;
 }
 
-/**
- * Options of `WsTransport`. Only `listen` is required. `WsTransportOptions<'secret'>` also allows that `tls`, and
- * `WsTransportOptions<'secret', ListenOnStreams>` also `listen.streams`.
- */
-export interface WsTransportOptions<Tls extends 'secret' = never, On extends ListenOnStreams = never> {
-  readonly listen: ListenOnPort<Tls> | AttachToServer | (On & Pick<ListenOnPort<Tls>, 'tls'>);
+/** Options of `WsTransport`. Only `listen` is required. */
+export interface WsTransportOptions {
+  readonly listen: ListenOnPort | AttachToServer | (ListenOnStreams & Pick<ListenOnPort, 'tls'>);
   /**
    * TLS settings for dialing `wss:` peers: options of `tls.connect`, or certificate files. With `'secret'`, only
    * `secrets` authenticate the listener, and each must have at least 32 characters.
    */
-  readonly tls?: (TlsClientOptions & CertificateFiles) | Tls | undefined;
+  readonly tls?: (TlsClientOptions & CertificateFiles) | 'secret' | undefined;
   /**
    * Shared secrets for mutual authentication, each at least 16 characters long. They are never transmitted. List one,
    * or two during rotation. Default: none.
@@ -156,11 +153,9 @@ export interface WsTransportOptions<Tls extends 'secret' = never, On extends Lis
   readonly limits?: { readonly [K in keyof WsTransportLimits]?: WsTransportLimits[K] | undefined } | undefined;
 }
 
-type GivenOptions = WsTransportOptions<'secret', ListenOnStreams>;
-
 /** Options with every default filled in. */
 export interface CompleteOptions {
-  readonly listen: GivenOptions['listen'];
+  readonly listen: WsTransportOptions['listen'];
   readonly tls: TlsClientOptions & CertificateFiles;
   readonly secrets: readonly string[];
   readonly lenient: boolean;
@@ -203,7 +198,7 @@ const defaultLimits: WsTransportLimits = {
 };
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT that names the option */
-export function completeOptions(options: GivenOptions): CompleteOptions {
+export function completeOptions(options: WsTransportOptions): CompleteOptions {
   const insecure = options.insecure ?? false;
   const incarnation = options.incarnation ?? new Uint8Array();
   if (incarnation.length > maxIncarnationBytes)
@@ -268,7 +263,7 @@ function checkSecrets(secrets: unknown): void {
 }
 
 /** Whether callers have to show a certificate that names them. */
-function asksForCertificates({ listen, secrets = [], tls, checkNames }: GivenOptions): boolean {
+function asksForCertificates({ listen, secrets = [], tls, checkNames }: WsTransportOptions): boolean {
   if (checkNames !== true) return false;
   if (!('server' in listen)) return listen.tls !== 'secret' && listen.tls?.requestCert === true;
   // An application's server may request certificates from its own users, perhaps from another CA. So they count there
@@ -276,7 +271,7 @@ function asksForCertificates({ listen, secrets = [], tls, checkNames }: GivenOpt
   return (listen.server as { requestCert?: boolean }).requestCert === true && secrets.length === 0 && showsOne(tls);
 }
 
-function showsOne(tls: WsTransportOptions<'secret'>['tls']): boolean {
+function showsOne(tls: WsTransportOptions['tls']): boolean {
   return tls !== 'secret' && (tls?.cert !== undefined || tls?.certFile !== undefined || tls?.pfx !== undefined);
 }
 
@@ -300,7 +295,7 @@ export function completeLimits(given: NonNullable<WsTransportOptions['limits']>,
   return limits;
 }
 
-function checkListen(listen: GivenOptions['listen'] | undefined): void {
+function checkListen(listen: WsTransportOptions['listen'] | undefined): void {
   if (typeof listen !== 'object' || listen === null) throw invalid('listen', 'must be { port } or { server, path }');
   if ('streams' in listen && listen.streams !== undefined) checkStreams(listen);
   if ('server' in listen) {
@@ -330,7 +325,7 @@ export function checkStreams(listen: object): void {
     if (Reflect.get(listen, name) !== undefined) throw invalid(`listen.${name}`, 'cannot be combined with streams');
 }
 
-function checkReach(listen: GivenOptions['listen'], insecure: boolean, proves: boolean): void {
+function checkReach(listen: WsTransportOptions['listen'], insecure: boolean, proves: boolean): void {
   if (insecure) return;
   if ('server' in listen) {
     if (proves) return;

@@ -25,7 +25,7 @@ import { Keepalive } from './connection/keepalive.js';
 import { closeCodes, maxNameBytes, type HelloContext, type Lane } from './wire/hello.js';
 import { silentLogger } from './logger.js';
 import { completeOptions } from './options.js';
-import type { CompleteOptions, ListenOnStreams, TlsListenOptions, WsTransportOptions } from './options.js';
+import type { CompleteOptions, TlsListenOptions, WsTransportOptions } from './options.js';
 import { ListenerMonitor } from './server/listener-monitor.js';
 import { LinkFaults } from './links/link-faults.js';
 import { PeerLinks, type LinkStatus } from './links/peer-links.js';
@@ -76,7 +76,7 @@ export class WsTransport implements Transport {
   readonly #serving: Credentials<TlsListenOptions> | undefined;
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT, which names the invalid option */
-  constructor(options: WsTransportOptions<'secret', ListenOnStreams>) {
+  constructor(options: WsTransportOptions) {
     this.#options = completeOptions(options);
     const { listen, tls, logger } = this.#options;
     this.#warnings = new WarningLimiter(logger);

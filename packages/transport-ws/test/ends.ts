@@ -13,7 +13,7 @@ import { onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { encodeHello, protocolVersion, type Hello } from '../src/wire/hello.js';
 import type { Logger } from '../src/logger.js';
-import type { ListenOnStreams, WsTransportOptions } from '../src/options.js';
+import type { WsTransportOptions } from '../src/options.js';
 import { WsTransport } from '../src/ws-transport.js';
 import { TcpProxy } from './tcp-proxy.js';
 
@@ -54,7 +54,7 @@ export class End {
   onLink: ((id: number, fault: LinkFault | undefined) => void) | undefined;
   takeSnapshot: ((meta: SnapshotMeta, signal: AbortSignal) => Promise<SnapshotSink>) | undefined;
 
-  constructor(id: number, options: Partial<WsTransportOptions<'secret', ListenOnStreams>> = {}) {
+  constructor(id: number, options: Partial<WsTransportOptions> = {}) {
     this.id = id;
     this.name = `n${id}`;
     this.transport = new WsTransport({ listen: { port: 0 }, logger: this.journal, ...options });
@@ -117,7 +117,7 @@ export const quick = {
 
 export async function open(
   id: number,
-  options: Partial<WsTransportOptions<'secret', ListenOnStreams>> = {},
+  options: Partial<WsTransportOptions> = {},
   onLink?: End['onLink'],
 ): Promise<End> {
   const end = new End(id, options);
@@ -127,9 +127,7 @@ export async function open(
 }
 
 /** Two ends, connected both ways. */
-export async function openPair(
-  options: Partial<WsTransportOptions<'secret', ListenOnStreams>> = {},
-): Promise<readonly [End, End]> {
+export async function openPair(options: Partial<WsTransportOptions> = {}): Promise<readonly [End, End]> {
   const [a, b] = [await open(1, options), await open(2, options)];
   a.transport.setPeers([b.peer]);
   b.transport.setPeers([a.peer]);

@@ -17,7 +17,7 @@ const pem = (file: string): Buffer => fs.readFileSync(new URL(`fixtures/${file}`
 const certificate = (name: string) => ({ cert: pem(`${name}.crt`), key: pem(`${name}.key`), ca: pem('ca.crt') });
 
 /** Why a caller with these options cannot connect to `listener`. */
-async function faultOf(options: Partial<WsTransportOptions<'secret'>>, listener: End): Promise<LinkFault | undefined> {
+async function faultOf(options: Partial<WsTransportOptions>, listener: End): Promise<LinkFault | undefined> {
   let fault: LinkFault | undefined;
   const caller = await open(1, options, (id, reported) => (fault ??= id === listener.id ? reported : undefined));
   // The listener must list the caller, but its own dials are not of interest.

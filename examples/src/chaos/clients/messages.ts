@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CoterieError, type ChannelMessage, type ChannelSubscription, type CoterieKv } from 'coterie';
+import { CoterieError, type ChannelMessage, type ChannelSubscription, type Kv } from 'coterie';
 import type { ProcessLog } from '../process-log.js';
 import type { Random } from '../random.js';
 import { callMs } from './client.js';
@@ -21,13 +21,13 @@ const isFinal = (error: unknown): boolean =>
 export class Messages {
   /** Whether its subscription has yet to start, or to resume after a gap. */
   isInterrupted = true;
-  readonly #kv: CoterieKv;
+  readonly #kv: Kv;
   readonly #log: ProcessLog;
   readonly #id: number;
   #published = 0;
 
   /** @param id unique among all processes of the run */
-  constructor(kv: CoterieKv, log: ProcessLog, id: number) {
+  constructor(kv: Kv, log: ProcessLog, id: number) {
     this.#kv = kv;
     this.#log = log;
     this.#id = id;

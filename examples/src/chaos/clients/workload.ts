@@ -1,4 +1,4 @@
-import type { CoterieKv } from 'coterie';
+import type { Kv } from 'coterie';
 import type { ProcessLog } from '../process-log.js';
 import { Random } from '../random.js';
 import { Client } from './client.js';
@@ -27,7 +27,7 @@ export const ofRemote: Load = { registers: 1, locks: 1, pauses: 8 };
 
 /** What the clients of a process need, wherever the store is. */
 export interface WorkloadOptions {
-  readonly kv: CoterieKv;
+  readonly kv: Kv;
   readonly log: ProcessLog;
   readonly seed: number;
   /** Numbers of clients from here on are its own. */

@@ -1,4 +1,4 @@
-import type { CoterieQueue } from '@coterie/recipes';
+import type { Queue } from '@coterie/recipes';
 import type { Call, Command } from '../command.js';
 import { exitCodes, fail } from '../errors.js';
 import type { Output } from '../output.js';
@@ -23,7 +23,7 @@ function excerptOf(value: unknown, lengthMax: number): string {
   return json.length > lengthMax ? `${json.slice(0, lengthMax).replace(/\p{Surrogate}$/u, '')}…` : json;
 }
 
-const noJob = ({ name }: CoterieQueue<unknown>, kind: string, id: string): number =>
+const noJob = ({ name }: Queue<unknown>, kind: string, id: string): number =>
   fail(escapeControlsAndMarks(`the queue '${name}' has no ${kind} '${id}'`));
 
 function listJobs(call: Call, state: 'waiting' | 'delayed' | 'active'): Promise<number> {
@@ -72,7 +72,7 @@ export const cancel: Command = (call) =>
     return exitCode;
   });
 
-async function previewDrain(queue: CoterieQueue<unknown>, withDelayed: boolean): Promise<number> {
+async function previewDrain(queue: Queue<unknown>, withDelayed: boolean): Promise<number> {
   const counts = await queue.counts({ limit: previewJobsMax });
   const amountOf = (state: 'waiting' | 'delayed'): string =>
     `${counts[state]}${counts[state] < previewJobsMax ? '' : ' or more'} ${state}`;

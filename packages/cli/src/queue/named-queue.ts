@@ -1,4 +1,4 @@
-import { createQueue, type CoterieQueue } from '@coterie/recipes';
+import { createQueue, type Queue } from '@coterie/recipes';
 import type { Call, Command, Connection } from '../command.js';
 import { exitCodes, fail } from '../errors.js';
 import { queueExists } from './queue-keys.js';
@@ -23,7 +23,7 @@ export async function storeOf({ connect, options: { prefix = '' } }: Call): Prom
 export async function withQueue(
   call: Call,
   ifMissing: 'ignore' | 'warn' | 'fail',
-  run: (queue: CoterieQueue<unknown>, kv: Connection['kv']) => ReturnType<Command>,
+  run: (queue: Queue<unknown>, kv: Connection['kv']) => ReturnType<Command>,
   hint = "'coterie queue list' shows the queues",
 ): Promise<number> {
   const [name = ''] = call.operands;

@@ -1,7 +1,7 @@
 import { invalid } from '@coterie/errors';
 import type { Entry } from '@coterie/kv';
 import { parseJobKey, prefixRange, type BinaryKey } from '@coterie/kv/commands';
-import { createQueue, type CoterieQueue, type FailedJobOptions } from '@coterie/recipes';
+import { createQueue, type Queue, type FailedJobOptions } from '@coterie/recipes';
 import { areaOf, cancelJob, decodeJob, failedStatus, getStoredJob, keyOf } from '@coterie/recipes/layout';
 import { listStoredJobs, queuePlaceOf, unescaped, type JobHead, type QueuePlace } from '@coterie/recipes/layout';
 import { HttpError } from '../http/http-error.js';
@@ -17,7 +17,7 @@ type OfQueue = Input<Actions['pause-queue']>;
 
 const unfinishedStates: readonly UnfinishedState[] = ['waiting', 'delayed', 'active'];
 
-const queueOf = (input: OfQueue, { user }: Call): CoterieQueue<unknown> =>
+const queueOf = (input: OfQueue, { user }: Call): Queue<unknown> =>
   createQueue(user.kv(input.text('scope')), { name: input.text('queue') });
 
 const placeOf = (input: OfQueue, { user }: Call): QueuePlace =>
@@ -34,7 +34,7 @@ const mayWrite = (input: OfQueue, { user }: Call): boolean => user.may('write', 
 const jsonText = (value: unknown, lengthMax?: number): string =>
   fieldText(typeof value === 'string' ? JSON.stringify(value) : value, lengthMax);
 
-async function summaryOf(queue: CoterieQueue<unknown>, writable: boolean, countMax?: number): Promise<JobQueue> {
+async function summaryOf(queue: Queue<unknown>, writable: boolean, countMax?: number): Promise<JobQueue> {
   const counts = await queue.counts({ limit: countMax });
   return { name: queue.name, ...counts, paused: await queue.isPaused(), writable, countMax };
 }

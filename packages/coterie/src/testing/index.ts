@@ -1,5 +1,5 @@
 /**
- * In-memory clusters on virtual time for an application's tests, and Coterie's own deterministic simulator.
+ * In-memory clusters on virtual time for an application's tests.
  *
  * @packageDocumentation
  * @module coterie/testing
@@ -15,5 +15,3 @@
  * ```
  */
 export { createTestCluster, type TestCluster, type TestClusterOptions } from './test-cluster.js';
-export { runSeed, type SimReport } from '@coterie/simulator';
-export type { MembershipParameters, SimOptions, SimParameters } from '@coterie/simulator';

@@ -2,14 +2,14 @@
 import { setImmediate, setTimeout } from 'node:timers/promises';
 import type { AnyKv } from '@coterie/kv';
 import { SeededRandom } from '@coterie/raft/testing';
-import { createLocks, type CallOptions, type CoterieError, type ExtendedKv, type Lease } from '../../src/index.js';
+import { createLocks, type CallOptions, type CoterieError, type Kv, type Lease } from '../../src/index.js';
 import { inHours, keys, numberIn, readingWrites, reads, singleWrites, type State, type View } from './calls.js';
 import { faultOf, type Made } from './check.js';
 
 /** A handle, and what can happen to it. */
 export interface World extends AsyncDisposable {
   /** `recover` may replace it. */
-  readonly kv: ExtendedKv;
+  readonly kv: Kv;
   /** Starts a fault in the middle of a batch. */
   disturb?(random: SeededRandom): Promise<unknown>;
   /** Ends the fault, once the batch's calls have ended. */
@@ -68,7 +68,7 @@ async function runBatch(world: World, random: SeededRandom, prefix: string, hasF
   return fault && `${fault}, in ${batch.map(described).join(' ')}`;
 }
 
-function viewsOf(kv: ExtendedKv, fenced: AnyKv | undefined, prefix: string, lease: Lease): View[] {
+function viewsOf(kv: Kv, fenced: AnyKv | undefined, prefix: string, lease: Lease): View[] {
   const nested = kv.namespace(prefix.slice(0, 1)).namespace(prefix.slice(1));
   const plain = [kv.namespace(prefix), nested, ...(fenced ? [fenced.namespace(prefix)] : [])] as View['kv'][];
   return plain.flatMap((each): View[] => [
@@ -116,7 +116,7 @@ function limitsOf(random: SeededRandom, aborts: AbortController[]): CallOptions 
   return { signal: aborts.at(-1)!.signal };
 }
 
-async function stateOf(kv: ExtendedKv): Promise<State> {
+async function stateOf(kv: Kv): Promise<State> {
   // A write that was given up applies before this one, or never.
   await kv.txn({});
   const state: State = new Map();

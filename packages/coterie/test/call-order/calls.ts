@@ -1,6 +1,6 @@
 // The calls of a batch, each with what it does to a model of three counters.
 import type { SeededRandom } from '@coterie/raft/testing';
-import { clear, type CallOptions, type ExtendedKv, type Lease } from '../../src/index.js';
+import { clear, type CallOptions, type Kv, type Lease } from '../../src/index.js';
 
 export const keys = ['a', 'b', 'c'];
 const hourMs = 3_600_000;
@@ -14,7 +14,7 @@ export type State = Map<string, Stored>;
 
 /** A view of the batch's keys, and its encoding of keys and values. */
 export interface View {
-  readonly kv: ExtendedKv<unknown, unknown>;
+  readonly kv: Kv<unknown, unknown>;
   /** It is revoked right after the batch's last call. */
   readonly lease: Lease;
   key(name: string): unknown;

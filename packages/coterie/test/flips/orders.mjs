@@ -1,6 +1,6 @@
 // The data of the flip generator, and the readers that know what it must be.
 
-/** @typedef {import('coterie').CoterieKv} Kv */
+/** @typedef {import('coterie').Kv} Kv */
 /** @typedef {'right' | 'refused' | 'silent'} Verdict */
 
 const numbers = Array.from({ length: 2000 }, (_, number) => number);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { CoterieKv } from '../../src/index.js';
+import type { Kv } from '../../src/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
 import { kinds, Site } from './handles.js';
 
@@ -23,7 +23,7 @@ const styles = {
 };
 
 /** Resolves once messages of `from` reach `to`, so that no gap of the start can lose a later one. */
-async function connected(from: CoterieKv, to: CoterieKv): Promise<void> {
+async function connected(from: Kv, to: Kv): Promise<void> {
   let heard = '';
   await to.subscribe('probe', ({ value }) => (heard = value), quiet);
   await expect.poll(() => from.publish('probe', 'first').then(() => heard), patient).toBe('first');
@@ -32,7 +32,7 @@ async function connected(from: CoterieKv, to: CoterieKv): Promise<void> {
 }
 
 /** Cheap calls just before a burst must not enlarge its slices. */
-async function broadcast(kv: CoterieKv): Promise<void> {
+async function broadcast(kv: Kv): Promise<void> {
   let calls = 0;
   await Promise.all(Array.from({ length: 500 }, () => kv.subscribe('cheap', () => calls++, quiet)));
   await kv.publish('cheap', '');

@@ -1,15 +1,15 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { createLocks, type ChannelGap, type ChannelSelection, type CoterieKv } from '../../src/index.js';
+import { createLocks, type ChannelGap, type ChannelSelection, type Kv } from '../../src/index.js';
 import { kinds, Site, type Handle } from './handles.js';
 
 const MiB = 2 ** 20;
 const patient = { timeout: 30_000, interval: 5 };
 const nothing = () => undefined;
-const bytesOf = (kv: CoterieKv) => kv.withEncoding({ value: 'bytes' });
+const bytesOf = (kv: Kv) => kv.withEncoding({ value: 'bytes' });
 
 /** Subscribes, and returns the list that messages and gaps are added to. */
-async function listen(kv: CoterieKv, what: ChannelSelection) {
+async function listen(kv: Kv, what: ChannelSelection) {
   const seen: (string | ChannelGap)[] = [];
   const onGap = (gap: ChannelGap) => seen.push(gap);
   await kv.subscribe(what, ({ channel, value }) => seen.push(`${channel}=${value}`), { onGap });
@@ -158,9 +158,14 @@ describe.each(kinds)('%s', (kind) => {
     expect(seen).toEqual([]);
   });
 
-  test("a lock's view has no channels, because a message cannot be fenced", async () => {
+  test("a lock's view refuses to publish, because a message cannot be fenced", async () => {
     await using lock = await createLocks(fresh()).mutex('m').acquire();
-    for (const view of [lock.kv, lock.kv.namespace('n/')]) expect('publish' in view).toBe(false);
+    const seen: string[] = [];
+    await lock.kv.namespace('n/').subscribe('c', ({ value }) => seen.push(value));
+    for (const view of [lock.kv, lock.kv.namespace('n/')])
+      await expect(view.publish('c', 'late')).rejects.toMatchObject({ code: 'ERR_INVALID_ARGUMENT' });
+    expect(await lock.kv.subscribers('n/c')).toEqual([{ channel: 'n/c', count: 1 }]);
+    expect(seen).toEqual([]);
   });
 
   test('open subscriptions and the result size of subscribers() are limited', async () => {

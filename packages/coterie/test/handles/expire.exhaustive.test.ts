@@ -1,6 +1,6 @@
 // `expire` beside other writes of its key, on every kind of handle. `call-order/` has the generated cases.
 import { describe, expect, test } from 'vitest';
-import { connect, type CoterieError, type ExtendedKv } from '../../src/index.js';
+import { connect, type CoterieError, type Kv } from '../../src/index.js';
 import { patiently, read } from '../monitoring/readings.js';
 import { kinds, secret, Site } from './handles.js';
 
@@ -29,7 +29,7 @@ describe.each(kinds)('expire of a %s', (kind) => {
 });
 
 describe('expire beside another handle', () => {
-  const clientOf = async (site: Site): Promise<ExtendedKv> => {
+  const clientOf = async (site: Site): Promise<Kv> => {
     const urls = Object.values(site.peers);
     return site.keep(await connect({ urls, cluster: { id: 'handles', secret } }));
   };

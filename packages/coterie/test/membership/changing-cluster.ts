@@ -1,6 +1,6 @@
 import { Certificates } from '@coterie/examples/certificates';
 import { freePort } from '@coterie/examples/free-ports';
-import { connect, type ClusterClient, type PeerOptions, type PeerStatus } from 'coterie';
+import { connect, type Client, type PeerOptions, type PeerStatus } from 'coterie';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -106,7 +106,7 @@ export class ChangingCluster implements AsyncDisposable {
   }
 
   /** A client that is given one member's address. */
-  connect(name: string, build: { connect: typeof connect } = { connect }): Promise<ClusterClient> {
+  connect(name: string, build: { connect: typeof connect } = { connect }): Promise<Client> {
     return build.connect({ urls: [this.url(name)], cluster, tls: this.#certificates.filesOf('client') });
   }
 
@@ -131,7 +131,7 @@ export class ChangingCluster implements AsyncDisposable {
   }
 
   /** Removes a running member, which must notice that, and ends its process. */
-  async remove(client: ClusterClient, name: string): Promise<void> {
+  async remove(client: Client, name: string): Promise<void> {
     await client.members.remove(name, { timeoutMs: 30_000 });
     expect(await this.at(name).call('ending'), name).toEqual({ reason: 'removed', code: 'ERR_REMOVED' });
     await this.stop(name);

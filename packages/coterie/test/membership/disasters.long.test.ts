@@ -1,4 +1,4 @@
-import { createLocks, type ClusterClient } from 'coterie';
+import { createLocks, type Client } from 'coterie';
 import path from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { endProcesses } from '../../../peer/test/e2e/processes/peer-process.js';
@@ -12,7 +12,7 @@ afterEach(async () => expect(await endProcesses()).toEqual([]));
 const timeout = 180_000;
 
 /** Grows a cluster from `a` to `a`, `b` and `c`. @returns a client that was given only the address of `a` */
-async function grown(cluster: ChangingCluster): Promise<ClusterClient> {
+async function grown(cluster: ChangingCluster): Promise<Client> {
   await cluster.startToGrow('a', ['b', 'c']);
   const client = await cluster.connect('a');
   await client.put('k', 'original');
@@ -22,7 +22,7 @@ async function grown(cluster: ChangingCluster): Promise<ClusterClient> {
 }
 
 /** Continues until the members are `b`, `c` and `d`, none of which is a founder. */
-async function withoutFounder(cluster: ChangingCluster): Promise<ClusterClient> {
+async function withoutFounder(cluster: ChangingCluster): Promise<Client> {
   const client = await grown(cluster);
   await cluster.start(['d'], { join: ['b'] });
   await cluster.remove(client, 'a');

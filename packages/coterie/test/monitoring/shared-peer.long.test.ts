@@ -7,7 +7,7 @@ import { MemberDialler } from '@coterie/transport-ws';
 import { Registry } from 'prom-client';
 import { expect, onTestFinished, test } from 'vitest';
 import { createCron, createLocks, createMetricProducer, createQueue, openSharedPeer } from '../../src/index.js';
-import { registerPromClient, type CoterieKv, type SharedPeer, type SharedPeerOptions } from '../../src/index.js';
+import { registerPromClient, type Kv, type SharedPeer, type SharedPeerOptions } from '../../src/index.js';
 import { solo, temporaryFolder } from '../thread/threaded.js';
 import { patiently, read } from './readings.js';
 
@@ -19,7 +19,7 @@ async function openWorker(options: SharedPeerOptions): Promise<SharedPeer> {
   return kv;
 }
 
-const lockOnce = async (kv: CoterieKv) => (await createLocks(kv).mutex('m').acquire()).release();
+const lockOnce = async (kv: Kv) => (await createLocks(kv).mutex('m').acquire()).release();
 
 test.each([
   [1, false],

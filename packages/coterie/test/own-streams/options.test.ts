@@ -3,7 +3,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { WsTransport } from '@coterie/transport-ws';
 import { expect, test } from 'vitest';
-import { connect, openPeer, type ListenOptions, type Streams } from '../../src/index.js';
+import { connect, openPeer, type Streams } from '../../src/index.js';
 import { closedAfterwards, secret, StreamNetwork } from './stream-network.js';
 
 const streams: Streams = { dial: () => expect.unreachable(), listen: () => expect.unreachable() };
@@ -76,6 +76,3 @@ test('a member serves as many clients as listen.limits allows', async () => {
   await closedAfterwards(await connect(options)).put('k', 'v');
   await expect(connect({ ...options, requestTimeoutMs: 700 })).rejects.toMatchObject({ code: 'ERR_NO_LEADER' });
 });
-
-// Released programs narrow the type like this. The compiler checks it.
-export const portOf = (given: ListenOptions<'secret'>): number => (given.server === undefined ? given.port : 0);

@@ -23,20 +23,17 @@ const byShape = (text: string): string =>
     .replace(/^\s*(#private|private (readonly )?\w+);$/gm, '')
     .replace(/\bconst (\w+): unique symbol;/g, "const $1: '$1';");
 
-/** Only Coterie creates peers, clients and stores, so those that a program passes have the methods of its build. */
-const withoutHandleMethods = (text: string): string => text.replace(/(\binterface CoterieKv<[^{]*\{)[^]*?\n\}/, '$1}');
-
 /** Of two packages with one name and one version TypeScript reads the first only, and would compare it with itself. */
 const ofAnotherVersion = (text: string): string => text.replace(/"version": "/, '"version": "0.0.0-');
 
 /** Compiles programs that exist in memory only. @returns what is wrong in them, a line each */
-function compile(programs: ReadonlyMap<string, string>, modules: string, declared = byShape): string[] {
+function compile(programs: ReadonlyMap<string, string>, modules: string): string[] {
   const all = { ...options, typeRoots: [path.join(modules, '@types')] };
   const host = ts.createCompilerHost(all);
   const { readFile, fileExists } = host;
   host.readFile = (file) => {
     const text = programs.get(file) ?? readFile(file);
-    if (text !== undefined && file.endsWith('.d.ts')) return declared(text);
+    if (text !== undefined && file.endsWith('.d.ts')) return byShape(text);
     const released = path.basename(file) === 'package.json' && !file.startsWith(path.dirname(modules));
     return text !== undefined && released ? ofAnotherVersion(text) : text;
   };
@@ -95,7 +92,7 @@ export function compileFaults(released: string, names: ExportedNames, today: str
     ];
     programs.set(path.join(released, '..', `${entry.replaceAll('/', '-')}.ts`), lines.join('\n'));
   }
-  return compile(programs, today, (text) => byShape(withoutHandleMethods(text)));
+  return compile(programs, today);
 }
 
 /** Compiles a program against the packages in a `node_modules`, as if it stood beside that. */

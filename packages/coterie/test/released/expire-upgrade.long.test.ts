@@ -23,7 +23,7 @@ class Counter {
   rounds = 0;
 
   constructor(
-    readonly kv: current.ExtendedKv,
+    readonly kv: current.Kv,
     readonly key: string,
   ) {}
 
@@ -58,7 +58,7 @@ class SharedCounter extends Counter {
 }
 
 /** Both changes of level 10 are in effect, or neither is. */
-async function expectCounterRules(kv: current.ExtendedKv, key: string, level: number): Promise<void> {
+async function expectCounterRules(kv: current.Kv, key: string, level: number): Promise<void> {
   await kv.add(key, -1);
   await kv.add(key, 2, { ttlMs });
   expect((await kv.ttl(key)) === Infinity, 'a refunded counter stays permanent').toBe(level === releasedLevel);

@@ -1,5 +1,5 @@
 import { expect } from 'vitest';
-import type { CoterieKv } from '../../src/index.js';
+import type { Kv } from '../../src/index.js';
 import { entryShown, type describe } from './content.mjs';
 
 /** An entry as `entryShown` writes it. The key is in base64. */
@@ -12,7 +12,7 @@ const bytesOf = (key: string): Buffer => Buffer.from(key, 'base64');
  * Compares every retained revision, and the history of every key, with what the release itself reported. The expected
  * states come from undoing the changes that its watch showed.
  */
-export async function expectPast(kv: CoterieKv, was: Awaited<ReturnType<typeof describe>>): Promise<void> {
+export async function expectPast(kv: Kv, was: Awaited<ReturnType<typeof describe>>): Promise<void> {
   const bytes = kv.withEncoding({ key: 'bytes', value: 'bytes' });
   const newestFirst = (was.history as unknown as Change[]).toReversed();
   const state = new Map((was.entries as unknown as Row[]).map((row) => [row[0], row]));

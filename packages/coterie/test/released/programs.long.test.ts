@@ -17,6 +17,12 @@ const upgradeSteps = [
   [/(function openStore\w*\(options)\?/g, '$1'],
   // So is the prefix of an Express rate-limit store.
   [/(class CoterieRateLimitStore [^]*?constructor\(kv: \w+, options)\?: (\w+)/g, '$1: $2 & { prefix: string }'],
+  // `Kv` is what `CoterieKv` was.
+  [
+    /\binterface Kv<K = string, V = string>/g,
+    'type Kv<K = string, V = string> = CoterieKv<K, V>;\ninterface BasicKv<K, V>',
+  ],
+  [/(\binterface ExtendedKv<.*> extends )Kv</g, '$1BasicKv<'],
 ] as const;
 
 function takeUpgradeSteps(modules: string): void {
@@ -29,14 +35,12 @@ function takeUpgradeSteps(modules: string): void {
 
 /** Only programs that follow the user docs are promised to keep working. */
 function documented(release: string, exported: ExportedNames): ExportedNames {
-  const mentioned = new Set(fs.readFileSync(fixture(release, 'documented.txt'), 'utf8').split(/\s+/));
-  const entries = Object.entries(exported).filter(([entry]) => !entry.endsWith('/parts'));
-  return Object.fromEntries(
-    entries.map(([entry, names]) => [
-      entry,
-      Object.fromEntries(Object.entries(names).filter(([name]) => mentioned.has(name))),
-    ]),
-  );
+  const promised = new Set(fs.readFileSync(fixture(release, 'documented.txt'), 'utf8').split(/\r?\n/));
+  const entries = Object.entries(exported).map(([entry, names]) => {
+    const kept = Object.entries(names).filter(([name]) => promised.has(`${entry}: ${name}`));
+    return [entry, Object.fromEntries(kept)] as const;
+  });
+  return Object.fromEntries(entries.filter(([, names]) => Object.keys(names).length > 0));
 }
 
 describe.each(releasesWithBuilds)('programs written for %s', (release) => {
@@ -65,11 +69,6 @@ describe.each(releasesWithBuilds)('programs written for %s', (release) => {
   test('compile: an application, with the types that it names', () => {
     const program = fs.readFileSync(new URL('user-program.ts', import.meta.url), 'utf8');
     // It is one for the released build.
-    for (const modules of [today, released]) expect(programFaults(program, modules)).toEqual([]);
-  });
-
-  test('compile: an application that reads its TLS options', () => {
-    const program = fs.readFileSync(new URL('tls-program.ts', import.meta.url), 'utf8');
     for (const modules of [today, released]) expect(programFaults(program, modules)).toEqual([]);
   });
 

@@ -2,7 +2,7 @@ import fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as recipes from '@coterie/recipes';
 import { afterAll, describe, expect, test } from 'vitest';
-import { createLocks, type CoterieError, type CoterieKv, type Peer, type PeerClosed } from '../../src/index.js';
+import { createLocks, type CoterieError, type Kv, type Peer, type PeerClosed } from '../../src/index.js';
 import { calls, peerCalls, pendingOutcomes, rules, type End, type Row, type Rule } from './calls.js';
 import { openScene, stops, type HandleKind, type Scene, type Stop } from './stops.js';
 import { lasting, subjectsOn } from './subjects.js';
@@ -30,10 +30,10 @@ interface Cell {
   outcome?: string | undefined;
 }
 
-const views: Record<string, (kv: Peer) => Promise<CoterieKv>> = {
+const views: Record<string, (kv: Peer) => Promise<Kv>> = {
   root: (kv) => Promise.resolve(kv),
   namespace: (kv) => Promise.resolve(kv.namespace('tenant/')),
-  lock: async (kv) => (await createLocks(kv.namespace('fenced/'), lasting).mutex('fence').acquire()).kv as CoterieKv,
+  lock: async (kv) => (await createLocks(kv.namespace('fenced/'), lasting).mutex('fence').acquire()).kv as Kv,
 };
 
 function callsOn<S>(subjects: S, table: Record<string, Row<S>>, view: string): Call[] {

@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, test } from 'vitest';
-import { createLocks, type CoterieKv, type Peer } from '../../src/index.js';
+import { createLocks, type Kv, type Peer } from '../../src/index.js';
 import { kinds, lacking, Site, type Kind } from '../handles/handles.js';
 import { calls, peerCalls, rules, type Row } from './calls.js';
 import { openScene, stops } from './stops.js';
@@ -42,7 +42,7 @@ async function starving(
   stop: () => Promise<unknown>,
 ): Promise<string[]> {
   const subjects = await subjectsOn(kv, dir);
-  const fenced = (await createLocks(kv, lasting).mutex('fence').acquire()).kv as CoterieKv;
+  const fenced = (await createLocks(kv, lasting).mutex('fence').acquire()).kv as Kv;
   await stop();
   const found: string[] = [];
   for (const [name, row] of Object.entries(calls)) {

@@ -1,6 +1,6 @@
 import path from 'node:path';
 import * as coterie from '../../src/index.js';
-import type { CoterieKv, ExtendedQueueJob } from '../../src/index.js';
+import type { Kv, QueueJob } from '../../src/index.js';
 
 /** These sessions outlast the test, so their expiry cannot be what ends a wait. */
 export const lasting = { ttlMs: 600_000 };
@@ -12,13 +12,13 @@ export const instance = { name: 'api', address: '127.0.0.1', port: 1 };
 export type Subjects = Awaited<ReturnType<typeof subjectsOn>>;
 
 /** An object of each type in the API, in a state in which its waits block. */
-export async function subjectsOn(kv: CoterieKv, dir: string) {
+export async function subjectsOn(kv: Kv, dir: string) {
   const parts = [coordination(kv), locking(kv), messaging(kv), discovery(kv), configuration(kv, dir)] as const;
   const [a, b, c, d, e] = await Promise.all(parts);
   return { kv, lease: await kv.lease(lasting), otherLease: await kv.lease(lasting), ...a, ...b, ...c, ...d, ...e };
 }
 
-async function coordination(kv: CoterieKv) {
+async function coordination(kv: Kv) {
   const barriers = coterie.createBarriers(kv, lasting);
   const barrier = barriers.barrier('start');
   const latch = barriers.latch('warm');
@@ -54,7 +54,7 @@ async function coordination(kv: CoterieKv) {
   };
 }
 
-async function locking(kv: CoterieKv) {
+async function locking(kv: Kv) {
   const holder = coterie.createLocks(kv, lasting);
   const locks = coterie.createLocks(kv, brief);
   await holder.semaphore('pool', { limit: 1 }).acquire();
@@ -71,12 +71,12 @@ async function locking(kv: CoterieKv) {
   };
 }
 
-async function messaging(kv: CoterieKv) {
+async function messaging(kv: Kv) {
   const queue = coterie.createQueue(kv, { name: 'idle', resultRetentionMs: 600_000 });
   await queue.add(1, { id: 'may' });
   const busy = coterie.createQueue(kv, { name: 'busy' });
   await busy.add(1);
-  const job = await new Promise<ExtendedQueueJob<unknown>>((resolve) =>
+  const job = await new Promise<QueueJob<unknown>>((resolve) =>
     busy.process((running) => {
       resolve(running);
       return new Promise((end) => running.signal.addEventListener('abort', end));
@@ -99,7 +99,7 @@ async function messaging(kv: CoterieKv) {
   };
 }
 
-async function discovery(kv: CoterieKv) {
+async function discovery(kv: Kv) {
   const registry = coterie.createRegistry(kv, lasting);
   const registration = await registry.register(instance);
   const service = registry.service('api');
@@ -109,7 +109,7 @@ async function discovery(kv: CoterieKv) {
   return { registry, registration, service, draining: await registry.register({ ...instance, name: 'old' }) };
 }
 
-async function configuration(kv: CoterieKv, dir: string) {
+async function configuration(kv: Kv, dir: string) {
   const config = coterie.createConfig(kv, { ...lasting, cipher: { keyId: 'k', keys: { k: new Uint8Array(32) } } });
   const namespace = config.namespace('app');
   const draftOf = async (fee: number) => (await namespace.draft()).set('fee', fee);

@@ -1,4 +1,4 @@
-import type { CoterieKv } from '../../src/index.js';
+import type { Kv } from '../../src/index.js';
 
 /** Two of these fill a page of 256 KiB, and all of them more than one response of a remote backup. */
 const large = 'v'.repeat(128 * 1024);
@@ -34,7 +34,7 @@ export class Model {
   readonly #versions: Version[] = [];
   #coldReads = 0;
 
-  async fill(kv: CoterieKv): Promise<void> {
+  async fill(kv: Kv): Promise<void> {
     const cold = Array.from({ length: coldKeys }, (_, n) => `cold/${n}`);
     const halves = [cold.slice(0, coldKeys / 2), cold.slice(coldKeys / 2)];
     await Promise.all([
@@ -47,7 +47,7 @@ export class Model {
   }
 
   /** Overwrites, adds and deletes rows in one revision, so that a read that mixes two states matches neither. */
-  change(kv: CoterieKv): Promise<void> {
+  change(kv: Kv): Promise<void> {
     return this.#write(kv, ['row/0', 'row/7', 'row/9'], 'changed', ['row/1', 'row/6']);
   }
 
@@ -76,7 +76,7 @@ export class Model {
     return this.compacted === 0 ? [all] : all.map((_, at) => all.slice(0, at + 1));
   }
 
-  async #write(kv: CoterieKv, puts: readonly string[], value: string, deletes: readonly string[] = []): Promise<void> {
+  async #write(kv: Kv, puts: readonly string[], value: string, deletes: readonly string[] = []): Promise<void> {
     const success = [...puts.map((key) => kv.op.put(key, value)), ...deletes.map((key) => kv.op.delete(key))];
     const { revision: modRevision } = await kv.txn({ success });
     this.#versions.push(...puts.map((key) => ({ key, modRevision, value })));

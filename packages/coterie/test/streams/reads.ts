@@ -1,6 +1,6 @@
 import { Readable, Writable } from 'node:stream';
 import { readBackup } from '@coterie/mvcc';
-import type { CoterieKv, Peer } from '../../src/index.js';
+import type { Kv, Peer } from '../../src/index.js';
 import type { ReadName } from './cells.js';
 import { hotKey, label, rowRange, type Model } from './model.js';
 
@@ -24,7 +24,7 @@ export async function drain<T>(source: AsyncIterable<T>, step: () => Promise<voi
   return items;
 }
 
-export function kvReads(kv: CoterieKv, model: Model): Reads {
+export function kvReads(kv: Kv, model: Model): Reads {
   const rows: Result['expected'] = (revision) => [model.stateAt(revision, rowRange.prefix)];
   const history = async (key: string, step: () => Promise<void>): Promise<Result> => ({
     items: (await drain(kv.history(key), step)).map(({ entry }) => label(entry)),
@@ -52,7 +52,7 @@ export function kvReads(kv: CoterieKv, model: Model): Reads {
   };
 }
 
-export function localReads(kv: CoterieKv & Pick<Peer, 'backup'>, model: Model): Reads {
+export function localReads(kv: Kv & Pick<Peer, 'backup'>, model: Model): Reads {
   const backup: Read = async (step) => {
     const chunks: Uint8Array[] = [];
     const write = (chunk: Uint8Array, _: unknown, done: () => void): void => {

@@ -12,7 +12,7 @@ import { eventually, Gate } from '../../../client/test/proxied-cluster.js';
 import { RawClient } from '../../../etcd-gateway/test/raw-client.js';
 // eslint-disable-next-line coterie/package-borders -- no public port can delay the read of a page
 import { ClassicPage } from '../../../store/src/level/classic-page.js';
-import { connect, openPeer, openSharedPeer, type CoterieKv, type Peer, type PeerOptions } from '../../src/index.js';
+import { connect, openPeer, openSharedPeer, type Kv, type Peer, type PeerOptions } from '../../src/index.js';
 import { trySeparateHost } from '../handles/separate-host.js';
 import { temporaryFolder } from '../thread/threaded.js';
 import type { Handle, Interruption } from './cells.js';
@@ -246,7 +246,7 @@ function stopping(peer: Peer): Interrupt {
   };
 }
 
-function compacting(kv: CoterieKv, model: Model): Interrupt {
+function compacting(kv: Kv, model: Model): Interrupt {
   return async (midway) => {
     await model.change(kv);
     model.compacted = model.latest;

@@ -1,7 +1,7 @@
 import { freePort } from '@coterie/examples/free-ports';
 import { openStore } from '@coterie/mvcc';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { connect, openPeer, type ClusterClient, type CoterieKv, type Peer } from '../../src/index.js';
+import { connect, openPeer, type Client, type Kv, type Peer } from '../../src/index.js';
 
 async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
   const found: T[] = [];
@@ -10,7 +10,7 @@ async function all<T>(items: AsyncIterable<T>): Promise<T[]> {
 }
 
 /** Writes more versions than fit in a page. @returns their revisions */
-async function manyVersions(kv: CoterieKv, key: string): Promise<number[]> {
+async function manyVersions(kv: Kv, key: string): Promise<number[]> {
   const done = await Promise.all(Array.from({ length: 300 }, (_, at) => kv.put(key, `${at}`)));
   return done.map(({ revision }) => revision);
 }
@@ -26,14 +26,14 @@ async function serve(port: number): Promise<Peer> {
   return peer;
 }
 const urlOf = (port: number): string => `ws://127.0.0.1:${port}`;
-const clientAt = (port: number): Promise<ClusterClient> => connect({ urls: [urlOf(port)], cluster: { id: 'x' } });
+const clientAt = (port: number): Promise<Client> => connect({ urls: [urlOf(port)], cluster: { id: 'x' } });
 
 const opened: { close(): Promise<void> }[] = [];
 afterAll(async () => {
   for (const each of opened.reverse()) await each.close();
 });
 
-const handles: Record<string, () => Promise<CoterieKv & { close(): Promise<void> }>> = {
+const handles: Record<string, () => Promise<Kv & { close(): Promise<void> }>> = {
   store: () => openStore({ dir: ':memory:' }),
   peer: () => openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'x', solo: true } }),
   'threaded peer': () => openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'x', solo: true }, thread: true }),
@@ -45,7 +45,7 @@ const handles: Record<string, () => Promise<CoterieKv & { close(): Promise<void>
 };
 
 describe.each(Object.entries(handles))('history of a %s', (_name, open) => {
-  let kv: CoterieKv;
+  let kv: Kv;
   beforeAll(async () => {
     const handle = await open();
     opened.push(handle);

@@ -29,7 +29,7 @@ test.each<[string, string, object]>([
   ['listen.tls', "the word 'secret'", { listen: { port: 0, tls: secret } }],
 ])('openPeer refuses %s (%s) before it writes anything', async (argument, text, change) => {
   const dataDir = fresh();
-  const options = { name: 'a', dataDir, listen, cluster, ...change } as PeerOptions<'secret'>;
+  const options = { name: 'a', dataDir, listen, cluster, ...change } as PeerOptions;
   await expect(openPeer(options)).rejects.toMatchObject(refusal(argument, text));
   expect(fs.existsSync(dataDir)).toBe(false);
 });

@@ -2,7 +2,7 @@ import * as coterie from '../../src/index.js';
 import { session, type App } from './app.js';
 import type { Run, Scenario, Scenarios } from './run.js';
 
-type Queue = coterie.ExtendedQueue<string, string | undefined>;
+type Queue = coterie.Queue<string, string | undefined>;
 type Handler = Parameters<Queue['process']>[0];
 type WorkerOptions = coterie.QueueWorkerOptions<string, string | undefined>;
 
@@ -243,7 +243,7 @@ function throttled(isShared: boolean): Scenario {
     let takes = 0;
     const workerOf = ({ kv }: App): [Handler, WorkerOptions] => {
       const { name, take } = coterie.createRateLimiter(kv, limit);
-      const limiter: coterie.RateLimiter = { name, take: (...args) => (takes++, take(...args)) };
+      const limiter: Pick<coterie.RateLimiter, 'name' | 'take'> = { name, take: (...args) => (takes++, take(...args)) };
       return [() => void startsMs.push(run.time.now), { concurrency: 2, limiter }];
     };
     const add = () => queue.addBulk(['w', 'x', 'y', 'z'].map((data) => ({ data })));

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
-import type { ChannelGap, CoterieKv } from '../../src/index.js';
+import type { ChannelGap, Kv } from '../../src/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
 
-async function listen(kv: CoterieKv) {
+async function listen(kv: Kv) {
   const seen: string[] = [];
   const onGap = ({ resumed }: ChannelGap) => seen.push(resumed ? 'resumed' : 'gap');
   await kv.subscribe('c', ({ value }) => seen.push(value), { onGap });

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { CoterieError, CoterieQueue, Lease } from '../../src/index.js';
+import type { CoterieError, Queue, Lease } from '../../src/index.js';
 import type { BuildName, Builds } from './builds.js';
 import { ExpiryModel, type Backup, type Item, type Span } from './expiry-model.js';
 import type { FakeSystem } from './fake-system.js';
@@ -69,7 +69,7 @@ class Replay {
     return this.site.layout === 'cluster';
   }
 
-  get #queue(): CoterieQueue<number> {
+  get #queue(): Queue<number> {
     return this.#world.builds[this.#build].createQueue<number>(this.#kv, { name: 'jobs' });
   }
 

@@ -1,5 +1,5 @@
 import session from 'express-session';
-import type { ExtendedKv, Range } from '@coterie/kv';
+import type { Kv, Range } from '@coterie/kv';
 import { monotonicNow } from '@coterie/system';
 
 /** How long a logout is remembered. */
@@ -24,10 +24,10 @@ interface Origin {
  * during the request, and that one must be saved.
  */
 export class LogoutNotes {
-  readonly #kv: ExtendedKv;
+  readonly #kv: Kv;
   readonly #origins = new WeakMap<object, Origin>();
 
-  constructor(kv: ExtendedKv) {
+  constructor(kv: Kv) {
     this.#kv = kv;
   }
 

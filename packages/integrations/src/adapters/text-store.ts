@@ -1,14 +1,5 @@
 import { invalid } from '@coterie/errors';
-import {
-  type AnyKv,
-  checkMethods,
-  checkOptionNames,
-  type ExtendedKv,
-  isPlainObject,
-  kindOf,
-  type Kv,
-  type Range,
-} from '@coterie/kv';
+import { type AnyKv, checkMethods, checkOptionNames, type Kv, isPlainObject, kindOf, type Range } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
 import { keyPages, rangeAfter, type ListKeys } from '@coterie/kv/parts';
 
@@ -52,12 +43,11 @@ export function storedTtlMs(ms: number): number | undefined {
   return ms > replicatedLimits.leaseTtlMsMax ? undefined : Math.max(Math.ceil(ms), replicatedLimits.leaseTtlMsMin);
 }
 
-/** Reads any number of keys, with `getMany` if the `Kv` has it. */
+/** Reads any number of keys. */
 export async function readValues(kv: Kv, keys: readonly string[]): Promise<(string | undefined)[]> {
   const values: (string | undefined)[] = [];
   for (let at = 0; at < keys.length; at += keysPerRead) {
-    const part = keys.slice(at, at + keysPerRead);
-    const entries = await ((kv as Partial<ExtendedKv>).getMany?.(part) ?? Promise.all(part.map((key) => kv.get(key))));
+    const entries = await kv.getMany(keys.slice(at, at + keysPerRead));
     values.push(...entries.map((entry) => entry?.value));
   }
   return values;

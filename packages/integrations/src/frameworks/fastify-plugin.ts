@@ -1,6 +1,6 @@
 import { memberMetrics } from '@coterie/client';
 import { CoterieError, invalid } from '@coterie/errors';
-import type { CoterieKv } from '@coterie/kv';
+import type { Kv } from '@coterie/kv';
 import { OpenResponses, SocketTracker, toPrometheusText, type Peer, type PeerMetrics } from '@coterie/peer';
 import { clearInterval, monotonicNow, pause, setInterval } from '@coterie/system';
 import type { FastifyInstance, FastifyPluginAsync } from 'fastify';
@@ -10,7 +10,7 @@ import { openKv, whyUnavailable, type KvSource, type OpenedKv } from './kv-sourc
 declare module 'fastify' {
   interface FastifyInstance {
     /** The store of the plugin `coterie/fastify`. */
-    coterie: CoterieKv;
+    coterie: Kv;
   }
 }
 

@@ -1,7 +1,7 @@
 import { connect, type ClientOptions } from '@coterie/client';
 import { CoterieError, invalid } from '@coterie/errors';
 import { checkMethods, checkOptionNames, isPlainObject, kindOf } from '@coterie/kv';
-import type { AnyKv, CoterieKv, Logger } from '@coterie/kv';
+import type { AnyKv, Kv, Logger } from '@coterie/kv';
 import { openSharedPeer, type SharedPeerOptions } from '@coterie/shared-peer';
 
 /** Where a framework integration gets its `Kv`. Set exactly one option. */
@@ -9,14 +9,14 @@ export interface KvSource {
   /** Opens a shared peer with these options, and closes it with the application. */
   sharedPeer?: SharedPeerOptions | undefined;
   /** Connects a remote client with these options, and closes it with the application. */
-  client?: ClientOptions<'secret'> | undefined;
+  client?: ClientOptions | undefined;
   /** Uses a peer, client, store or view that is already open, and never closes it. */
   kv?: AnyKv | undefined;
 }
 
 /** An application's `Kv`. */
 export interface OpenedKv {
-  readonly kv: CoterieKv;
+  readonly kv: Kv;
   /** Closes the `Kv` if it was opened here. */
   readonly close: () => Promise<void>;
 }
@@ -42,7 +42,7 @@ export async function openKv(
   checkOptionNames('', source, { sharedPeer: true, client: true, kv: true, ...others });
   if (kv !== undefined) {
     checkMethods('kv', kv, ['get', 'put', 'withEncoding']);
-    return { kv: kv as CoterieKv, close: () => Promise.resolve() };
+    return { kv, close: () => Promise.resolve() };
   }
   const options = (sharedPeer ?? client) as { logger?: Logger };
   if (!isPlainObject(sharedPeer ?? client))
@@ -53,7 +53,7 @@ export async function openKv(
 }
 
 /** @returns the error code if a quorum does not confirm a read. Messages have addresses, which a probe must not see. */
-export async function whyUnavailable(kv: CoterieKv): Promise<string | undefined> {
+export async function whyUnavailable(kv: Kv): Promise<string | undefined> {
   try {
     await kv.withEncoding({ key: 'utf8', value: 'bytes' }).get('~health', { timeoutMs: confirmMs });
     return undefined;

@@ -1,5 +1,5 @@
 import { CoterieError, invalid } from '@coterie/errors';
-import type { CoterieKv, Logger } from '@coterie/kv';
+import type { Kv, Logger } from '@coterie/kv';
 import { createCron, type CronJob, type CronRun, type JobOptions } from '@coterie/recipes';
 import { clearTimeout, setTimeout } from '@coterie/system';
 import type { DiscoveryService } from '@nestjs/core';
@@ -38,14 +38,14 @@ function jobsOf(object: unknown): Map<string | symbol, readonly Declared[]> {
 
 /** Schedules the decorated methods of an application. */
 export class CronScheduler {
-  readonly #kv: CoterieKv;
+  readonly #kv: Kv;
   readonly #discovery: DiscoveryService;
   readonly #logger: Logger;
   readonly #isEnabled: () => Promise<boolean>;
   readonly #stopping = new AbortController();
   readonly #jobs: Promise<CronJob | undefined>[] = [];
 
-  constructor(kv: CoterieKv, discovery: DiscoveryService, logger: Logger, isEnabled: () => Promise<boolean>) {
+  constructor(kv: Kv, discovery: DiscoveryService, logger: Logger, isEnabled: () => Promise<boolean>) {
     this.#isEnabled = isEnabled;
     this.#kv = kv;
     this.#discovery = discovery;
@@ -121,5 +121,5 @@ interface Found {
   readonly declared: Declared;
   readonly expression: string;
   readonly options: JobOptions;
-  readonly run: (run: CronRun<CoterieKv>) => unknown;
+  readonly run: (run: CronRun<Kv>) => unknown;
 }

@@ -1,6 +1,6 @@
 /* eslint-disable @typescript-eslint/no-extraneous-class -- Nest identifies a module by its class. */
 import { invalid } from '@coterie/errors';
-import { checkOptionNames, isPlainObject, type CoterieKv, type Logger } from '@coterie/kv';
+import { checkOptionNames, isPlainObject, type Kv, type Logger } from '@coterie/kv';
 import { pause } from '@coterie/system';
 import { Inject, Logger as NestLogger, type DynamicModule, type FactoryProvider } from '@nestjs/common';
 import { DiscoveryModule, DiscoveryService, ModulesContainer } from '@nestjs/core';
@@ -25,20 +25,20 @@ export interface CoterieModuleAsyncOptions {
   useFactory(...args: any[]): CoterieModuleOptions | Promise<CoterieModuleOptions>;
 }
 
-/** The injection token of the application's `CoterieKv`. */
+/** The injection token of the application's `Kv`. */
 export const COTERIE = 'coterie:kv';
 
 /** Nest does not await the `handleDisconnect` of a gateway, so the store stays open this long for it. */
 const disconnectMs = 500;
 
-/** Injects the application's `CoterieKv`. */
+/** Injects the application's `Kv`. */
 export const InjectCoterie = (): PropertyDecorator & ParameterDecorator => Inject(COTERIE);
 
 /** A health indicator for Terminus 11 or newer. */
 export class CoterieHealthIndicator {
-  readonly #kv: CoterieKv;
+  readonly #kv: Kv;
 
-  constructor(kv: CoterieKv) {
+  constructor(kv: Kv) {
     this.#kv = kv;
   }
 
@@ -62,7 +62,7 @@ function nestLogger(): Logger {
 }
 
 /** False for a mock, even one that has every method. */
-const isStore = (kv: Partial<CoterieKv> | null): boolean => typeof kv?.txn === 'function' && isPlainObject(kv.op);
+const isStore = (kv: Partial<Kv> | null): boolean => typeof kv?.txn === 'function' && isPlainObject(kv.op);
 
 /** The module's state in one application. It closes the store after the server and the hooks of all other modules. */
 class State {
@@ -89,12 +89,7 @@ class State {
 /** Starts after all other modules and stops before them, because jobs use their providers. */
 class CoterieCronModule {
   static create(logger: Logger): DynamicModule {
-    const useFactory = (
-      kv: CoterieKv,
-      state: State,
-      discovery: DiscoveryService,
-      modules: ModulesContainer,
-    ): object => {
+    const useFactory = (kv: Kv, state: State, discovery: DiscoveryService, modules: ModulesContainer): object => {
       setDistance(modules, CoterieCronModule, -Infinity);
       const isEnabled = async (): Promise<boolean> => {
         if (state.cron !== undefined) return state.cron;
@@ -126,7 +121,7 @@ export class CoterieModule {
     const stateOf = (modules: ModulesContainer, ...args: unknown[]) =>
       new State(modules, async () => options.useFactory(...args));
     // Only the provider of `COTERIE` opens the store, so that a test can replace it.
-    const open = async (state: State, ...args: unknown[]): Promise<CoterieKv> => {
+    const open = async (state: State, ...args: unknown[]): Promise<Kv> => {
       const source = await options.useFactory(...args);
       state.cron = source?.cron ?? true;
       if (typeof state.cron !== 'boolean') throw invalid('cron', 'must be a boolean');
@@ -144,7 +139,7 @@ export class CoterieModule {
         {
           provide: CoterieHealthIndicator,
           inject: [COTERIE],
-          useFactory: (kv: CoterieKv) => new CoterieHealthIndicator(kv),
+          useFactory: (kv: Kv) => new CoterieHealthIndicator(kv),
         },
       ],
       exports: [COTERIE, CoterieHealthIndicator, State],

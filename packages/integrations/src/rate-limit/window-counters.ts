@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { CoterieError, hasCode, invalid } from '@coterie/errors';
-import { clear, type AnyKv, type CallOptions, type ExtendedKv } from '@coterie/kv';
+import { clear, type AnyKv, type CallOptions, type Kv } from '@coterie/kv';
 import { adapterView, storedTtlMs } from '../adapters/text-store.js';
 
 /** Options of the rate-limit stores. */
@@ -45,14 +45,14 @@ export function keyPart(given: unknown): string {
 
 /** Fixed-window counters. A key has one round of writes in flight, and calls that arrive meanwhile share the next. */
 export class WindowCounters {
-  protected readonly kv: ExtendedKv;
+  protected readonly kv: Kv;
   protected readonly call: CallOptions;
   readonly #waiting = new Map<string, Merged[]>();
   #calls = 0;
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT */
   constructor(kv: AnyKv, options: RateLimitStoreOptions) {
-    this.kv = adapterView(kv, options, { prefix: true, timeoutMs: true, slack: true }, 'rate-limit/') as ExtendedKv;
+    this.kv = adapterView(kv, options, { prefix: true, timeoutMs: true, slack: true }, 'rate-limit/');
     const { timeoutMs } = options;
     if (timeoutMs !== undefined && !(typeof timeoutMs === 'number' && timeoutMs > 0))
       throw invalid('timeoutMs', 'must be a positive number of ms');

@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { checkMethods, type AnyKv, type CoterieKv } from '@coterie/kv';
+import { checkMethods, type AnyKv } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import type { Adapter } from 'socket.io-adapter';
 import { adapterView } from '../adapters/text-store.js';
@@ -32,6 +32,6 @@ export function createChannelAdapter(kv: AnyKv, options?: unknown): (namespace: 
     checkNamespace(namespace);
     if (namespace.name === '/' && recoveryOf(namespace.server))
       report('connectionStateRecovery has no effect', 'it needs createAdapter instead of createChannelAdapter');
-    return inRootContext(() => new CoterieChannelAdapter(namespace, view as CoterieKv, report));
+    return inRootContext(() => new CoterieChannelAdapter(namespace, view, report));
   };
 }

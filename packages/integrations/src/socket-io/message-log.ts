@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { onceAborted, type CoterieKv, type Kv, type Lease } from '@coterie/kv';
+import { onceAborted, type Kv, type Lease } from '@coterie/kv';
 import { clockOf, repeat, revisionIsGone, sleep } from '@coterie/recipes/runtime';
 import { wallNow } from '@coterie/system';
 import { backlogMax, type Backlog } from './backlog.js';
@@ -141,13 +141,12 @@ export class MessageLog {
 
   /** A server that has just started must be able to recover the clients of the one that it replaces. */
   async #loadBacklog(revision: number): Promise<void> {
-    const { backlog } = this.#parts;
-    const kv = this.#parts.kv as Partial<CoterieKv<string, Uint8Array>>;
+    const { backlog, kv } = this.#parts;
     if (backlog === undefined) return;
     const loaded: { value: Uint8Array; modRevision: number }[] = [];
-    let [bytes, completeAfter] = [0, endOf(kv.history === undefined ? revision : 0)];
+    let [bytes, completeAfter] = [0, endOf(0)];
     const sinceMs = wallNow() - backlog.keepMs;
-    for await (const event of kv.history?.(messagesKey, { revision, signal: this.#closing.signal }) ?? []) {
+    for await (const event of kv.history(messagesKey, { revision, signal: this.#closing.signal })) {
       if (event.type === 'delete') continue;
       const { value, modRevision, version } = event.entry;
       loaded.push(event.entry);

@@ -1,19 +1,13 @@
 import { createHash } from 'node:crypto';
 import { hasCode } from '@coterie/errors';
-import {
-  onceAborted,
-  type ChannelGap,
-  type ChannelMessage,
-  type ChannelSubscription,
-  type CoterieKv,
-} from '@coterie/kv';
+import { onceAborted, type ChannelGap, type ChannelMessage, type ChannelSubscription, type Kv } from '@coterie/kv';
 import { clockOf, sleep } from '@coterie/recipes/runtime';
 import { decodeMessage, encodeMessage, headOf, type Envelope } from './cluster-messages.js';
 import type { Report } from './report.js';
 
 /** What {@link NamespaceChannels} needs. */
 export interface NamespaceChannelsParts {
-  readonly kv: CoterieKv;
+  readonly kv: Kv;
   readonly namespace: string;
   /** The id of this server. */
   readonly uid: string;

@@ -1,6 +1,6 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import type { VersionsPage, VersionsRequest } from '../engine/engine.js';
-import type { KeyHistoryOptions } from './coterie-kv.js';
+import type { KeyHistoryOptions } from './kv.js';
 import type { IterateContext } from './iterate-entries.js';
 import { optionalInteger } from './options/arguments.js';
 import { controlOf, throwIfAborted } from './options/call-control.js';
@@ -10,7 +10,7 @@ import type { WatchEvent } from './watch/watch.js';
 
 type Events = AsyncGenerator<WatchEvent<unknown, unknown>, void>;
 
-/** Implements `CoterieKv.history`. The key is copied now, but invalid arguments are thrown by the first `next`. */
+/** Implements `Kv.history`. The key is copied now, but invalid arguments are thrown by the first `next`. */
 export function keyHistory(context: IterateContext, key: unknown, opts: KeyHistoryOptions | undefined): Events {
   try {
     const read = getRequest(context.codec, key, opts, 'history');

@@ -39,7 +39,7 @@ export async function readKeys(
   return keys.map((key) => found.get(key));
 }
 
-/** Reads the remaining time of a key. See `ExtendedKv.ttl`. */
+/** Reads the remaining time of a key. See `Kv.ttl`. */
 export async function readTtl(engine: KvEngine, key: BinaryKey, left: () => CallControl): Promise<number | undefined> {
   const request = { ...keysRequest([key], { consistency: 'linearizable' }), keysOnly: true, ttl: true };
   for (let attempt = 0; attempt < ttlAttempts; attempt++) {

@@ -6,9 +6,6 @@ export interface Logger {
   error(obj: object, msg?: string): void;
 }
 
-/** Options that also allow `logger: false`. Their own type does not, because programs read a `Logger` from it. */
-export type OrSilent<T> = T extends unknown ? T | (Omit<T, 'logger'> & { logger?: Logger | false | undefined }) : never;
-
 const ignore = (): void => undefined;
 
 /** Stands for `logger: false`. */

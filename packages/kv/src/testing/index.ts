@@ -1,5 +1,5 @@
 /**
- * A conformance suite for any `Kv`, and a minimal reference model of the store.
+ * A minimal reference model of the store.
  *
  * @packageDocumentation
  * @example
@@ -11,6 +11,5 @@
  * await kv.put('a', '1');
  * ```
  */
-export { kvSuite, type KvUnderTest, type Register, type Suite } from '../testing/kv-suite.js';
 export { ModelEngine, type ModelEngineOptions } from '../testing/model-engine.js';
 export { NaiveModel } from '../testing/naive-model.js';

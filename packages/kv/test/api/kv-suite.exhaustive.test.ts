@@ -5,7 +5,7 @@ import type { KvEngine } from '../../src/engine/engine.js';
 import { serveEngine } from '../../src/engine/serve-engine.js';
 import { createKv } from '../../src/api/create-kv.js';
 import { KvLifecycle } from '../../src/api/runtime/lifecycle.js';
-import { kvSuite, type KvUnderTest } from '../../src/testing/kv-suite.js';
+import { kvSuite, type KvUnderTest } from '../suite/kv-suite.js';
 import { ModelEngine } from '../../src/testing/model-engine.js';
 
 /** Closes in the same order as a real store: handlers, then views, then the engine. */

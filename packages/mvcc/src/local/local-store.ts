@@ -4,7 +4,7 @@ import type { ByteSink } from '../backup/byte-streams.js';
 import {
   callControl,
   type CallOptions,
-  type CoterieKv,
+  type Kv,
   KvHandle,
   pacingRetries,
   type KvLimits,
@@ -24,7 +24,7 @@ export interface StoreClosed {
  * An open store keeps the process alive (see `unref`). A failure never throws from a timer: it appears in `closed` and
  * in the next call's error.
  */
-export interface KvStore extends CoterieKv, AsyncDisposable {
+export interface KvStore extends Kv, AsyncDisposable {
   /** Resolves with the reason once this store has stopped serving. Never rejects. */
   readonly closed: Promise<StoreClosed>;
   /** Returns internal metrics for tests, benchmarks and support, such as the state hash, syncs and pending writes. */

@@ -15,7 +15,6 @@ import {
   systemScheduler,
   type KvLimits,
   type Logger,
-  type OrSilent,
 } from '@coterie/kv';
 import type { Durability } from './local-log.js';
 import { resolveStoreLimits } from './local-limits.js';
@@ -58,7 +57,7 @@ export interface OpenStoreOptions extends StoreLimitsOption {
    */
   readonly memoryBytes?: number | undefined;
   /** Without a logger, problems that need an operator become process warnings. `false` turns those off. */
-  readonly logger?: Logger | undefined;
+  readonly logger?: Logger | false | undefined;
   /** Monotonic time, in ms. Default: `performance.now` and timers. */
   readonly clock?: Clock | undefined;
 }
@@ -83,7 +82,7 @@ const known: Readonly<Record<keyof OpenStoreOptions, true>> = {
  * @throws CoterieError ERR_INVALID_ARGUMENT before anything is opened; ERR_DATA_DIR_IN_USE, or ERR_DATA_DIR_MISMATCH
  *   for a peer's directory, before anything is written; ERR_CORRUPT, ERR_STORAGE
  */
-export async function openStore(options: OrSilent<OpenStoreOptions>): Promise<KvStore> {
+export async function openStore(options: OpenStoreOptions): Promise<KvStore> {
   const open = await inRootContext(() => openStoreEngine(options as OpenStoreOptions));
   return new LocalStore({ ...open, closeTimeoutMs: options.closeTimeoutMs ?? 5000 });
 }

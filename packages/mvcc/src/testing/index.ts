@@ -15,23 +15,13 @@
  */
 export {
   MemoryDisk,
-  // An earlier name of `MemoryDisk`.
-  MemoryDisk as SimDisk,
   SimulatedStop,
   type DiskCounters,
   type DiskFaults,
   type MemoryDiskOptions,
-  type MemoryDiskOptions as SimDiskOptions,
   type DiskOperation,
   type DiskSaboteur,
   type DiskStrike,
 } from '@coterie/wal/testing';
 export { type OrderedOperation, type OrderedSaboteur, ModelOrderedStores, type Complete } from '@coterie/store/testing';
-export {
-  kvSuite,
-  type KvUnderTest,
-  type Register,
-  type Suite,
-  ModelEngine,
-  type ModelEngineOptions,
-} from '@coterie/kv/testing';
+export { ModelEngine, type ModelEngineOptions } from '@coterie/kv/testing';

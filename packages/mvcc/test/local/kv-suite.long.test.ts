@@ -4,7 +4,7 @@ import { connectEngine, serveEngine } from '@coterie/kv';
 import { localSurface, type LocalEngine } from '../../src/local/engine.js';
 import { LocalStore } from '../../src/local/local-store.js';
 import { openStore, openStoreEngine } from '../../src/local/open-store.js';
-import { kvSuite, type KvUnderTest } from '@coterie/kv/testing';
+import { kvSuite, type KvUnderTest } from '../../../kv/test/suite/kv-suite.js';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();

@@ -1,7 +1,7 @@
 import type { CommittedEntry } from '@coterie/raft';
 import { encodeExpireLeases, refusalError, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
 import {
-  type CoterieKv,
+  type Kv,
   KvRoot,
   type EngineStream,
   type GetRequest,
@@ -58,7 +58,7 @@ export class Member implements KvEngine {
   #open = new Map<number, Open>();
   readonly #failures: Error[] = [];
   /** Replaced at each restart. */
-  kv!: CoterieKv<Uint8Array, Uint8Array>;
+  kv!: Kv<Uint8Array, Uint8Array>;
 
   constructor(seed: number, log: LogWriter, more: Partial<StoreLimits> = {}) {
     this.#world = new World(seed);

@@ -1,5 +1,5 @@
 import type { CoterieError } from '@coterie/errors';
-import type { CallOptions, CoterieKv, EndlessOptions } from '@coterie/kv';
+import type { CallOptions, Kv, EndlessOptions } from '@coterie/kv';
 import type { BackupOptions, BackupReport, ByteSink } from '@coterie/mvcc';
 import type { PeerDiagnostics, PeerStatus, QuotaInfo } from './engine.js';
 import type { PeerMetrics } from './metrics.js';
@@ -41,7 +41,7 @@ export interface Quotas {
  * An open peer keeps the process alive (see `unref`). It installs no signal handlers. A failure never throws from a
  * timer or emits an unhandled `'error'` event: it appears in `status()`, in `closed` and in the next call's error.
  */
-export interface Peer extends CoterieKv, AsyncDisposable {
+export interface Peer extends Kv, AsyncDisposable {
   readonly name: string;
   /**
    * Resolves once a leader is known and this peer has applied everything committed before the call. A new member also

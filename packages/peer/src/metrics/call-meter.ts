@@ -21,8 +21,8 @@ export class CallMeter {
   /** By error code, of which there is a fixed set. */
   readonly #failed = new Map(commonFailures.map((code) => [code, 0]));
 
-  /** Counts a write of this process, and passes its result on. Optional, so that released types stay assignable. */
-  readonly countApplied? = (result: WriteResult): WriteResult => {
+  /** Counts a write of this process, and passes its result on. */
+  readonly countApplied = (result: WriteResult): WriteResult => {
     this.#applied++;
     return result;
   };

@@ -216,26 +216,6 @@ export class LinkDirectory {
     return true;
   }
 
-  /** @deprecated Use {@link enter}. */
-  begin(founders: readonly Founder[]): void {
-    this.enter({ memberId: founders.findIndex(({ name }) => name === this.#name) + 1, founders });
-  }
-
-  /** @deprecated Use {@link linkOfMember} and {@link nameOfLink}. */
-  nameOfMember(id: NodeId): string | undefined {
-    return this.nameOfLink(this.linkOfMember(id) ?? 0);
-  }
-
-  /** @deprecated Use {@link memberOfLink}: two links may have one name. */
-  memberOfName(name: string): NodeId | undefined {
-    return this.memberOfLink(this.linkNamed(name)?.id ?? 0);
-  }
-
-  /** @deprecated Use {@link heardOn}. */
-  heardFrom(name: string): NodeId | undefined {
-    return this.heardOn(this.linkNamed(name)?.id ?? 0);
-  }
-
   // --------------------------------------------------------------------------------------------------------- addresses
 
   /** The address of a member for display: the configured one, unless its record's address is dialed instead. */

@@ -131,7 +131,7 @@ export class PeerProblems {
     record.wait = { part, ms, untilMs: this.#now() + waitKeptMs };
   }
 
-  /** Reports the recent waits as problems, once they have done harm. A new `reason` would break released types. */
+  /** Reports the recent waits as problems, once they have done harm. */
   showWaits(): void {
     for (const [key, { wait }] of this.#records) {
       const message = (): string => slowTexts[wait!.part](wait!.ms);

@@ -52,7 +52,7 @@ export type ClusterOptions = ClusterBase &
     | { solo: true; peers?: undefined; join?: undefined; dns?: undefined; discovery?: undefined }
   );
 
-interface ListenBase<Tls> {
+interface ListenBase {
   /**
    * `'secret'` encrypts connections without certificates, and `cluster.secret` authenticates both ends.
    *
@@ -62,7 +62,7 @@ interface ListenBase<Tls> {
    * With `server`, these settings apply to outgoing connections. Incoming connections are asked for a certificate only
    * if the server was created with `requestCert`.
    */
-  tls?: (SecureContextOptions & CertificateFiles) | Tls | undefined;
+  tls?: (SecureContextOptions & CertificateFiles) | 'secret' | undefined;
   /** Browser origins that may connect, such as `https://app.example`. Default: none. */
   origins?: readonly string[] | undefined;
   /** The transport's limits, such as `maxClients`. See `docs/reference/limits.md`. */
@@ -70,11 +70,11 @@ interface ListenBase<Tls> {
 }
 
 /** Where the peer listens: on its own port, on a path of the application's server, or on its streams. */
-export type ListenOptions<Tls extends 'secret' = 'secret', On = ListenOnStreams> = ListenBase<Tls> &
+export type ListenOptions = ListenBase &
   (
     | { port: number; host?: string | undefined; server?: undefined; path?: undefined; streams?: undefined }
     | { server: HttpServer | HttpsServer; path: string; port?: undefined; host?: undefined; streams?: undefined }
-    | (On & { server?: undefined; path?: undefined; port?: undefined; host?: undefined })
+    | (ListenOnStreams & { server?: undefined; path?: undefined; port?: undefined; host?: undefined })
   );
 
 /** Options of a peer whose engine runs in a worker thread. See `docs/operations/engine-thread.md`. */
@@ -87,12 +87,12 @@ export interface ThreadOptions {
 }
 
 /** Options of {@link openPeer}. `undefined` selects the default. */
-export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStreams> extends PeerLimitsOption {
+export interface PeerOptions extends PeerLimitsOption {
   /** The member's name. It must be unique in the cluster and stable across restarts. */
   name: string;
   /** The data directory. With `':memory:'`, all data is in memory, and a restart wipes this member. */
   dataDir: string;
-  listen?: ListenOptions<Tls, On> | undefined;
+  listen?: ListenOptions | undefined;
   /** A custom transport, used instead of `listen`. */
   transport?: Transport | undefined;
   /** The address that other peers dial. Default: this peer's URL in `cluster.peers`, or else from `listen`. */
@@ -153,7 +153,7 @@ export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStrea
    */
   memoryBytes?: number | undefined;
   /** Without a logger, problems that need an operator become process warnings. `false` turns those off. */
-  logger?: Logger | undefined;
+  logger?: Logger | false | undefined;
   clock?: Clock | undefined;
   /**
    * Maintains the set of voters, and removes dead members (`docs/operations/cluster-formation.md`). Default: on with
@@ -165,10 +165,7 @@ export interface PeerOptions<Tls extends 'secret' = 'secret', On = ListenOnStrea
 /**
  * Options of {@link openPeer} that all replicas can share, with `cluster.dns`, `cluster.discovery` or `cluster.join`.
  */
-export interface ReplicaOptions<Tls extends 'secret' = 'secret', On = ListenOnStreams> extends Omit<
-  PeerOptions<Tls, On>,
-  'name'
-> {
+export interface ReplicaOptions extends Omit<PeerOptions, 'name'> {
   /** Default: the name in `dataDir`, or else the host name followed by the listening address and port. */
   name?: string | undefined;
   cluster: ClusterOptions & { peers?: undefined; solo?: undefined };

@@ -1,6 +1,6 @@
 import { onStopRequest, stopSignals, timerMsMax } from '@coterie/system';
 import { invalid } from '@coterie/errors';
-import { checkOptionNames, guardedLogger, loggerFor, shown, type Logger, type OrSilent } from '@coterie/kv';
+import { checkOptionNames, guardedLogger, loggerFor, shown, type Logger } from '@coterie/kv';
 import { CloseInOrder, defaultDownloadMs, defaultDrainMs } from './close-in-order.js';
 import type { Closing } from './close-thing.js';
 import { endBySignal } from './end-process.js';
@@ -27,7 +27,7 @@ export interface CloseOnSignalsOptions {
    */
   downloadMs?: number | undefined;
   /** Without a logger, problems that need an operator become process warnings. `false` turns those off. */
-  logger?: Logger | undefined;
+  logger?: Logger | false | undefined;
 }
 
 const known: Readonly<Record<keyof CloseOnSignalsOptions, true>> = {
@@ -78,7 +78,7 @@ const groups = globalThis as unknown as Record<symbol, { lists: Set<CloseInOrder
  * @returns a disposable that removes the handlers
  * @throws CoterieError ERR_INVALID_ARGUMENT for an item that cannot be closed, or an unknown or invalid option
  */
-export function closeOnSignals(things: readonly Closing[], opts: OrSilent<CloseOnSignalsOptions> = {}): Disposable {
+export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsOptions = {}): Disposable {
   if (typeof opts !== 'object' || opts === null || Array.isArray(opts))
     throw invalid('opts', `must be an object such as { timeoutMs: 5000 }, or omitted, not ${shown(opts)}`);
   checkOptionNames('', opts, known);

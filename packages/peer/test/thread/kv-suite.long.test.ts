@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { kvSuite, type KvUnderTest } from '@coterie/mvcc/testing';
+import { kvSuite, type KvUnderTest } from '../../../kv/test/suite/kv-suite.js';
 import { afterAll, it } from 'vitest';
 import { openPeer } from '../../src/index.js';
 

@@ -1,4 +1,4 @@
-import type { AnyKv, OrSilent } from '@coterie/kv';
+import type { AnyKv } from '@coterie/kv';
 import { keyOf } from '../kernel/names.js';
 import { checkInteger } from '../kernel/numbers.js';
 import { ticketsOf } from '../kernel/queue.js';
@@ -36,7 +36,7 @@ export interface Barriers {
  * }
  * ```
  */
-export function createBarriers(kv: AnyKv, opts?: OrSilent<SessionOptions>): Barriers {
+export function createBarriers(kv: AnyKv, opts?: SessionOptions): Barriers {
   const sessions = sessionsOf(kv, opts);
   return {
     barrier: (name) => barrierAt(kv.withEncoding({ key: 'utf8', value: 'utf8' }), keyOf('barrier', name), sessions),

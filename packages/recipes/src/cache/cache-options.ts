@@ -1,5 +1,5 @@
 import { invalidWrite } from '@coterie/errors';
-import { isPlainObject, type AnyKv, type OrSilent } from '@coterie/kv';
+import { isPlainObject, type AnyKv } from '@coterie/kv';
 import { checkFunction, checkObject, optionsOf } from '../kernel/arguments.js';
 import { backgroundOf, type Background, type BackgroundOptions } from '../kernel/background.js';
 import { keyOf } from '../kernel/names.js';
@@ -65,7 +65,7 @@ export interface CacheSettings extends Background {
 const entriesMax = 10_000_000;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
-export function cacheSettings(kv: AnyKv, opts: OrSilent<CacheOptions<unknown>>): CacheSettings {
+export function cacheSettings(kv: AnyKv, opts: CacheOptions<unknown>): CacheSettings {
   const lifetimes = ['ttlMs', 'staleWhileRevalidateMs', 'negativeTtlMs', 'jitter'] as const;
   const timeouts = ['maxStaleMs', 'loadTimeoutMs'] as const;
   const given = optionsOf(opts, ['name', 'load', ...lifetimes, 'l1', 'l2', ...timeouts, 'logger', 'clock']);

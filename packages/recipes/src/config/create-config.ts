@@ -1,12 +1,4 @@
-import {
-  guardedLogger,
-  loggerFor,
-  type AnyKv,
-  type CallOptions,
-  type Kv,
-  type Logger,
-  type OrSilent,
-} from '@coterie/kv';
+import { guardedLogger, loggerFor, type AnyKv, type CallOptions, type Kv, type Logger } from '@coterie/kv';
 import { callOptions, checkFlag, checkFunction, endlessOptions, optionsOf } from '../kernel/arguments.js';
 import { loggerOf } from '../kernel/background.js';
 import { Deadline } from '../kernel/call.js';
@@ -102,7 +94,7 @@ async function listNamespaces(kv: Kv, clock: RecipeClock, opts: CallOptions | un
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
  * ```ts
- * import { createConfig, type Kv } from 'coterie';
+ * import { createConfig } from 'coterie';
  *
  * export async function raiseTimeout(kv: Kv): Promise<number> {
  *   const namespace = createConfig(kv).namespace<{ timeoutMs: number }>('pay/prod');
@@ -113,7 +105,7 @@ async function listNamespaces(kv: Kv, clock: RecipeClock, opts: CallOptions | un
  * }
  * ```
  */
-export function createConfig(kv: AnyKv, opts?: OrSilent<ConfigOptions>): ConfigCentre {
+export function createConfig(kv: AnyKv, opts?: ConfigOptions): ConfigCentre {
   const checked = optionsOf(opts, ['ttlMs', 'logger', 'clock', 'randomBytes', ...policyOptions]);
   const { ttlMs, logger, clock: ownClock, randomBytes = systemRandomBytes, ...defaults } = checked;
   const sessions = sessionsOf(kv, { ttlMs, logger, clock: ownClock });

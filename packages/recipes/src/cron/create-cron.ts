@@ -1,4 +1,4 @@
-import type { AnyKv, CallOptions, OrSilent } from '@coterie/kv';
+import type { AnyKv, CallOptions } from '@coterie/kv';
 import { callOptions, checkFunction } from '../kernel/arguments.js';
 import { loggerOf } from '../kernel/background.js';
 import { Call } from '../kernel/call.js';
@@ -62,7 +62,7 @@ export interface Cron<T extends AnyKv> {
  * }
  * ```
  */
-export function createCron<T extends AnyKv>(kv: T, opts?: OrSilent<SessionOptions>): Cron<T> {
+export function createCron<T extends AnyKv>(kv: T, opts?: SessionOptions): Cron<T> {
   const sessions = sessionsOf(kv, opts);
   const [{ clock }, logger] = [sessions, loggerOf(kv, opts?.logger)];
   return {

@@ -1,4 +1,4 @@
-import type { AnyKv, OrSilent } from '@coterie/kv';
+import type { AnyKv } from '@coterie/kv';
 import { keyOf } from '../kernel/names.js';
 import type { Queue } from '../kernel/queue.js';
 import { alone } from '../kernel/rules.js';
@@ -36,7 +36,7 @@ export interface Elections<T extends AnyKv> {
  * }
  * ```
  */
-export function createElections<T extends AnyKv>(kv: T, opts?: OrSilent<SessionOptions>): Elections<T> {
+export function createElections<T extends AnyKv>(kv: T, opts?: SessionOptions): Elections<T> {
   const sessions = sessionsOf(kv, opts);
   return {
     election<D>(name: string): Election<T, D> {

@@ -1,4 +1,4 @@
-import { loggerFor, type AnyKv, type Logger, type OrSilent } from '@coterie/kv';
+import { loggerFor, type AnyKv, type Logger } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { checkObject } from './arguments.js';
 import { startTimer, unref, type RecipeClock } from './system-clock.js';
@@ -7,7 +7,7 @@ import { clockOf, placeIn } from './unfenced.js';
 /** Options of recipes that work in the background without a session. */
 export interface BackgroundOptions {
   /** Receives background errors; `false` silences them. Default: the logger of the `Kv`. */
-  logger?: Logger | undefined;
+  logger?: Logger | false | undefined;
   /** Default: the clock of the `Kv`. */
   clock?: RecipeClock | undefined;
 }
@@ -19,7 +19,7 @@ export interface Background {
 }
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
-export function backgroundOf(kv: AnyKv, { logger, clock = clockOf(kv) }: OrSilent<BackgroundOptions>): Background {
+export function backgroundOf(kv: AnyKv, { logger, clock = clockOf(kv) }: BackgroundOptions): Background {
   checkObject(clock, 'clock', ['now', 'setInterval', 'clearInterval']);
   if (logger !== undefined && logger !== false) checkObject(logger, 'logger', ['warn', 'error']);
   return { logger: loggerOf(kv, logger), clock };

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { loggerFor, type AnyKv, type CallOptions, type Kv, type Logger, type OrSilent } from '@coterie/kv';
+import { loggerFor, type AnyKv, type CallOptions, type Kv, type Logger } from '@coterie/kv';
 import { inRootContext } from '@coterie/system';
 import { checkKv, optionsOf } from './arguments.js';
 import { backgroundOf, type Background } from './background.js';
@@ -17,7 +17,7 @@ export interface SessionOptions {
    */
   ttlMs?: number | undefined;
   /** Receives background errors and retries; `false` silences them. Default: the logger of the `Kv`. */
-  logger?: Logger | undefined;
+  logger?: Logger | false | undefined;
   /** Default: the clock of the `Kv`. */
   clock?: RecipeClock | undefined;
 }
@@ -105,7 +105,7 @@ export class Sessions {
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
-export function sessionsOf(kv: AnyKv, opts?: OrSilent<SessionOptions>): Sessions {
+export function sessionsOf(kv: AnyKv, opts?: SessionOptions): Sessions {
   checkKv(kv);
   const { ttlMs = defaultTtlMs, ...given } = optionsOf(opts, ['ttlMs', 'logger', 'clock']);
   checkInteger('ttlMs', ttlMs, 100, ttlMsMax);

@@ -1,5 +1,5 @@
 import { invalidWrite } from '@coterie/errors';
-import type { AnyKv, OrSilent } from '@coterie/kv';
+import type { AnyKv } from '@coterie/kv';
 import { optionsOf } from '../kernel/arguments.js';
 import { backgroundOf, type Background, type BackgroundOptions } from '../kernel/background.js';
 import { keyOf } from '../kernel/names.js';
@@ -53,7 +53,7 @@ export interface LimiterSettings extends Background, Limit {
 const permitsMax = 1e9;
 
 /** @throws CoterieError ERR_INVALID_ARGUMENT */
-export function limiterSettings(kv: AnyKv, opts: OrSilent<RateLimiterOptions>): LimiterSettings {
+export function limiterSettings(kv: AnyKv, opts: RateLimiterOptions): LimiterSettings {
   const leased = ['blockSize', 'leaseMs'] as const;
   const outage = ['onUnavailable', 'localShare', 'timeoutMs'] as const;
   const given = optionsOf(opts, ['name', 'rate', 'perMs', 'burst', 'mode', ...leased, ...outage, 'logger', 'clock']);

@@ -1,5 +1,5 @@
 import { CoterieError, invalidWrite } from '@coterie/errors';
-import type { AnyKv, CallOptions, EndlessOptions, OrSilent } from '@coterie/kv';
+import type { AnyKv, CallOptions, EndlessOptions } from '@coterie/kv';
 import { acquire } from '../kernel/acquire.js';
 import { callOptions, checkFlag, optionsOf } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
@@ -102,7 +102,7 @@ export interface Locks<T extends AnyKv> {
  * }
  * ```
  */
-export function createLocks<T extends AnyKv>(kv: T, opts?: OrSilent<SessionOptions>): Locks<T> {
+export function createLocks<T extends AnyKv>(kv: T, opts?: SessionOptions): Locks<T> {
   const sessions = sessionsOf(kv, opts);
   const tickets = ticketsOf(kv);
   const queueOf = (kind: Kind, name: string, rule: Queue['rule'], what: string): Queue => ({

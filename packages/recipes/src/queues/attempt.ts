@@ -27,10 +27,6 @@ export interface QueueJob<T> {
   complete<const S extends readonly AnyOp[] = [], const F extends readonly AnyOp[] = []>(
     spec: TxnSpec<S, F>,
   ): Promise<TxnResult<S, F, unknown, unknown>>;
-}
-
-/** A {@link QueueJob} with `progress`. Every job is one. `QueueJob` lacks it, so that typed fakes stay valid. */
-export interface ExtendedQueueJob<T> extends QueueJob<T> {
   /**
    * Stores a JSON value of up to 4 KiB for `queue.get`. Awaiting it is optional, and calls in quick succession share a
    * write. A failed write is only logged, and a job that this worker has lost is not changed.
@@ -40,7 +36,7 @@ export interface ExtendedQueueJob<T> extends QueueJob<T> {
   progress(value: unknown): Promise<void>;
 }
 
-export type Handler = (job: ExtendedQueueJob<unknown>) => unknown;
+export type Handler = (job: QueueJob<unknown>) => unknown;
 
 const errorLengthMax = 2_000;
 const stackLengthMax = 4_000;

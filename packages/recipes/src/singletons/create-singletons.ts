@@ -1,4 +1,4 @@
-import type { AnyKv, OrSilent } from '@coterie/kv';
+import type { AnyKv } from '@coterie/kv';
 import { electionAt } from '../elections/election.js';
 import { loggerOf } from '../kernel/background.js';
 import { keyOf } from '../kernel/names.js';
@@ -43,7 +43,7 @@ export interface Singletons<T extends AnyKv> {
  * }
  * ```
  */
-export function createSingletons<T extends AnyKv>(kv: T, opts?: OrSilent<SessionOptions>): Singletons<T> {
+export function createSingletons<T extends AnyKv>(kv: T, opts?: SessionOptions): Singletons<T> {
   const sessions = sessionsOf(kv, opts);
   const logger = loggerOf(kv, opts?.logger);
   return {

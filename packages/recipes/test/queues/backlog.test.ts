@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import type { Jsonified } from '@coterie/kv';
 import { describe, expect, it, vi } from 'vitest';
-import { createLocks, type CoterieQueue, type ListedJob, type QueueListState } from '../../src/index.js';
+import { createLocks, type Queue, type ListedJob, type QueueListState } from '../../src/index.js';
 import { failure, threeProcesses, type World } from '../world.js';
 import { counted, held, queueIn, upTo } from './support.js';
 
@@ -10,11 +10,7 @@ const hourMs = 3_600_000;
 const jobs = (count: number, opts = {}) => upTo(count).map((data) => ({ data, ...opts }));
 const named = (count: number) => upTo(count).map((data) => ({ data, id: `job/${data}` }));
 
-async function listAll<T>(
-  queue: CoterieQueue<T>,
-  state: QueueListState,
-  limit = 200,
-): Promise<ListedJob<Jsonified<T>>[]> {
+async function listAll<T>(queue: Queue<T>, state: QueueListState, limit = 200): Promise<ListedJob<Jsonified<T>>[]> {
   const all: ListedJob<Jsonified<T>>[] = [];
   for (;;) {
     const page = await queue.list(state, { limit, after: all.at(-1)?.cursor });
@@ -23,7 +19,7 @@ async function listAll<T>(
   }
 }
 
-const dataIn = async <T>(queue: CoterieQueue<T>, state: QueueListState) =>
+const dataIn = async <T>(queue: Queue<T>, state: QueueListState) =>
   (await listAll(queue, state)).map(({ data }) => data);
 
 /** Runs `act` after each range read, before its caller gets the result. The reads of `act` do not count. */
@@ -288,7 +284,7 @@ describe.each([false, true].flatMap((delayed) => upTo(delayed ? 4 : 2).map((read
   'drain({ delayed: $delayed }), if after its read $read',
   ({ delayed, read }) => {
     /** The queue has the waiting job `x`, and the delayed job `soon`. */
-    async function drainDuring(act: (queue: CoterieQueue<string>, world: World) => unknown) {
+    async function drainDuring(act: (queue: Queue<string>, world: World) => unknown) {
       const { world, a, b } = threeProcesses();
       const queue = queueIn<string>(b);
       await queue.addBulk([

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { describe, expect, it, vi } from 'vitest';
-import { createQueue, UnrecoverableError, type ExtendedQueueJob, type Queue, type QueueJob } from '../../src/index.js';
+import { createQueue, UnrecoverableError, type QueueJob, type Queue } from '../../src/index.js';
 import { failure, threeProcesses, type Process } from '../world.js';
 import { counted, queueIn, upTo } from './support.js';
 
@@ -12,9 +12,8 @@ const keysOf = async (world: { keys(): Promise<string[]> }) =>
 
 /** A handler whose jobs run until the test ends them. */
 function held() {
-  const runs: { job: ExtendedQueueJob<unknown>; finish(result?: unknown): void; fail(error: unknown): void }[] = [];
-  const handler = (job: ExtendedQueueJob<unknown>) =>
-    new Promise((finish, fail) => void runs.push({ job, finish, fail }));
+  const runs: { job: QueueJob<unknown>; finish(result?: unknown): void; fail(error: unknown): void }[] = [];
+  const handler = (job: QueueJob<unknown>) => new Promise((finish, fail) => void runs.push({ job, finish, fail }));
   return { runs, handler };
 }
 
@@ -349,7 +348,7 @@ describe('typical mistakes', () => {
       expect(() => queueIn(a, { resultRetentionMs })).toThrow(/resultRetentionMs/);
   });
 
-  it('keeps a queue assignable to the released interface', () => {
+  it('lets a type that names no result accept any queue', () => {
     const queue: Queue<number> = createQueue<number, string>(threeProcesses().a.kv, { name: 'q' });
     const inferred: Queue<number> = createQueue(threeProcesses().a.kv, { name: 'q' });
     expect([queue.name, inferred.name]).toEqual(['q', 'q']);

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import { KvLifecycle, KvRoot, type CallOptions, type CoterieKv, type KvEngine } from '@coterie/kv';
+import { KvLifecycle, KvRoot, type CallOptions, type Kv, type KvEngine } from '@coterie/kv';
 import { epochMs } from '../sim-member.js';
 import type { HostProcess } from './host.js';
 import { valueOf, type Connection, type Party, type Published, type Subscribed } from './ledger.js';
@@ -16,7 +16,7 @@ export interface Listening {
 /** One handle of the public API. It records its calls and their results in the ledger. */
 export class Handle implements Party {
   readonly name: string;
-  readonly kv: CoterieKv;
+  readonly kv: Kv;
   readonly subscriptions = new Set<Listening>();
   connection: Connection;
   isOpen = true;

@@ -2,7 +2,7 @@ import { guardedLogger } from '@coterie/kv';
 import type { SeededRandom } from '@coterie/raft/testing';
 import {
   createQueue,
-  type CoterieQueue,
+  type Queue,
   type QueueJob,
   type QueueJobOptions,
   type QueueOptions,
@@ -27,7 +27,7 @@ export class JobQueues extends RecipeUse {
   override readonly counts = ['job deduplicated', 'job effects committed', 'job effects refused', 'queue paused'];
   protected readonly ledger: JobLedger;
   readonly #name: string;
-  readonly #queues = new Map<RecipeProcess, CoterieQueue<number>>();
+  readonly #queues = new Map<RecipeProcess, Queue<number>>();
   /** What calls have returned. It is compared with the history at the end. */
   readonly #added = new Map<number, boolean>();
   readonly #completed: { readonly data: number; readonly revision: number }[] = [];
@@ -170,7 +170,7 @@ export class JobQueues extends RecipeUse {
   /** What the handle with this number has in addition. */
   protected queueOptions?(serial: number): Partial<QueueOptions>;
 
-  protected queueIn(app: RecipeProcess): CoterieQueue<number> {
+  protected queueIn(app: RecipeProcess): Queue<number> {
     const randomBytes = serialBytes(this.#queues.size);
     const opts = { name: this.#name, failedRetentionMs: 20_000, clock: app.clock, logger: guardedLogger(undefined) };
     const queue =

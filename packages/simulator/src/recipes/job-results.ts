@@ -4,7 +4,7 @@ import type { SeededRandom } from '@coterie/raft/testing';
 import {
   createRateLimiter,
   UnrecoverableError,
-  type ExtendedQueueJob,
+  type QueueJob,
   type QueueJobOptions,
   type QueueOptions,
   type QueueWorker,
@@ -58,7 +58,7 @@ export class JobResults extends JobQueues {
   protected override startWorker(app: RecipeProcess, opts: QueueWorkerOptions<number>, handler?: Handler): QueueWorker {
     // The workers that drain the queue have no handler, and no limiter either.
     const permits = handler !== undefined && this.ledger.jobs.length % 2 === 0 ? { left: 0 } : undefined;
-    const run = (job: ExtendedQueueJob<number>): Promise<unknown> => {
+    const run = (job: QueueJob<number>): Promise<unknown> => {
       if (permits !== undefined) {
         if (--permits.left < 0) this.ledger.report(job.data, 'starts without a permit');
         this.context.count('job started with a permit');
@@ -73,7 +73,7 @@ export class JobResults extends JobQueues {
     });
   }
 
-  async #runWithResult(app: RecipeProcess, job: ExtendedQueueJob<number>, handler?: Handler): Promise<unknown> {
+  async #runWithResult(app: RecipeProcess, job: QueueJob<number>, handler?: Handler): Promise<unknown> {
     const { data, attempt } = job;
     const index = this.#outcomes.runs.length;
     const hasBadResult = index % badResultEvery === 0;
@@ -98,7 +98,7 @@ export class JobResults extends JobQueues {
   }
 
   /** Counts a worker's permits. Since its last request for permits, a job must have been waiting. */
-  #limiter(app: RecipeProcess, permits: { left: number }): RateLimiter {
+  #limiter(app: RecipeProcess, permits: { left: number }): Pick<RateLimiter, 'name' | 'take'> {
     const { time } = this.context.world;
     const limiter = createRateLimiter(app.kv, { ...limit, clock: app.clock });
     let last = { calledMs: -1, revision: this.recorded };

@@ -1,5 +1,5 @@
 import type { SeededRandom } from '@coterie/raft/testing';
-import { createRateLimiter, type ExtendedRateLimiter } from '@coterie/recipes';
+import { createRateLimiter, type RateLimiter } from '@coterie/recipes';
 import { PermitWindows } from './permit-windows.js';
 import { RecipeUse } from './recipe-context.js';
 import type { RecipeProcess } from './recipe-process.js';
@@ -11,7 +11,7 @@ type Mode = 'exact' | 'leased';
 
 /** One process's limiter. Its calls of `wait` are numbered from 1. */
 interface Handle {
-  readonly limiter: ExtendedRateLimiter;
+  readonly limiter: RateLimiter;
   readonly windows: PermitWindows;
   waits: number;
   lastGranted: number;
@@ -61,7 +61,7 @@ export class RateLimiters extends RecipeUse {
 
   #handlesIn(app: RecipeProcess): Record<Mode, Handle> {
     const { kv, clock } = app;
-    const handle = (limiter: ExtendedRateLimiter, mode: Mode): Handle => ({
+    const handle = (limiter: RateLimiter, mode: Mode): Handle => ({
       limiter,
       windows: this.#windows[mode],
       waits: 0,

@@ -16,7 +16,7 @@ import type { ClientPort } from './client-port.js';
 import { SocketPort } from './socket-port.js';
 
 /** Options for a remote client's connections to members. */
-export interface MemberDiallerOptions<Tls extends 'secret' = never> {
+export interface MemberDiallerOptions {
   readonly clusterId: string;
   /** The client's name, if the members list it. */
   readonly name?: string | undefined;
@@ -24,7 +24,7 @@ export interface MemberDiallerOptions<Tls extends 'secret' = never> {
   readonly secrets: readonly string[];
   /** TLS settings for `wss:` URLs: options of `tls.connect`, certificate files that can be renewed, or `'secret'`. */
   readonly tls?:
-    (SecureContextOptions & CertificateFiles & { readonly servername?: string | undefined }) | Tls | undefined;
+    (SecureContextOptions & CertificateFiles & { readonly servername?: string | undefined }) | 'secret' | undefined;
   /** The URLs that the application gave. A member at another URL may have a certificate for one of their hosts. */
   readonly urls?: readonly string[] | undefined;
   /** Opens the connections, instead of TCP. */
@@ -59,7 +59,7 @@ const closeGraceMs = 500;
 
 /** Opens one client's connections to members. */
 export class MemberDialler {
-  readonly #options: MemberDiallerOptions<'secret'>;
+  readonly #options: MemberDiallerOptions;
   readonly #sockets = new Sockets();
   readonly #connected = new Set<Socket>();
   #credentials: Credentials | undefined;
@@ -67,7 +67,7 @@ export class MemberDialler {
   readonly #secret: Promise<ClusterSecret>;
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT for unusable certificates, or a secret that is too short */
-  constructor(options: MemberDiallerOptions<'secret'>) {
+  constructor(options: MemberDiallerOptions) {
     this.#options = options;
     if (options.tls === 'secret') checkSecretTls('tls', 'cluster.secret', options.secrets);
     if (options.tls !== undefined) this.#credentials = this.#read();

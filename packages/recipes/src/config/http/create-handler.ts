@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { CoterieError, invalid } from '@coterie/errors';
-import { guardedLogger, systemClock, type Closable, type Logger, type OrSilent } from '@coterie/kv';
+import { guardedLogger, systemClock, type Closable, type Logger } from '@coterie/kv';
 import { discardBody, limitPipelining } from '@coterie/system';
 import { checkFlag, checkFunction, checkObject, optionsOf } from '../../kernel/arguments.js';
 import { checkInteger } from '../../kernel/numbers.js';
@@ -30,7 +30,7 @@ export interface ConfigHandlerOptions {
   /** The most namespaces that are followed at once. The least recently used idle one is dropped. Default 1,000. */
   namespacesMax?: number | undefined;
   /** Receives the errors of hooks and of the store. */
-  logger?: Logger | undefined;
+  logger?: Logger | false | undefined;
   clock?: RecipeClock | undefined;
 }
 
@@ -46,7 +46,7 @@ export interface ConfigHandler extends Closable {
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT
  */
-export function createConfigHandler(config: ConfigCentre, opts?: OrSilent<ConfigHandlerOptions>): ConfigHandler {
+export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOptions): ConfigHandler {
   checkObject(config, 'config', ['namespace']);
   const { prefix, authenticate, allowSecrets, waitersMax, waitMsMax, namespacesMax, logger, clock } = settingsOf(
     config,
@@ -139,7 +139,7 @@ function refuseAsClosed(exchange: Exchange): void {
   exchange.fail(503, 'ERR_CLOSED', 'the configuration handler is closed');
 }
 
-function settingsOf(config: ConfigCentre, opts: OrSilent<ConfigHandlerOptions> | undefined) {
+function settingsOf(config: ConfigCentre, opts: ConfigHandlerOptions | undefined) {
   const limits = ['waitersMax', 'waitMsMax', 'namespacesMax'] as const;
   const given = optionsOf(opts, ['prefix', 'authenticate', 'allowSecrets', 'logger', 'clock', ...limits]);
   const { prefix = '/v1/config', authenticate, allowSecrets = false, clock = systemClock } = given;

@@ -1,8 +1,8 @@
 import { hasCode } from '@coterie/errors';
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { op } from '../../api/txn/operations.js';
-import type { Watch, WatchBatch } from '../../api/watch/watch.js';
+import { op } from '../../src/api/txn/operations.js';
+import type { Watch, WatchBatch } from '../../src/api/watch/watch.js';
 import { nextOf, rejection, type SuiteTests } from './suite-test.js';
 
 /** Formats a batch as one line. */

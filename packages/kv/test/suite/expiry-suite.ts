@@ -1,18 +1,10 @@
 import assert from 'node:assert/strict';
-import type { ExtendedKv } from '../../api/extended-kv.js';
-import { rejection, type SuiteTests, type TestContext } from './suite-test.js';
+import { rejection, type SuiteTests } from './suite-test.js';
 
 const longMs = 600_000;
 
-/** These methods are optional for a `Kv` that an application implements. */
-function extended(test: (kv: ExtendedKv) => Promise<void>): (context: TestContext) => Promise<void> {
-  return async ({ kv }) => {
-    if ('getMany' in kv && 'ttl' in kv && 'expire' in kv) await test(kv as ExtendedKv);
-  };
-}
-
 export const expiry: SuiteTests = {
-  'getMany: returns entries in the order of the keys, also at a past revision': extended(async (kv) => {
+  'getMany: returns entries in the order of the keys, also at a past revision': async ({ kv }) => {
     const json = kv.withEncoding<number>({ value: 'json' });
     const { revision } = await json.put('a', 1);
     await json.put('b', 2);
@@ -23,18 +15,18 @@ export const expiry: SuiteTests = {
     await rejection(kv.getMany('a' as never), 'ERR_INVALID_ARGUMENT');
     await rejection(kv.getMany(['a', '']), 'ERR_INVALID_ARGUMENT');
     await rejection(kv.getMany(Array<string>(10_001).fill('a')), 'ERR_TOO_LARGE');
-  }),
+  },
 
-  'getMany: never sees half of a transaction': extended(async (kv) => {
+  'getMany: never sees half of a transaction': async ({ kv }) => {
     const round = async (n: number): Promise<void> => {
       const written = kv.txn({ success: [kv.op.put('a', `${n}`), kv.op.put('b', `${n}`)] });
       const [[a, b]] = await Promise.all([kv.getMany(['a', 'b']), written]);
       assert.equal(a?.value, b?.value);
     };
     for (let n = 0; n < 5; n++) await round(n);
-  }),
+  },
 
-  'ttl: reports the time left of a TTL or a lease': extended(async (kv) => {
+  'ttl: reports the time left of a TTL or a lease': async ({ kv }) => {
     await using lease = await kv.lease({ ttlMs: longMs });
     await Promise.all([kv.put('plain', 'v'), kv.put('own', 'v', { ttlMs: longMs }), kv.put('leased', 'v', { lease })]);
     assert.equal(await kv.ttl('none'), undefined);
@@ -44,9 +36,9 @@ export const expiry: SuiteTests = {
       assert.ok(ms > longMs / 2 && ms <= longMs + 1, `${key} has ${ms} ms left`);
     }
     await kv.delete('own');
-  }),
+  },
 
-  'add: sets ttlMs on a key that it creates, and reports the time left': extended(async (kv) => {
+  'add: sets ttlMs on a key that it creates, and reports the time left': async ({ kv }) => {
     const first = await kv.add('n', 1, { ttlMs: longMs });
     assert.deepEqual(first, { ok: true, revision: first.revision, value: 1, remainingMs: longMs });
     await kv.add('plain', 1);
@@ -59,9 +51,9 @@ export const expiry: SuiteTests = {
     assert.equal((await kv.add('none', 2, { max: 1, ttlMs: longMs })).ok, false);
     assert.equal(await kv.ttl('none'), undefined);
     for (const ttlMs of [0, 99, 100.5, Infinity]) await rejection(kv.add('n', 1, { ttlMs }), 'ERR_INVALID_ARGUMENT');
-  }),
+  },
 
-  'add: sets ttlMs on a counter that has no expiry and is at or below 0': extended(async (kv) => {
+  'add: sets ttlMs on a counter that has no expiry and is at or below 0': async ({ kv }) => {
     await kv.add('refunded', -1);
     await kv.add('zero', 0);
     await kv.add('expiring', -1, { ttlMs: 4 * longMs });
@@ -69,9 +61,9 @@ export const expiry: SuiteTests = {
     await kv.txn({ success: ['zero', 'expiring'].map((key) => kv.op.add(key, 1, { ttlMs: longMs })) });
     assert.ok((await kv.ttl('refunded'))! < 2 * longMs && (await kv.ttl('zero'))! < 2 * longMs);
     assert.ok((await kv.ttl('expiring'))! > 2 * longMs);
-  }),
+  },
 
-  'add: restartTtl replaces any expiry, unless a bound refuses the add': extended(async (kv) => {
+  'add: restartTtl replaces any expiry, unless a bound refuses the add': async ({ kv }) => {
     const lease = await kv.lease({ ttlMs: 4 * longMs });
     await kv.put('leased', '5', { lease });
     await kv.put('expiring', '5', { ttlMs: 4 * longMs });
@@ -91,9 +83,9 @@ export const expiry: SuiteTests = {
     for (const key of [...keys, 'plain']) assert.ok((await kv.ttl(key))! < 2 * longMs, key);
     for (const bad of [{ restartTtl: true }, { ttlMs: longMs, restartTtl: 1 as never }])
       await rejection(kv.add('plain', 1, bad), 'ERR_INVALID_ARGUMENT');
-  }),
+  },
 
-  'expire: sets, replaces and removes a TTL, and keeps the stored bytes': extended(async (kv) => {
+  'expire: sets, replaces and removes a TTL, and keeps the stored bytes': async ({ kv }) => {
     const json = kv.withEncoding({ value: 'json' });
     await kv.put('k', 'not JSON');
     assert.equal(await json.expire('k', { ttlMs: 4 * longMs }), true);
@@ -107,14 +99,14 @@ export const expiry: SuiteTests = {
     for (const opts of [undefined, {}, { ttlMs: 0 }, { ttlMs: 99 }, { ttlMs: 100.5 }, { ttlMs: '1000' }]) {
       await rejection(kv.expire('none', opts as never), 'ERR_INVALID_ARGUMENT');
     }
-  }),
+  },
 
-  'expire: does not undo a concurrent put or delete': extended(async (kv) => {
+  'expire: does not undo a concurrent put or delete': async ({ kv }) => {
     assert.equal(await kv.expire('k', { ttlMs: longMs }), false);
     await kv.put('k', 'old');
     await Promise.all([kv.expire('k', { ttlMs: longMs }), kv.put('k', 'new')]);
     assert.equal((await kv.get('k'))?.value, 'new');
     await Promise.all([kv.expire('k', { ttlMs: longMs }), kv.delete('k')]);
     assert.equal(await kv.get('k'), undefined);
-  }),
+  },
 };

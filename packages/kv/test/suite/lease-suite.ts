@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Lease } from '../../api/lease/lease.js';
-import type { Kv } from '../../api/kv.js';
+import type { Lease } from '../../src/api/lease/lease.js';
+import type { Kv } from '../../src/api/kv.js';
 import { nextOf, rejection, type SuiteTests } from './suite-test.js';
 
 /** Long enough not to expire, even on a slow machine. No test waits for it. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { cmp, op } from '../../api/txn/operations.js';
-import type { AnyOp, Compare } from '../../api/txn/transaction.js';
+import { cmp, op } from '../../src/api/txn/operations.js';
+import type { AnyOp, Compare } from '../../src/api/txn/transaction.js';
 import { rejection, revisionOf, type SuiteTests } from './suite-test.js';
 
 export const txns: SuiteTests = {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { runInNewContext } from 'node:vm';
-import type { Codec } from '../../api/encoding/encoding.js';
-import { cmp, op } from '../../api/txn/operations.js';
+import type { Codec } from '../../src/api/encoding/encoding.js';
+import { cmp, op } from '../../src/api/txn/operations.js';
 import { collect, nextOf, rejection, utf8, type SuiteTests } from './suite-test.js';
 
 /** Encodes integers as eight order-preserving bytes, so that a range of numbers is a range of keys. */

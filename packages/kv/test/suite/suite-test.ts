@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { CoterieError, type ErrorCode } from '@coterie/errors';
-import type { Kv } from '../../api/kv.js';
+import type { Kv } from '../../src/api/kv.js';
 
 /** The store under test. */
 export interface KvUnderTest {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Kv } from '../../api/kv.js';
+import type { Kv } from '../../src/api/kv.js';
 import { collect, nextOf, rejection, type SuiteTests } from './suite-test.js';
 
 async function fill(kv: Kv, count: number): Promise<string[]> {

@@ -1,13 +1,13 @@
-import { closing } from './kv-suite/closing-suite.js';
-import { encodings } from './kv-suite/encodings-suite.js';
-import { expiry } from './kv-suite/expiry-suite.js';
-import { badInput } from './kv-suite/input-suite.js';
-import { leases } from './kv-suite/lease-suite.js';
-import { reads } from './kv-suite/reads-suite.js';
-import type { KvUnderTest, SuiteTests, TestContext } from './kv-suite/suite-test.js';
-import { txns } from './kv-suite/txn-suite.js';
-import { watches } from './kv-suite/watch-suite.js';
-import { writes } from './kv-suite/writes-suite.js';
+import { closing } from './closing-suite.js';
+import { encodings } from './encodings-suite.js';
+import { expiry } from './expiry-suite.js';
+import { badInput } from './input-suite.js';
+import { leases } from './lease-suite.js';
+import { reads } from './reads-suite.js';
+import type { KvUnderTest, SuiteTests, TestContext } from './suite-test.js';
+import { txns } from './txn-suite.js';
+import { watches } from './watch-suite.js';
+import { writes } from './writes-suite.js';
 
 export type { KvUnderTest };
 
@@ -28,15 +28,6 @@ export type Register = (name: string, run: () => Promise<void>) => void;
  *
  * @param makeKv opens a fresh store; called for the shared one and for each test that closes its own
  * @param register told of each test, in order
- * @example
- * ```ts
- * import { test } from 'node:test';
- * import { createKv } from '@coterie/mvcc';
- * import { kvSuite, ModelEngine } from '@coterie/mvcc/testing';
- *
- * const open = async () => ({ kv: createKv(new ModelEngine()), close: async () => {} });
- * kvSuite('model', open, (name, run) => void test(name, run));
- * ```
  */
 export function kvSuite(name: string, makeKv: () => Promise<KvUnderTest>, register?: Register): Suite {
   let shared: Promise<KvUnderTest> | undefined;
