@@ -4,6 +4,7 @@ import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/sys
 import { afterEach, describe, expect, test } from 'vitest';
 import { PortStorage } from '../../src/data-dir/port-storage.js';
 import type { PeerParts } from '../../src/lifecycle/peer-parts.js';
+import { closedError } from '../../src/replica/peer-errors.js';
 import { SmallCluster, until } from './small-cluster.js';
 
 const hourMs = 3_600_000;
@@ -51,6 +52,21 @@ describe.each([
     const a = await cluster.open('a', voter(2 * hourMs, bootId));
     expect(a.status.state).toBe('rebuilding');
     await until('it serves again', async () => (await cluster.get('a', 'key-3').catch(() => '')) === 'v3');
+    expect(await cluster.get('a', 'token')).toBeUndefined();
+  });
+
+  test('counts the stop if its checkpoint ends with a change of members, which has no time', async () => {
+    await stopVoter(['a', 'b']);
+    const a = await cluster.open('a', voter(0, 'first'));
+    await cluster.fill('a', 1);
+    await cluster.engine('b').close();
+    await a.changeMembers({ kind: 'remove', name: 'b' }, {});
+    const replica = a.replica!;
+    await replica.machine.checkpointNow();
+    // The peer's own close would append the end of its session.
+    await replica.close(closedError());
+    await a.close();
+    await cluster.open('a', voter(2 * hourMs, bootId));
     expect(await cluster.get('a', 'token')).toBeUndefined();
   });
 
