@@ -10,6 +10,6 @@ describe.each(['createAdapter', 'createChannelAdapter'])('%s', (name) => {
       const view = kv.withEncoding({ value: 'json' });
       if (name === 'createAdapter') return run({ start: () => startServer(view), adapter: () => createAdapter(view) });
       const start = async () => ({ ...(await startChannelServer(view)), errors });
-      return run({ start, adapter: () => createChannelAdapter(view) });
+      return run({ start, adapter: () => createChannelAdapter(view), isLossy: true });
     });
 });

@@ -46,18 +46,25 @@ test('a server departs after ten ticks without a message', () => {
   expect([departed, servers.uids]).toEqual([['silent'], ['alive']]);
 });
 
-test.each(['a farewell', 'a list', 'silence', 'a close'])('only a farewell completes a broadcast: %s', async (how) => {
+test.each(['a farewell', 'silence', 'a close'])('no departure completes a broadcast: %s', async (how) => {
   const requests = new Requests<number>(() => new Error('timed out'));
-  const servers = new ServerList((uid, hasClosed) => requests.depart(uid, hasClosed));
+  const servers = new ServerList((uid) => requests.depart(uid, { mayHaveMissed: true }));
   servers.hear('b', false);
   const results = Promise.allSettled([requests.start(1, 50, []), requests.start(2, 50, [], () => undefined)]);
   for (const id of [1, 2]) requests.expect(id, servers.uids);
   if (how === 'a farewell') servers.hear('b', true);
-  else if (how === 'a list') await servers.correct(() => Promise.resolve([]));
   else if (how === 'a close') servers.clear();
   else for (let ticks = 0; ticks <= 10; ticks++) servers.tick();
-  const ofBroadcast = how === 'a farewell' ? 'fulfilled' : 'rejected';
-  expect((await results).map(({ status }) => status)).toEqual(['fulfilled', ofBroadcast]);
+  expect((await results).map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
+});
+
+test('a list of subscribers adds servers, and drops none, because it can lack a live one after a takeover', async () => {
+  const servers = new ServerList(() => undefined);
+  servers.hear('reattaching', false);
+  const adding = servers.addListed(() => Promise.resolve(['new', 'closed']));
+  servers.hear('closed', true);
+  await adding;
+  expect(servers.uids).toEqual(['reattaching', 'new']);
 });
 
 test("a broadcast's callback is kept after the last count, and dropped at the timeout", async () => {

@@ -10,6 +10,8 @@ export interface Servers {
   start(): Promise<{ readonly io: Server; readonly port: number; readonly errors: string[] }>;
   /** For a server that the scenario creates itself. */
   adapter(): Parameters<Server['adapter']>[0];
+  /** It can lose messages, so a broadcast that a closing server has not answered must time out. */
+  readonly isLossy?: boolean;
 }
 
 const until = <T>(check: () => T) => vi.waitFor(check, { timeout: 10_000, interval: 5 });
@@ -32,6 +34,7 @@ async function answeringServers(servers: Servers) {
 
 async function askDuring(event: 'starts' | 'closes', servers: Servers) {
   const { a, ann, bob } = await answeringServers(servers);
+  const mayTimeOut = event === 'closes' && servers.isLossy === true;
   // The requests begin at each step of the event: first after some microtasks, then after event-loop iterations.
   for (let steps = 0; steps < 24; steps++) {
     const io = new Server({ adapter: servers.adapter() });
@@ -42,14 +45,15 @@ async function askDuring(event: 'starts' | 'closes', servers: Servers) {
     if (event === 'closes') await until(async () => expect(await serverCount()).toBe(3)).then(() => void close());
     for (let step = 0; step < steps % 12; step++) await (steps < 12 ? Promise.resolve() : setImmediate());
     const [acks, sockets, replies] = await Promise.all([
-      a.io.timeout(5_000).emitWithAck('ask'),
+      a.io
+        .timeout(mayTimeOut ? 100 : 5_000)
+        .emitWithAck('ask')
+        .catch(() => undefined),
       a.io.fetchSockets(),
       a.io.serverSideEmitWithAck('ask'),
     ]);
-    expect([(acks as string[]).sort(), sockets.map(({ id }) => id)]).toEqual([
-      ['ann', 'bob'],
-      [ann.id, bob.id],
-    ]);
+    if (acks !== undefined || !mayTimeOut) expect((acks as string[] | undefined)?.sort()).toEqual(['ann', 'bob']);
+    expect(sockets.map(({ id }) => id)).toEqual([ann.id, bob.id]);
     expect(replies.filter((name) => name !== 'c')).toEqual(['b']);
     await close();
     await until(async () => expect(await serverCount()).toBe(2));

@@ -59,7 +59,7 @@ export class Channel {
       onMessage: (line, sender, position, live) => {
         this.#receive(line, sender, position, live).catch((error: unknown) => parts.report('a handler failed', error));
       },
-      onDeparture: (id) => this.#requests.depart(id),
+      onDeparture: (id) => this.#requests.depart(id, { mayHaveMissed: false }),
     });
   }
 

@@ -76,10 +76,10 @@ export class Requests<Id> {
   /**
    * Stops waiting for a server.
    *
-   * @param hasClosed false if it only seems gone. Its clients may then have missed a broadcast, which must time out
+   * @param mayHaveMissed whether it can have lost a broadcast while it had clients. Broadcasts then time out
    */
-  depart(server: string, hasClosed = true): void {
-    for (const [id, request] of this.#pending) if (hasClosed || !this.#broadcasts.has(id)) settle(request, server);
+  depart(server: string, { mayHaveMissed }: { readonly mayHaveMissed: boolean }): void {
+    for (const [id, request] of this.#pending) if (!mayHaveMissed || !this.#broadcasts.has(id)) settle(request, server);
   }
 
   fail(id: Id, error: Error): void {

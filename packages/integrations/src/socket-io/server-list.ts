@@ -13,9 +13,9 @@ export class ServerList {
   readonly #silentTicks = new Map<string, number>();
   /** For each pending list of subscribers, the servers that have sent a message since, which may be newer. */
   readonly #heard = new Set<Set<string>>();
-  readonly #onDeparture: (uid: string, hasClosed: boolean) => void;
+  readonly #onDeparture: (uid: string) => void;
 
-  constructor(onDeparture: (uid: string, hasClosed: boolean) => void) {
+  constructor(onDeparture: (uid: string) => void) {
     this.#onDeparture = onDeparture;
   }
 
@@ -26,7 +26,7 @@ export class ServerList {
   /** Records a message of a server. */
   hear(uid: string, isFarewell: boolean): void {
     for (const heard of this.#heard) heard.add(uid);
-    if (isFarewell) this.#remove(uid, true);
+    if (isFarewell) this.#remove(uid);
     else this.#silentTicks.set(uid, 0);
   }
 
@@ -36,20 +36,22 @@ export class ServerList {
       else this.#remove(uid);
   }
 
-  /** Adopts a list of the subscribers. Heartbeats do not show when all are known, and are slow to reveal a crash. */
-  async correct(list: () => Promise<string[]>): Promise<void> {
+  /**
+   * Adds the subscribers, because heartbeats do not show when all are known. It drops no server: after a takeover or a
+   * lost link, the list lacks live ones until they have attached again, and requests would succeed without them.
+   */
+  async addListed(list: () => Promise<string[]>): Promise<void> {
     const heard = new Set<string>();
     this.#heard.add(heard);
-    const listed = new Set(await list().finally(() => this.#heard.delete(heard)));
+    const listed = await list().finally(() => this.#heard.delete(heard));
     for (const uid of listed) if (!heard.has(uid)) this.#silentTicks.set(uid, 0);
-    for (const uid of this.uids) if (!heard.has(uid) && !listed.has(uid)) this.#remove(uid);
   }
 
   clear(): void {
     for (const uid of this.uids) this.#remove(uid);
   }
 
-  #remove(uid: string, hasClosed = false): void {
-    if (this.#silentTicks.delete(uid)) this.#onDeparture(uid, hasClosed);
+  #remove(uid: string): void {
+    if (this.#silentTicks.delete(uid)) this.#onDeparture(uid);
   }
 }
