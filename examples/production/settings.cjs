@@ -1,4 +1,5 @@
 // Every process reads ~/shop.env when it starts. So a reload applies changes, and PM2 never stores the secret.
+const { isUtf8 } = require('node:buffer');
 const { readFileSync } = require('node:fs');
 const { homedir } = require('node:os');
 const { isAbsolute, join, resolve } = require('node:path');
@@ -6,10 +7,9 @@ const { parseEnv, TextDecoder } = require('node:util');
 
 const file = join(homedir(), 'shop.env');
 const bytes = readFileSync(file);
-// An editor on Windows may save UTF-16. The decoder removes the byte order mark.
-const encoding = { fffe: 'utf-16le', feff: 'utf-16be' }[bytes.toString('hex', 0, 2)] ?? 'utf-8';
-// In Node.js 20, parseEnv takes a stray line for a part of the next name.
-const settings = parseEnv(new TextDecoder(encoding).decode(bytes).replace(/^[ \t]+/gm, ''));
+if (!isUtf8(bytes) || bytes.includes(0)) throw new Error(`save ${file} as UTF-8`);
+// The decoder drops a byte order mark. In Node.js 20, parseEnv takes a stray line for a part of the next name.
+const settings = parseEnv(new TextDecoder().decode(bytes).replace(/^[ \t]+/gm, ''));
 if (Object.keys(settings).some((name) => !/^[a-z_]\w*$/i.test(name)))
   throw new Error(`each line of ${file} must be NAME=value or a comment`);
 for (const name of ['NAME', 'PEERS', 'SECRET', 'DATA_DIR', 'MEMORY_MIB', 'METRICS_PORT', 'CONSOLE_PORT'])

@@ -6,7 +6,6 @@ import { expect, onTestFinished, test } from 'vitest';
 import { example } from './production/hosts.js';
 
 const clean = fs.readFileSync(path.join(example, 'shop.env.example'), 'utf8').replace('SECRET=', 'SECRET=geheimnisß');
-const utf16 = (): Buffer => Buffer.from(`\uFEFF${clean.replaceAll('\n', '\r\n')}`, 'utf16le');
 
 /** The variables that host.sh gets from a file. */
 function variablesOf(content: string | Buffer): string[] {
@@ -19,10 +18,15 @@ function variablesOf(content: string | Buffer): string[] {
     .sort();
 }
 
-test('shop.env gives the same settings however it was saved', () => {
+test('shop.env gives the same settings with a BOM, CRLF and blank lines', () => {
   const expected = variablesOf(clean);
   expect(expected).toContain("SECRET='geheimnisß'");
-  for (const saved of [`\uFEFF${clean}\n \n`, utf16(), utf16().swap16()]) expect(variablesOf(saved)).toEqual(expected);
+  expect(variablesOf(`\uFEFF${clean}\n \n`.replaceAll('\n', '\r\n'))).toEqual(expected);
+});
+
+test('shop.env is refused in UTF-16', () => {
+  for (const text of [`\uFEFF${clean}`, clean.replace('ß', '')])
+    expect(() => variablesOf(Buffer.from(text, 'utf16le'))).toThrow(/save \S+shop.env as UTF-8/);
 });
 
 test.each(['', 'MANAGER=Systemd'])('a deploy is refused before it stops anything if the manager is "%s"', (line) => {

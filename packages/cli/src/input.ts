@@ -1,6 +1,6 @@
 import { CoterieError, invalid } from '@coterie/errors';
 import { createReadStream, fstatSync } from 'node:fs';
-import { secretText } from './text-encoding.js';
+import { documentText } from './text-encoding.js';
 
 /** The largest input that a caller accepts. */
 export interface InputLimit {
@@ -30,7 +30,7 @@ export async function readInputFile(argument: string, path: string, limit: Input
 /** @throws CoterieError as `readInputFile` */
 export async function readSecretFile(argument: string, path: string): Promise<string> {
   try {
-    return secretText(argument, await readInputFile(argument, path, { bytes: 2 ** 20, of: 'a secret file' }));
+    return documentText(argument, await readInputFile(argument, path, { bytes: 2 ** 20, of: 'a secret file' }));
   } catch (error) {
     // A path that leads nowhere is not shown, because it may be the secret itself.
     const { code } = ((error as Error).cause ?? {}) as NodeJS.ErrnoException;

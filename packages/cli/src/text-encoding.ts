@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { encodingOf } from '@coterie/system';
+import { utf8Text } from '@coterie/system';
 
 /**
  * Node replaces invalid UTF-8 in arguments with U+FFFD, which would turn two different keys into one.
@@ -16,23 +16,9 @@ export function checkArgumentText(argument: string, text: string): void {
 
 /** Decodes a text file and drops its byte order mark. @throws CoterieError ERR_INVALID_ARGUMENT */
 export function documentText(argument: string, bytes: Uint8Array): string {
-  const encoding = encodingOf(bytes);
-  let text: string;
-  try {
-    text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
-  } catch (error) {
-    throw invalid(argument, `is not valid ${encoding.toUpperCase()} text`, error);
-  }
-  if (text.includes('\0')) throw invalid(argument, 'contains NUL bytes: save it as UTF-8, or as UTF-16 with a BOM');
+  const text = utf8Text(bytes);
+  if (text === undefined) throw invalid(argument, 'is not UTF-8 text: save it as UTF-8');
   return text;
-}
-
-/**
- * Decodes a secret file. Without a UTF-16 byte order mark, the result equals that of `readFileSync(file, 'utf8')` in
- * an application, even for invalid UTF-8, so both derive the same secret. `connect()` normalizes the text.
- */
-export function secretText(argument: string, bytes: Uint8Array): string {
-  return encodingOf(bytes) === 'utf-8' ? Buffer.from(bytes).toString() : documentText(argument, bytes);
 }
 
 /** Encodes a JSON string. @throws CoterieError ERR_INVALID_ARGUMENT for a lone surrogate */

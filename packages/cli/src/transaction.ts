@@ -7,7 +7,7 @@ import { countRecipeKeys, warnOfDeletedRecipeKeys } from './recipe-keys.js';
 import { documentText } from './text-encoding.js';
 import { readTxn, type TxnDelete } from './txn-document.js';
 
-/** A transaction encodes to at most 1 MiB. JSON escapes can multiply that by six, and UTF-16 by two. */
+/** A transaction encodes to at most 1 MiB. JSON escapes can multiply that by six. */
 const documentLimit = { bytes: 16 * 2 ** 20, of: 'a txn document' };
 
 export const txn: Command = async ({ operands: [file = '-'], out, connect }) => {

@@ -32,7 +32,7 @@ async function json(args: string, input?: string): Promise<unknown[]> {
 
 test('import previews, publishes, merges and refuses an ambiguous file', async () => {
   const file = join(folder, 'pay.yml');
-  await writeFile(file, Buffer.from('\ufeffpin: 007\r\nport: 80\r\n', 'utf16le'));
+  await writeFile(file, '\ufeffpin: 007\r\nport: 80\r\n');
   expect(await run(cluster.env, ['config', 'import', 'a', file, '--dry-run'])).toEqual({
     code: 0,
     out: 'added\tpin\t"007"\nadded\tport\t80\ndry run: nothing was published\n',

@@ -15,9 +15,9 @@ afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
 const fixture = (name: string): string =>
   fs.readFileSync(new URL(`../../transport-ws/test/fixtures/${name}`, import.meta.url), 'utf8');
 
-test.each(['utf8', 'utf16le'] as const)('secret, TLS and txn files work in %s with BOM and CRLF', async (encoding) => {
+test('secret, TLS and txn files work with BOM and CRLF', async () => {
   const save = (name: string, text: string): string => {
-    fs.writeFileSync(path.join(folder, name), `\ufeff${text}\n\n`.replaceAll('\n', '\r\n'), encoding);
+    fs.writeFileSync(path.join(folder, name), `\ufeff${text}\n\n`.replaceAll('\n', '\r\n'));
     return path.join(folder, name);
   };
   const port = await freePort();

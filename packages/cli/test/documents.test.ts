@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { documentText, secretText, utf8Of } from '../src/text-encoding.js';
+import { documentText, utf8Of } from '../src/text-encoding.js';
 import { readTxn } from '../src/txn-document.js';
 
 const text = '{"key":"café"}\r\n';
@@ -7,23 +7,22 @@ const text = '{"key":"café"}\r\n';
 test.each([
   ['UTF-8', Buffer.from(text)],
   ['UTF-8 with a BOM', Buffer.from(`\ufeff${text}`)],
-  ['UTF-16LE', Buffer.from(`\ufeff${text}`, 'utf16le')],
-  ['UTF-16BE', Buffer.from(`\ufeff${text}`, 'utf16le').swap16()],
 ])('a file in %s is decoded', (_, bytes) => {
   expect(documentText('FILE', bytes)).toBe(text);
-  expect(secretText('FILE', bytes).trimStart()).toBe(text);
 });
 
-test('invalid text is rejected with the cause', () => {
-  expect(() => documentText('FILE', Buffer.from(text, 'latin1'))).toThrow('FILE is not valid UTF-8 text');
-  expect(() => documentText('FILE', Buffer.from('{}', 'utf16le'))).toThrow('UTF-16 with a BOM');
+test.each([
+  ['ISO 8859-1', Buffer.from(text, 'latin1')],
+  ['UTF-16LE', Buffer.from(`\ufeff${text}`, 'utf16le')],
+  ['UTF-16BE', Buffer.from(`\ufeff${text}`, 'utf16le').swap16()],
+  ['UTF-16 without a BOM', Buffer.from('{}', 'utf16le')],
+])('a file in %s is refused with the remedy', (_, bytes) => {
+  expect(() => documentText('FILE', bytes)).toThrow('FILE is not UTF-8 text: save it as UTF-8');
+});
+
+test('a lone surrogate is rejected', () => {
   expect(() => utf8Of('key', 's\ud800')).toThrow('lone surrogate');
   expect(utf8Of('key', 'é😀')).toEqual(Buffer.from('é😀'));
-});
-
-test('a binary secret file is decoded as an application would decode it', () => {
-  const bytes = Buffer.from([0x41, 0, 0xc3, 0x28, 0xff]);
-  expect(secretText('FILE', bytes)).toBe(bytes.toString('utf8'));
 });
 
 const nested = (levels: number): string =>

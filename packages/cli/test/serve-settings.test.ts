@@ -42,8 +42,8 @@ describe('flags, variables and files', () => {
   const json = JSON.stringify({ name: 'a', dataDir: 'd', peers, clients: { r: { secret, roles: { '': 'read' } } } });
   test.each([
     ['c.yaml', `\ufeff${yaml.replaceAll('\n', '\r\n')}\r\n\r\n`],
-    ['c.YML', Buffer.from(`\ufeff${yaml}`, 'utf16le')],
-    ['c.json', Buffer.from(`\ufeff${json}\r\n`, 'utf16le').swap16()],
+    ['c.YML', yaml],
+    ['c.json', `\ufeff${json}\r\n`],
     ['config', json],
   ])('%s is read as it was saved', async (name, content) => {
     const clean = await plan(`--config "${file('clean.yaml', yaml)}"`);

@@ -78,8 +78,8 @@ test('an encrypted backup needs its identity, which no message quotes', async ()
     expect(ended.err.toUpperCase()).not.toContain(identity.slice(20));
   }
   expect((await verify(`# two keys\r\n${await generateIdentity()}\r\n${identity}\r\n`)).out).toContain('is intact');
-  const utf16 = (): Buffer => Buffer.from(`\ufeff${identity}\r\n`, 'utf16le');
-  for (const keys of [`\ufeff${identity}`, `# key\n \t${identity}`, utf16(), utf16().swap16()])
+  expect(await verify(Buffer.from(`\ufeff${identity}\r\n`, 'utf16le'))).toEqual(failed(2, 'save it as UTF-8'));
+  for (const keys of [`\ufeff${identity}`, `# key\n \t${identity}`])
     expect((await verify(keys)).out).toContain('is intact');
   expect(await verify(`# ${identity}`)).toEqual(failed(2, '--identity must be'));
   fs.truncateSync(address, 200_000);

@@ -1,6 +1,6 @@
 import { invalid } from '@coterie/errors';
 import { checkMethods, checkName, checkOptionNames, type Logger } from '@coterie/kv';
-import { checkTlsOptions, type CertificateFiles, type Streams } from '@coterie/transport-ws';
+import { checkSecretText, checkTlsOptions, type CertificateFiles, type Streams } from '@coterie/transport-ws';
 import type { SecureContextOptions } from 'node:tls';
 
 /** Options of {@link connect}. `undefined` selects the default. */
@@ -66,6 +66,7 @@ export function checkClientOptions(options: ClientOptions): Readonly<Record<keyo
   const { secret } = cluster;
   if (secret !== undefined && (typeof secret !== 'string' || secret.length < 16 || secret.trim() === ''))
     throw invalid('cluster.secret', "must be a string of 16 characters or more (32 with tls: 'secret'), and not blank");
+  if (secret !== undefined) checkSecretText('cluster.secret', secret);
   if (name !== undefined && (typeof name !== 'string' || name === ''))
     throw invalid('name', "must be a name in the members' clients option");
   if (typeof (options.lazy ?? false) !== 'boolean') throw invalid('lazy', 'must be true or false');

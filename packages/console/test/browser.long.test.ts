@@ -319,13 +319,14 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
       await tab.confirm('Cancel');
       for (const [name, buffer, others, items] of [
         ['a.json', Buffer.from('\ufeff{"old": 1}\r\n'), 'delete', { old: 1 }],
-        ['A.YML', Buffer.from('\ufeffa: [1, ü]\r\n', 'utf16le'), 'delete', { a: [1, 'ü'] }],
+        ['A.YML', Buffer.from('\ufeffa: [1, ü]\r\n'), 'delete', { a: [1, 'ü'] }],
         ['.env.local', Buffer.from('\ufeffB="x y"\r\n'), 'keep', { a: [1, 'ü'], B: 'x y' }],
-        ['a.properties', Buffer.from('c=é\r\n', 'latin1'), 'delete', { c: 'é' }],
+        ['b.yaml', Buffer.from('pin: 007\n'), 'delete', { pin: '007' }],
+        ['a.properties', Buffer.from('c=é\r\n'), 'delete', { c: 'é' }],
       ] as const) {
         await upload(name, buffer, others);
-        if (name === 'a.properties') {
-          await tab.sees('read as ISO 8859-1');
+        if (name === 'b.yaml') {
+          await tab.sees('is kept as text');
           await tab.confirm('Close');
         }
         await tab.button('Review and publish').click();

@@ -15,7 +15,6 @@
  * ```
  */
 export { Backoff, backoffDelay, RetryBudget } from './backoff.js';
-export { encodingOf } from './byte-order-mark.js';
 export { allowedFlightMs, resizedWindow, type Flight } from './delivery-rate.js';
 export { startInterval, timerMsMax } from './long-timers.js';
 export { paceRequests } from './paced-requests.js';
@@ -47,6 +46,7 @@ export {
   timeoutSignal,
   wallNow,
 } from './system-timers.js';
+export { utf8Text } from './utf8-text.js';
 export { coterieVersion } from './version.js';
 export { ensureWorkingDirectory } from './system-working-directory.js';
 export { describeFirstWait, describeLag, describeShortage, endedWait, lacksDescriptor } from './shortages.js';

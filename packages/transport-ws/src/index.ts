@@ -46,7 +46,7 @@ export type {
 export { checkStreams, completeLimits, type ListenOnStreams, type StreamListener, type Streams } from './options.js';
 export type { LinkState } from './links/peer-link.js';
 export type { LinkStatus } from './links/peer-links.js';
-export { normalizeSecret } from './auth/secret-text.js';
+export { checkSecretText, normalizeSecret } from './auth/secret-text.js';
 export { checkSecretTls } from './auth/secret-tls.js';
 export { checkTlsOptions } from './auth/tls-options.js';
 export { WsTransport, type ConnectionStatistics } from './ws-transport.js';

@@ -9,6 +9,7 @@ import { isLoopback } from './address.js';
 import type { ClientService } from './clients/client-gate.js';
 import type { CertificateFiles } from './auth/credentials.js';
 import { secretCharactersMin, secretsMax } from './auth/cluster-secret.js';
+import { checkSecretText } from './auth/secret-text.js';
 import { checkSecretTls, secretDialling } from './auth/secret-tls.js';
 import { checkTlsOptions } from './auth/tls-options.js';
 import { silentLogger, type Logger } from './logger.js';
@@ -257,9 +258,11 @@ function checkSecrets(secrets: unknown): void {
   if (secrets === undefined) return;
   if (!Array.isArray(secrets) || secrets.length < 1 || secrets.length > secretsMax)
     throw invalid('secrets', `must be a list of one secret, or of ${secretsMax} during a rotation`);
-  for (const secret of secrets)
+  for (const secret of secrets) {
     if (typeof secret !== 'string' || secret.length < secretCharactersMin || secret.trim() === '')
       throw invalid('secrets', `must each have ${secretCharactersMin} characters or more, and not be blank`);
+    checkSecretText('secrets', secret);
+  }
 }
 
 /** Whether callers have to show a certificate that names them. */

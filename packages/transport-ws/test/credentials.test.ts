@@ -102,12 +102,18 @@ it('a key of another type than the certificate is refused, at startup and at a r
   );
 });
 
-it.each<[string, (text: string) => Buffer]>([
-  ['a BOM and CRLF', (text) => Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`)],
-  ['UTF-16LE', (text) => Buffer.from(`\ufeff${text}`, 'utf16le')],
-  ['UTF-16BE', (text) => Buffer.from(`\ufeff${text}`, 'utf16le').swap16()],
-])('certificates are read from PEM files saved with %s', (_, save) => {
+it('certificates are read from PEM files saved with a BOM and CRLF', () => {
   const { tls } = files('n2-expired');
-  for (const name of Object.values(tls)) writeFileSync(name, save(readFileSync(name, 'utf8')));
+  for (const name of Object.values(tls))
+    writeFileSync(name, `\ufeff${readFileSync(name, 'utf8').replaceAll('\n', '\r\n')}`);
   expect(new Credentials(tls, 'tls', new Journal()).whyRejected(Date.now())).toContain('it expired on');
+});
+
+it.each([
+  ['with', '\ufeff'],
+  ['without', ''],
+])('a PEM file in UTF-16 %s a BOM is refused with the remedy', (_, mark) => {
+  const { tls } = files('n2-expired');
+  writeFileSync(tls.caFile, mark + readFileSync(tls.caFile, 'utf8'), 'utf16le');
+  expect(() => new Credentials(tls, 'tls', new Journal())).toThrow('ca.crt is not PEM text: save it as UTF-8');
 });

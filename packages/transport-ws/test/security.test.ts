@@ -55,9 +55,12 @@ describe('a cluster secret', () => {
   });
 
   it('ignores surrounding white space and a byte order mark', async () => {
-    const utf16 = Buffer.from(`\ufeff${secret}\r\n`, 'utf16le').toString();
     await talk(await pair({ secrets: [`${secret}\n`] }, { secrets: [`\ufeff ${secret} \r\n\r\n`] }));
-    await talk(await pair({ secrets: [secret] }, { secrets: [utf16] }));
+  });
+
+  it.each([`\ufeff${secret}\r\n`, secret])('refuses %j if it was saved as UTF-16', (text) => {
+    const secrets = [Buffer.from(text, 'utf16le').toString()];
+    expect(() => new WsTransport({ listen: { port: 0 }, secrets })).toThrow('save its file as UTF-8');
   });
 
   it('refuses a peer with another secret, or none', async () => {

@@ -1,11 +1,11 @@
 import { decrypterOf, type Cipher } from '@coterie/backups/parts';
 import { CoterieError, invalid } from '@coterie/errors';
 import { readAll } from '@coterie/mvcc';
-import { encodingOf } from '@coterie/system';
 import { open, readFile } from 'node:fs/promises';
 import type { Request } from '../command.js';
 import { exitCodes, printError } from '../errors.js';
 import { onInterruption } from '../system-process.js';
+import { documentText } from '../text-encoding.js';
 import { withProgress } from './progress-bar.js';
 import { openAddress, openLatest, type Source } from './stored-backups.js';
 
@@ -49,7 +49,7 @@ async function readIdentity(path: string): Promise<Cipher> {
   const bytes = await readFile(path).catch((error: unknown) => {
     throw invalid('--identity', `must be a readable file (${String((error as NodeJS.ErrnoException).code)})`);
   });
-  return decrypterOf('--identity', new TextDecoder(encodingOf(bytes)).decode(bytes));
+  return decrypterOf('--identity', documentText('--identity', bytes));
 }
 
 async function openFile(path: string): Promise<Source> {

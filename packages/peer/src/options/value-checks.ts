@@ -1,5 +1,6 @@
 import { invalid } from '@coterie/errors';
 import { shown } from '@coterie/kv';
+import { checkSecretText } from '@coterie/transport-ws';
 
 /** Checks one secret or a pair for rotation. The error never contains a secret. */
 export function checkedSecrets(argument: string, given: unknown): readonly string[] {
@@ -14,6 +15,7 @@ export function checkedSecrets(argument: string, given: unknown): readonly strin
     throw invalid(argument, "must be a string of 16 characters or more (32 with tls: 'secret'): run `coterie secret`");
   if (secrets.some((secret) => (secret as string).trim() === ''))
     throw invalid(argument, 'is only white space: use a secret from `coterie secret`');
+  for (const secret of secrets) checkSecretText(argument, secret as string);
   return secrets as readonly string[];
 }
 

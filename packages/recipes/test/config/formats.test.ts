@@ -18,14 +18,25 @@ describe.each([
     ['as a string', text],
     ['with a BOM', Buffer.from(`\ufeff${text}`)],
     ['as a string with a BOM', `\ufeff${text}`],
-    ['in UTF-16LE with CRLF', Buffer.from(`\ufeff${text.replaceAll('\n', '\r\n')}`, 'utf16le')],
-    ['in UTF-16BE', Buffer.from(`\ufeff${text}`, 'utf16le').swap16()],
-    ['in UTF-16 without a BOM', Buffer.from(text, 'utf16le')],
+    ['with CRLF', Buffer.from(text.replaceAll('\n', '\r\n'))],
     ['with CR', text.replaceAll('\n', '\r')],
     ['with blank lines', `\n\n${text}\n  \n\n`],
     ['without a final line break', text.trimEnd()],
   ])('gives the same items %s', async (_, source) => {
     expect(await itemsOf(source, format)).toEqual({ pin: '007', text: 'Grüße 😀\nbye' });
+  });
+
+  test.each([
+    ['UTF-16LE', Buffer.from(`\ufeff${text}`, 'utf16le')],
+    ['UTF-16BE', Buffer.from(`\ufeff${text}`, 'utf16le').swap16()],
+    ['UTF-16 without a BOM', Buffer.from(text, 'utf16le')],
+    ['UTF-16 that is also valid UTF-8', Buffer.from(text.replace('üße 😀', ''), 'utf16le')],
+    ['ISO 8859-1', Buffer.from(text.replace('😀', ''), 'latin1')],
+  ])('is refused in %s', async (_, source) => {
+    await expect(parseConfig(source, format)).rejects.toMatchObject({
+      code: 'ERR_INVALID_ARGUMENT',
+      message: expect.stringContaining('save it as UTF-8'),
+    });
   });
 });
 
@@ -72,7 +83,7 @@ describe('ambiguous and invalid files', () => {
     ['json', "{'a': 'hunter2'}", 1, 'straight double quotes'],
     ['json', '{"a": "hunter2\t"}', 1, 'unescaped line break or tab'],
     ['json', '{"a": "hunter2', 1, 'unexpected end'],
-    ['json', Uint8Array.of(0, 0, 0, 123), 1, 'UTF-32'],
+    ['json', Uint8Array.of(0, 0, 0, 123), 1, 'save it as UTF-8'],
     ['env', 'a=1\nb="hunter2', 2, 'the quote is not closed'],
     ['env', 'a=hunter2\u2028x', 1, 'line separator'],
     ['properties', '=hunter2', 1, 'the key is empty'],
@@ -186,11 +197,6 @@ describe('ambiguous and invalid files', () => {
     expect(await warnedLines(yaml, 'yaml')).toEqual([7]);
     expect(await itemsOf('a: Prix:\u00a010\nb: \u3000x', 'yaml')).toEqual({ a: 'Prix:\u00a010', b: '\u3000x' });
     expect(await itemsOf('a="x\n```\n"', 'env')).toEqual({ a: 'x\n```\n' });
-  });
-
-  test('properties fall back to ISO 8859-1 with a warning', async () => {
-    const parsed = await parseConfig(Buffer.from('a=1\nb=é', 'latin1'), 'properties');
-    expect(parsed).toMatchObject({ items: { b: 'é' }, warnings: [{ line: 2 }] });
   });
 
   test('invalid arguments are refused', async () => {

@@ -84,10 +84,18 @@ describe('an HTTP check', () => {
     ['a list', [fixture('ca.crt'), tls.cert.toString()]],
     ['a bundle', Buffer.concat([fixture('ca.crt'), tls.cert])],
     ['text with a BOM and CRLF', saved],
-    ['UTF-16', Buffer.from(saved, 'utf16le')],
+    ['bytes with a BOM and CRLF', Buffer.from(saved)],
   ])('trusts a ca given as %s', async (_, ca) => {
     const port = await listen((_request, response) => response.end(), tls);
     expect((await checked(port, { url: `https://127.0.0.1:${port}/`, ca })).status).toBe('passing');
+  });
+
+  test.each([
+    ['with a BOM', Buffer.from(saved, 'utf16le')],
+    ['without a BOM', Buffer.from(saved.slice(1), 'utf16le')],
+    ['read as UTF-8', Buffer.from(saved, 'utf16le').toString()],
+  ])('refuses a ca in UTF-16 %s', async (_, ca) => {
+    await expect(checked(1, { url: 'https://127.0.0.1:1/', ca })).rejects.toThrow('save the file as UTF-8');
   });
 
   test.each([

@@ -1,7 +1,7 @@
 import { readFileSync, statSync } from 'node:fs';
 import type { SecureContext, SecureContextOptions } from 'node:tls';
 import { invalid } from '@coterie/errors';
-import { encodingOf } from '@coterie/system';
+import { utf8Text } from '@coterie/system';
 import { checkCertificates, type CheckedCertificates } from './certificate-check.js';
 import type { Logger } from '../logger.js';
 
@@ -136,17 +136,10 @@ export function ofSameFiles(a: CertificateFiles, b: CertificateFiles): boolean {
 function pemOf(path: string, field: 'cert' | 'key' | 'ca'): string {
   // Reading a pipe would block the event loop until its writer sends data.
   if (!statSync(path).isFile()) throw new Error(`${path} is not a file`);
-  const text = decode(readFileSync(path));
+  // Concatenated files have one byte order mark each.
+  const text = utf8Text(readFileSync(path))?.replaceAll('\ufeff', '');
+  if (text === undefined) throw new Error(`${path} is not PEM text: save it as UTF-8, or convert it if it is DER`);
   if (!(field === 'key' ? /-----BEGIN [A-Z ]*PRIVATE KEY-----/ : /-----BEGIN [A-Z ]*CERTIFICATE-----/).test(text))
     throw new Error(`${path} has no ${field === 'key' ? 'key' : 'certificate'} in it`);
   return text;
-}
-
-/** Windows tools save PEM with a byte order mark, or as UTF-16. */
-function decode(bytes: Buffer): string {
-  const encoding = encodingOf(bytes);
-  if (encoding === 'utf-16le') return bytes.toString('utf16le', 2);
-  if (encoding === 'utf-16be' && bytes.length % 2 === 0) return bytes.swap16().toString('utf16le', 2);
-  // Concatenated files have one mark each.
-  return bytes.toString('utf8').replaceAll('\ufeff', '');
 }

@@ -1,3 +1,5 @@
+import { invalid } from '@coterie/errors';
+
 const byteOrderMark = '\ufeff';
 
 /** What editors and `openssl rand > file` put around a secret, most common first. */
@@ -14,11 +16,17 @@ const wrappings = [
  * if their normalized forms are.
  */
 export function normalizeSecret(secret: string): string {
-  // A UTF-16 file that was read as UTF-8: the byte order mark is undecodable, and ASCII alternates with zeros.
-  const utf16 = secret.startsWith('\ufffd\ufffd') && secret.includes('\0');
-  const text = utf16 ? secret.slice(2).replaceAll('\0', '') : secret;
   // `trim` also removes U+FEFF.
-  return text.trim() || secret;
+  return secret.trim() || secret;
+}
+
+/**
+ * Refuses a secret with a NUL, which is how a UTF-16 file reads as UTF-8. Its key would differ from that of its text.
+ *
+ * @throws CoterieError ERR_INVALID_ARGUMENT
+ */
+export function checkSecretText(argument: string, secret: string): void {
+  if (secret.includes('\0')) throw invalid(argument, 'contains a NUL character: save its file as UTF-8');
 }
 
 /** The texts that a process of release 0.2.0, which did not normalize, may have read for the same secrets. */

@@ -40,7 +40,7 @@ export interface ParsedConfig {
 }
 
 /**
- * Parses a configuration file, for `draft.replace(items)`. Pass bytes rather than a string, so that UTF-16 is detected.
+ * Parses a configuration file, for `draft.replace(items)`. Pass bytes, so that invalid UTF-8 is refused.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT with `line` for invalid or ambiguous content; ERR_TOO_LARGE
  */
@@ -50,7 +50,7 @@ export async function parseConfig(source: string | Uint8Array, format: ConfigFor
   const warn: Warn = (line, message) => {
     if (warnings.length < limits.warnings) warnings.push({ line, message });
   };
-  const text = decodeFile(source, format === 'properties', warn);
+  const text = decodeFile(source);
   // A file without items usually comes from a failed command or a template, and importing it would delete every item.
   if (text.trim() === '') throw badLine(1, 'the file is empty');
   const opening = /^(\s*)(?:```|~~~(?!\S*\s*[=:]))/.exec(text)?.[1]?.length;

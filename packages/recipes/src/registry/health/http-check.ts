@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import { unescape } from 'node:querystring';
 import { invalidWrite } from '@coterie/errors';
-import { parseUrl } from '@coterie/system';
+import { parseUrl, utf8Text } from '@coterie/system';
 
 /** What an HTTP check requests. */
 export interface HttpTarget {
@@ -42,7 +42,9 @@ export function httpTarget(check: { url: unknown; ca?: unknown }, argument: stri
 /** Node.js silently ignores a `ca` that it cannot parse, such as a file name; every probe would then fail. */
 function certificatesOf(ca: unknown, argument: string): string[] {
   const files: readonly unknown[] = Array.isArray(ca) ? ca : [ca];
-  const found = files.map((file) => pemText(file).match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g));
+  const found = files.map((file) =>
+    pemText(file, argument).match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g),
+  );
   if (found.length === 0 || found.includes(null))
     throw invalidWrite(argument, 'must contain PEM certificates: pass the contents of the file, not its path');
   try {
@@ -54,10 +56,11 @@ function certificatesOf(ca: unknown, argument: string): string[] {
   }
 }
 
-/** PEM is ASCII, so dropping zero bytes also decodes a file saved as UTF-16. */
-function pemText(file: unknown): string {
-  const text = file instanceof Uint8Array ? Buffer.from(file).toString('latin1') : file;
-  return typeof text === 'string' ? text.replaceAll('\0', '') : '';
+function pemText(file: unknown, argument: string): string {
+  if (typeof file !== 'string' && !(file instanceof Uint8Array)) return '';
+  const text = utf8Text(Buffer.from(file));
+  if (text === undefined) throw invalidWrite(argument, 'must contain PEM certificates: save the file as UTF-8');
+  return text;
 }
 
 /**
