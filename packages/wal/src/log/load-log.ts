@@ -226,8 +226,7 @@ class SegmentTaker implements RecordTaker {
   }
 
   #checkOwner(found: Uint8Array): void {
-    const expected = this.#head.metadata;
-    if (found.length === expected.length && found.every((byte, i) => byte === expected[i])) return;
+    if (Buffer.compare(found, this.#head.metadata) === 0) return;
     throw new CoterieError('ERR_DATA_DIR_MISMATCH', {
       message: `log segment ${this.#path} belongs to another member or cluster`,
     });
