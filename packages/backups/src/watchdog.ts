@@ -34,7 +34,8 @@ export class Watchdog {
     let quietChecks = 0;
     const timer = this.#clock.setInterval(() => {
       if (++quietChecks <= checksPerStall) return;
-      abort.abort(new CoterieError('ERR_TIMEOUT', { message: `${what} made no progress for ${this.#stallMs} ms` }));
+      const message = `${what} made no progress for ${this.#stallMs} ms`;
+      abort.abort(new CoterieError('ERR_TIMEOUT', { message, reason: 'stalled' }));
       this.#stallMs = Math.min(stallMsMax, 2 * this.#stallMs);
     }, this.#stallMs / checksPerStall);
     const unlisten = onceAborted(outer, () => abort.abort(outer.reason));

@@ -56,7 +56,10 @@ async function attach(given: string, options: Options, keepAliveMs?: number): Pr
   const has = (name: string): boolean => fs.existsSync(`${dataDir}/${name}`);
   for (const untilMs = monotonicNow() + takeoverMs; has('SOCKET') && !has('HOLDER');) {
     if (monotonicNow() >= untilMs)
-      throw new CoterieError('ERR_NO_LEADER', { message: `no process hosts the shared peer of ${given}` });
+      throw new CoterieError('ERR_NO_LEADER', {
+        message: `no process hosts the shared peer of ${given}`,
+        reason: 'no-shared-peer',
+      });
     await pause(25);
   }
   return connectLocal({

@@ -40,14 +40,14 @@ const remedies: Partial<Record<ErrorCode, string>> = {
 const serveInstead =
   "run the member with 'coterie serve --data-dir DIR' (docs/operations/recovery.md#the-application-cannot-start)";
 
-function remedyOf({ code, message }: CoterieError): string | undefined {
-  if (code === 'ERR_NO_LEADER' && message.includes('the shared peer of'))
+function remedyOf(error: CoterieError): string | undefined {
+  if (error.code === 'ERR_NO_LEADER' && error.reason === 'no-shared-peer')
     return `check that the application is running. If it cannot start, ${serveInstead}`;
-  if (code === 'ERR_INVALID_ARGUMENT' && message.includes('has no shared peer'))
+  if (error.code === 'ERR_INVALID_ARGUMENT' && error.reason === 'no-shared-peer')
     return `pass --urls for a member that runs. If its application cannot start, ${serveInstead}`;
   // The limit on a stall is fixed.
-  if (code === 'ERR_TIMEOUT' && message.includes('made no progress')) return 'check the storage and its connection';
-  return remedies[code];
+  if (error.code === 'ERR_TIMEOUT' && error.reason === 'stalled') return 'check the storage and its connection';
+  return remedies[error.code];
 }
 
 /** Prints one line with the error code and a remedy. @returns the exit code */

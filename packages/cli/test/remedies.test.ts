@@ -1,13 +1,12 @@
-// These remedies are chosen by the text of an error. The tests fail if that text is reworded.
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { Writable } from 'node:stream';
 import * as system from '@coterie/system';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-// eslint-disable-next-line coterie/package-borders -- the message must come from the code that writes it
+// eslint-disable-next-line coterie/package-borders -- the error must come from the code that writes it
 import { Watchdog } from '../../backups/src/watchdog.js';
-// eslint-disable-next-line coterie/package-borders -- the message must come from the code that writes it
+// eslint-disable-next-line coterie/package-borders -- the error must come from the code that writes it
 import { stallMs, withSink, writeAll } from '../../mvcc/src/backup/byte-streams.js';
 import { connectWith } from '../src/connection.js';
 import { report } from '../src/errors.js';

@@ -1,4 +1,4 @@
-import { CoterieError, hasCode, invalid } from '@coterie/errors';
+import { CoterieError, hasCode } from '@coterie/errors';
 import { loggerFor, type KvLimits, type Logger } from '@coterie/kv';
 import { monotonicNow, parseUrl, pause, timerMsMax } from '@coterie/system';
 import { lastingFault, MemberDialler, type MemberDiallerOptions } from '@coterie/transport-ws';
@@ -48,10 +48,9 @@ export async function connectLocal(options: LocalClientOptions): Promise<Client>
   try {
     readEndpoint(dataDir);
   } catch (error) {
-    throw invalid(
-      options.argument ?? 'dataDir',
-      `has no shared peer that this user can attach to: ${(error as Error).message}`,
-    );
+    const { argument = 'dataDir' } = options;
+    const message = `${argument} has no shared peer that this user can attach to: ${(error as Error).message}`;
+    throw new CoterieError('ERR_INVALID_ARGUMENT', { message, argument, reason: 'no-shared-peer' });
   }
   const logger = loggerFor(options.logger);
   const urls: string[] = [];

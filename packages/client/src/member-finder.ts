@@ -71,7 +71,8 @@ export class MemberFinder {
     const why = failed.slice(0, faultsNamed).map((url) => `${url}: ${this.#faults.get(url)}`);
     if (failed.length > faultsNamed) why.push(`and ${failed.length - faultsNamed} more`);
     if (why.length === 0) why.push(`Still dialling ${expected.slice(0, faultsNamed).join(', ')}`);
-    return new CoterieError('ERR_NO_LEADER', { message: `no member answers. ${why.join('; ')}`, cause });
+    const ofHome = this.#ports.home === undefined ? {} : { reason: 'no-shared-peer' };
+    return new CoterieError('ERR_NO_LEADER', { message: `no member answers. ${why.join('; ')}`, cause, ...ofHome });
   }
 
   /** Why the client must not use this member, however long its own cluster is down. Undefined if it may. */

@@ -1,6 +1,6 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
-import { describeFirstWait, describeLag, endedWait } from '@coterie/system';
+import { describeFirstWait, describeLag } from '@coterie/system';
 import type { MemberPool } from './member-pool.js';
 import { hasStopped } from './member-reports.js';
 
@@ -25,17 +25,24 @@ function troubleOf({ outage, report }: MemberPool): string | undefined {
 /** Adds the cause to the error of a call that timed out. Any other error is returned as it is. */
 export function withCause(error: unknown, pool: MemberPool): unknown {
   const timedOut = hasCode(error, 'ERR_TIMEOUT') || hasCode(error, 'ERR_NO_LEADER');
-  if (!timedOut && !(hasCode(error, 'ERR_OVERLOADED') && endedWait(error))) return error;
-  const { report } = pool;
+  // An immediate refusal says nothing about the member's speed.
+  if (!timedOut && !(hasCode(error, 'ERR_OVERLOADED') && error.reason === 'deadline')) return error;
+  const { report, outage } = pool;
   // The member's own error may name its lag already.
-  const lag = report?.lags === true && !error.message.includes('lagBytes') ? describeLag(report.name) : undefined;
+  const lag = report?.lags === true && error.lagEntries === undefined ? describeLag(report.name) : undefined;
   const trouble = timedOut ? (troubleOf(pool) ?? report?.noSpace ?? lag) : lag;
   const problems = pool.current && report?.problems;
-  const { code, message, outcome } = error as CoterieError;
+  const { code, message, outcome, lagEntries } = error;
   // The member's own error has the problems already.
   if (trouble === undefined || message.includes(trouble) || 'problems' in error) return error;
+  const reason = error.reason ?? (code === 'ERR_NO_LEADER' && hasCode(outage, code) ? outage.reason : undefined);
   const known = { cause: error, ...(outcome && { outcome }), ...(problems && { problems }) };
-  return new CoterieError(code, { ...known, message: trouble.includes(message) ? trouble : `${message}; ${trouble}` });
+  const details = { ...(reason && { reason }), ...(lagEntries && { lagEntries }) };
+  return new CoterieError(code, {
+    ...known,
+    ...details,
+    message: trouble.includes(message) ? trouble : `${message}; ${trouble}`,
+  });
 }
 
 /**

@@ -1,16 +1,15 @@
-// The client recognizes these errors by their text. These tests fail if that text is reworded.
 import { CoterieError } from '@coterie/errors';
 import { systemClock, systemScheduler } from '@coterie/kv';
 import { WriteQueue } from '@coterie/session';
 import { describeLag } from '@coterie/system';
 import { describe, expect, test } from 'vitest';
-// eslint-disable-next-line coterie/package-borders -- the message must come from the code that writes it
+// eslint-disable-next-line coterie/package-borders -- the error must come from the code that writes it
 import { overloadedError, timeoutError } from '../../session/src/write-errors.js';
 import type { MemberPool } from '../src/member-pool.js';
 import { withCause } from '../src/trouble.js';
 
 const pool = { report: { name: 'c', leader: 'a', state: 'running', lags: true } } as unknown as MemberPool;
-const withLag = { code: 'ERR_OVERLOADED', message: expect.stringContaining(describeLag('c')) };
+const withLag = { code: 'ERR_OVERLOADED', reason: 'deadline', message: expect.stringContaining(describeLag('c')) };
 
 describe('a client of a lagging member', () => {
   test.each(['quota', 'overloaded'] as const)('reports the lag if the refusal %j lasted until the deadline', (why) => {
@@ -34,7 +33,7 @@ describe('a client of a lagging member', () => {
   });
 
   test("does not repeat the lag if the member's error already describes it", () => {
-    const error = new CoterieError('ERR_TIMEOUT', { message: describeLag('c', 500) });
+    const error = new CoterieError('ERR_TIMEOUT', { message: describeLag('c', 500), lagEntries: 500 });
     expect(withCause(error, pool)).toBe(error);
   });
 });

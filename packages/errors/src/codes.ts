@@ -9,18 +9,23 @@ export interface PeerTrouble {
   readonly message: string;
 }
 
-/** Every {@link CoterieError} code, with its extra fields. `docs/errors.md` describes each code. */
+/** Every {@link CoterieError} code, with its extra fields. `docs/errors.md` describes the codes and reasons. */
 export interface ErrorFields {
   /** `issues` lists the schema violations of a configuration. */
   ERR_INVALID_ARGUMENT: {
     readonly argument: string;
+    readonly reason?: 'no-shared-peer';
     /** The line of an imported file. */
     readonly line?: number;
     readonly issues?: readonly { readonly path: readonly string[]; readonly message: string }[];
   };
   /** `problems` lists the known reasons why peers are not participating. */
-  ERR_NO_LEADER: { readonly problems?: readonly PeerTrouble[] };
-  ERR_TIMEOUT: object;
+  ERR_NO_LEADER: {
+    readonly lagEntries?: number;
+    readonly reason?: 'no-shared-peer';
+    readonly problems?: readonly PeerTrouble[];
+  };
+  ERR_TIMEOUT: { readonly lagEntries?: number; readonly reason?: 'stalled' };
   ERR_ABORTED: object;
   ERR_CLOSED: object;
   ERR_COMPACTED: { readonly compactRevision: number };
@@ -32,9 +37,9 @@ export interface ErrorFields {
   ERR_DUPLICATE_KEY: object;
   ERR_NOT_A_NUMBER: object;
   ERR_DECODING: { readonly key: Uint8Array; readonly revision: number };
-  ERR_OVERLOADED: object;
+  ERR_OVERLOADED: { readonly lagEntries?: number; readonly reason?: 'deadline' | 'namespaces-max' };
   /** `limit` is the exceeded quota. It is absent when a disk is full. */
-  ERR_NO_SPACE: { readonly limit?: number };
+  ERR_NO_SPACE: { readonly limit?: number; readonly reason?: 'file-descriptors' };
   /**
    * With `reason`, no data is damaged: writes are refused because several members were each restored. With
    * `isOnlyCopy`, the peer has stopped because it has no other member to rebuild from.
@@ -52,6 +57,7 @@ export interface ErrorFields {
   ERR_DEADLOCK: object;
   /** Configuration conflicts carry the main release's version and the changes that the caller has not seen. */
   ERR_CONFLICT: {
+    readonly reason?: 'quorum';
     readonly currentVersion?: number;
     readonly diff?: readonly {
       readonly key: string;

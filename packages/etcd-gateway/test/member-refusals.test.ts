@@ -1,8 +1,7 @@
-// The gateway chooses etcd's error by the text of the leader's refusal. These tests fail if that text is reworded.
 import { describe, expect, it } from 'vitest';
-// eslint-disable-next-line coterie/package-borders -- the message must come from the code that writes it
+// eslint-disable-next-line coterie/package-borders -- the error must come from the code that writes it
 import { planChange } from '../../peer/src/membership/change-plan.js';
-// eslint-disable-next-line coterie/package-borders -- the message must come from the code that writes it
+// eslint-disable-next-line coterie/package-borders -- the error must come from the code that writes it
 import type { TrackedMember } from '../../peer/src/membership/member-states.js';
 import type { Call } from '../src/call.js';
 import { promoteMember, removeMember } from '../src/services/cluster-service.js';
@@ -47,5 +46,16 @@ describe("MemberPromote fails with etcd's error for a learner that is not ready"
   ])('if the learner %s', async (_, state) => {
     const call = callWith([member(1), member(2, { voter: false, caughtUp: false, ...state })]);
     await expect(promoteMember({ ID: 2 }, call)).rejects.toEqual(etcdError('learnerNotReady'));
+  });
+});
+
+describe("MemberPromote fails with the leader's refusal", () => {
+  it.each([
+    ['the voters would have no quorum', 2, { healthy: false }, { reason: 'quorum', retryable: true }],
+    ['the cluster has too many voters', 20, {}, { retryable: false }],
+  ])('if %s', async (_, count, state, fields) => {
+    const others = Array.from({ length: count }, (_each, at) => member(3 + at, state));
+    const promotion = promoteMember({ ID: 2 }, callWith([member(1), member(2, { voter: false }), ...others]));
+    await expect(promotion).rejects.toMatchObject({ code: 'ERR_CONFLICT', ...fields });
   });
 });

@@ -22,15 +22,17 @@ const refusals = {
   noLeader: ['ERR_NO_LEADER', 'no leader was found before the deadline'],
   transferring: ['ERR_NO_LEADER', 'a leadership transfer was in progress until the deadline'],
   removed: ['ERR_NO_LEADER', 'the leader has been removed from the cluster'],
-  quota: ['ERR_OVERLOADED', 'the leader had too many bytes uncommitted until the deadline'],
-  overloaded: ['ERR_OVERLOADED', 'the disk, the store or the queue did not keep up until the deadline'],
+  quota: ['ERR_OVERLOADED', 'the leader had too many bytes uncommitted until the deadline', 'deadline'],
+  overloaded: ['ERR_OVERLOADED', 'the disk, the store or the queue did not keep up until the deadline', 'deadline'],
   closed: ['ERR_CLOSED', 'the member has stopped'],
   crowded: [
     'ERR_OVERLOADED',
     `the limit of ${replicatedLimits.sessions} sessions (open processes that have written) is reached: a session is freed ` +
       'when its process closes, or has been silent for some minutes',
   ],
-} as const satisfies Readonly<Record<SubmitRefusal | 'crowded', readonly [ErrorCode, string]>>;
+} as const satisfies Readonly<
+  Record<SubmitRefusal | 'crowded', readonly [code: ErrorCode, message: string, reason?: string]>
+>;
 
 /** @param refused why the last submit was refused */
 export function timeoutError(
@@ -38,8 +40,8 @@ export function timeoutError(
   refused: keyof typeof refusals | undefined,
 ): CoterieError {
   if (outcome === 'not-applied' && refused !== undefined) {
-    const [code, message] = refusals[refused];
-    return new CoterieError(code, { message, outcome });
+    const [code, message, reason] = refusals[refused];
+    return new CoterieError(code, { message, outcome, ...(reason && { reason }) });
   }
   const fate = outcome === 'unknown' ? 'was sent and may be applied' : 'was not sent';
   return new CoterieError('ERR_TIMEOUT', { message: `the deadline passed; the write ${fate}`, outcome });

@@ -39,7 +39,7 @@ export class DescriptorWait {
       } catch (error) {
         if (ticks !== this.#ticks) [tries, ticks] = [1, this.#ticks];
         if (!lacksDescriptor(error) || this.#closed || tries >= triesMax) throw error;
-        this.#waiting.set(act, noSpaceError('the store is waiting for a file descriptor', error));
+        this.#waiting.set(act, noSpaceError('the store is waiting for a file descriptor', error, 'file-descriptors'));
         await pause(restMs);
       }
     }

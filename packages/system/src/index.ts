@@ -49,4 +49,4 @@ export {
 export { utf8Text } from './utf8-text.js';
 export { coterieVersion } from './version.js';
 export { ensureWorkingDirectory } from './system-working-directory.js';
-export { describeFirstWait, describeLag, describeShortage, endedWait, lacksDescriptor } from './shortages.js';
+export { describeFirstWait, describeLag, describeShortage, lacksDescriptor } from './shortages.js';

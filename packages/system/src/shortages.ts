@@ -6,9 +6,12 @@ export function lacksDescriptor(error: unknown): boolean {
   return descriptorText.test(String(error));
 }
 
-/** What a `noSpace` status is about, and how its end is announced. It crosses threads, so only its text is known. */
-export function describeShortage({ message }: { readonly message: string }): { begun: string; ended: string } {
-  return message.includes('file descriptor')
+/** What a `noSpace` status is about, and how its end is announced. */
+export function describeShortage({ fields }: { readonly fields: Readonly<Record<string, unknown>> }): {
+  begun: string;
+  ended: string;
+} {
+  return fields['reason'] === 'file-descriptors'
     ? { begun: 'the process is out of file descriptors', ended: 'file descriptors are available again' }
     : { begun: 'the disk is full', ended: 'the disk has free space again' };
 }
@@ -23,6 +26,3 @@ export function describeLag(member: string, entries = 1): string {
 export function describeFirstWait(member: string): string {
   return `'${member}' has had no leader since it started, and its program can wait for one with \`await ready()\``;
 }
-
-/** Whether an `ERR_OVERLOADED` ended a wait. An immediate refusal says nothing about the member's speed. */
-export const endedWait = ({ message }: Error): boolean => /timed out|until the deadline/.test(message);

@@ -47,8 +47,8 @@ export async function removeMember({ ID }: ById, call: Call): Promise<MemberList
   // Read first, because a member that removes itself cannot answer afterwards.
   const { header, members } = await listMembers({ linearizable: false }, call);
   await call.peer.members.remove(removed.name, call.user().control).catch((error: unknown) => {
-    // etcd has one error for every change that would cost the quorum.
-    throw isConflict(error, /lose its quorum|last voter/) ? etcdError('unhealthy') : error;
+    // etcd has one error for every change that would cost the quorum, which is the only conflict of a removal.
+    throw hasCode(error, 'ERR_CONFLICT') ? etcdError('unhealthy') : error;
   });
   return { header, members: members.filter((member) => member.ID !== listedId(removed)) };
 }
@@ -71,8 +71,10 @@ export async function promoteMember({ ID }: ById, call: Call): Promise<MemberLis
   try {
     await call.engine.promote({ name }, call.user().control);
   } catch (error) {
+    // A promotion can pass later if the learner lags or a quorum is missing. A leader of 0.9.0 sends no reason.
+    const lags = hasCode(error, 'ERR_CONFLICT') && error.retryable && error.reason !== 'quorum';
     // Tools repeat the call for as long as they receive this error.
-    throw isConflict(error, /not caught up|does not respond/) ? etcdError('learnerNotReady') : error;
+    throw lags ? etcdError('learnerNotReady') : error;
   }
   return listMembers({ linearizable: true }, call);
 }
@@ -91,10 +93,6 @@ function checkAdmission(
 async function rosterOf(call: Call): Promise<readonly RosterMember[]> {
   const { result } = await call.engine.roster({ consistency: 'linearizable', poll: false }, defaultControl);
   return result.members;
-}
-
-function isConflict(error: unknown, cause: RegExp): boolean {
-  return hasCode(error, 'ERR_CONFLICT') && cause.test(error.message);
 }
 
 function find(members: readonly RosterMember[], id: Int64): RosterMember {

@@ -226,7 +226,7 @@ class StepTimeouts {
     try {
       return await new Promise<T>((resolve, reject) => {
         this.#reject = reject;
-        const stalled = (): void => reject(timedOut(`the stream made no progress for ${limitMs} ms`));
+        const stalled = (): void => reject(stalledError(limitMs!));
         if (limitMs !== undefined) timer = setTimeout(stalled, limitMs).unref();
         step.then(resolve, reject);
       });
@@ -246,10 +246,11 @@ class StepTimeouts {
     } catch (error) {
       return error as Error;
     }
-    return timedOut(`it did not finish within ${this.#timeoutMs} ms`);
+    return new CoterieError('ERR_TIMEOUT', { message: `it did not finish within ${this.#timeoutMs} ms` });
   }
 }
 
-function timedOut(message: string): CoterieError {
-  return new CoterieError('ERR_TIMEOUT', { message });
+function stalledError(limitMs: number): CoterieError {
+  const message = `the stream made no progress for ${limitMs} ms`;
+  return new CoterieError('ERR_TIMEOUT', { message, reason: 'stalled' });
 }

@@ -1,3 +1,4 @@
+import { toPlainError } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import { describeShortage } from '@coterie/system';
 import type { MvccStateMachine } from '../machine.js';
@@ -34,7 +35,7 @@ export class CheckpointRetry {
       return;
     }
     if (!this.#logged) {
-      this.#logged = describeShortage(noSpace);
+      this.#logged = describeShortage(toPlainError(noSpace));
       const message = `${this.#logged.begun}: checkpoints cannot be written and the log keeps growing; retrying`;
       this.#logger.error({ warning: 'NO_SPACE', error: noSpace.message }, message);
     }

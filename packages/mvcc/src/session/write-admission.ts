@@ -65,7 +65,8 @@ export function whyBehind(path: WritePath, queueFull: boolean): CoterieError | u
   if (!queueFull && !isBehind(path)) return undefined;
   const outcome = 'not-applied';
   const cause = path.log.outOfSpace || path.machine.overloaded ? whyNoSpace(path) : undefined;
-  if (cause !== undefined) return new CoterieError('ERR_NO_SPACE', { message: cause.message, cause, outcome });
+  if (cause !== undefined)
+    return new CoterieError('ERR_NO_SPACE', { ...cause, message: cause.message, cause, outcome });
   return new CoterieError('ERR_OVERLOADED', { message: 'the disk or the store cannot keep up', outcome });
 }
 

@@ -1,4 +1,4 @@
-import { CoterieError, fromPlainError } from '@coterie/errors';
+import { CoterieError, fromPlainError, hasCode } from '@coterie/errors';
 import {
   callControl,
   KvHandle,
@@ -182,11 +182,8 @@ export class PeerHandle extends KvHandle implements Peer {
     try {
       await (engine.changeMembers?.({ kind: 'demote', name, leaving: true }, control) ?? unsupported());
     } catch (error) {
-      if (!(error instanceof CoterieError)) throw error;
-      if (error.code === 'ERR_REMOVED') return this.close();
-      if (error.code !== 'ERR_CONFLICT') throw error;
-      const message = error.message.replace(`cannot demote '${name}'`, `'${name}' cannot leave`);
-      throw new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: error.retryable });
+      if (hasCode(error, 'ERR_REMOVED')) return this.close();
+      throw error;
     }
     let removal: Promise<null> | undefined;
     this.#beforeStop = async () => {

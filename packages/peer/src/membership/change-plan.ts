@@ -161,11 +161,11 @@ function keepingQuorum(change: ChangeRequest, edit: ConfEdit, members: readonly 
   const why = whyNoQuorum(edit, members);
   if (why === undefined) return { edit };
   const allUp = members.map((member) => ({ ...member, healthy: true }));
-  return refused(change, why, whyNoQuorum(edit, allUp) === undefined);
+  return refused(change, why, whyNoQuorum(edit, allUp) === undefined, 'quorum');
 }
 
-function refused({ kind, name }: ChangeRequest, why: string, transient = false): ChangePlan {
-  const message = `cannot ${kind} '${name}': ${why}`;
-  const refusal = new CoterieError('ERR_CONFLICT', { message, outcome: 'not-applied', retryable: transient });
-  return { refusal, transient };
+function refused(change: ChangeRequest, why: string, transient = false, reason?: 'quorum'): ChangePlan {
+  const what = 'leaving' in change ? `'${change.name}' cannot leave` : `cannot ${change.kind} '${change.name}'`;
+  const fields = { outcome: 'not-applied', retryable: transient, ...(reason && { reason }) } as const;
+  return { refusal: new CoterieError('ERR_CONFLICT', { message: `${what}: ${why}`, ...fields }), transient };
 }

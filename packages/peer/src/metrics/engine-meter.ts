@@ -1,4 +1,4 @@
-import { describeLag, endedWait } from '@coterie/system';
+import { describeLag } from '@coterie/system';
 import { hasCode } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import type { Clock, Transport } from '@coterie/raft';
@@ -81,15 +81,15 @@ export class EngineMeter {
   #explain(error: unknown, peer: Watched): void {
     const timedOut = hasCode(error, 'ERR_TIMEOUT') || hasCode(error, 'ERR_NO_LEADER');
     // A write that times out before it is sent has the second code.
-    if (!timedOut && !(hasCode(error, 'ERR_OVERLOADED') && endedWait(error))) return;
+    if (!timedOut && !(hasCode(error, 'ERR_OVERLOADED') && error.reason === 'deadline')) return;
     const { name } = peer.status();
     if (timedOut) {
       peer.problems.waited(name, 'loop', this.#eventLoop.lateMs);
       peer.problems.showWaits();
       append(error, peer.problems.describeWaits());
     }
-    const entries = peer.lag?.() ?? 0;
-    if (entries > 0) append(error, `; ${describeLag(name, entries)}`);
+    const lagEntries = peer.lag?.() ?? 0;
+    if (lagEntries > 0) append(Object.assign(error, { lagEntries }), `; ${describeLag(name, lagEntries)}`);
   }
 }
 

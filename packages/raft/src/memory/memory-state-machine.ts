@@ -172,7 +172,8 @@ export class MemoryStateMachine<S> implements StateMachine {
       this.#options.snapshots.keep(frozen);
     } catch (error) {
       // A store on files may find no descriptor. The log then keeps these entries until the next checkpoint.
-      if (/\bE[MN]FILE\b/.test(String(error))) this.#checkpointedIndex = frozen.index;
+      const { code } = ((error as Error).cause ?? error) as { readonly code?: string };
+      if (code === 'EMFILE' || code === 'ENFILE') this.#checkpointedIndex = frozen.index;
       else this.#host?.failed(error as Error);
       return;
     }

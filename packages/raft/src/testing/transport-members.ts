@@ -31,8 +31,8 @@ export async function answersRequests(ends: TransportEnds): Promise<void> {
   const [a, b] = [await ends.open(), await ends.open()];
   if (a.transport.request === undefined) return;
   const { signal } = new AbortController();
-  const ask = (address: string, bytes: Uint8Array, opts = { signal }): Promise<Uint8Array> =>
-    settles('a request ends', a.transport.request!({ address }, bytes, opts));
+  const ask = (address: string, bytes: Uint8Array): Promise<Uint8Array> =>
+    settles('a request ends', a.transport.request!({ address }, bytes, { signal }));
   for (const length of [1, requestBytesMax]) {
     const bytes = Uint8Array.from({ length }, (_, at) => at % 251);
     const expected = bytes.toReversed();
@@ -42,9 +42,10 @@ export async function answersRequests(ends: TransportEnds): Promise<void> {
     b.callers.map(({ name }) => name),
     [a.self.name, a.self.name],
   );
-  const notHanging = (error: Error): boolean => !error.message.includes('in vain');
-  await assert.rejects(ask((await ends.absent()).address, Uint8Array.of(1)), notHanging);
-  await assert.rejects(ask(b.self.address, Uint8Array.of(1), { signal: AbortSignal.abort() }), notHanging);
+  const fails = (address: string, opts = { signal }): Promise<void> =>
+    settles('a request ends', assert.rejects(a.transport.request!({ address }, Uint8Array.of(1), opts)));
+  await fails((await ends.absent()).address);
+  await fails(b.self.address, { signal: AbortSignal.abort() });
 }
 
 export async function changesItsId(ends: TransportEnds): Promise<void> {

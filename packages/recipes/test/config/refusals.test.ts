@@ -124,15 +124,17 @@ it('a release that cannot be decrypted is named too, and keeps its cause', async
 });
 
 it.each([
-  ['ERR_TIMEOUT', 'a range did not finish within 10 ms', 'the store did not answer within 10 ms'],
-  ['ERR_NO_LEADER', 'no leader within 10 ms', 'no leader within 10 ms'],
-] as const)('a start that fails with %s names the namespace and fallbackFile', async (code, message, text) => {
+  ['ERR_TIMEOUT', 'a range did not finish within 10 ms'],
+  ['ERR_NO_LEADER', 'no leader within 10 ms'],
+] as const)('a start that fails with %s names the namespace and fallbackFile', async (code, message) => {
   const { world, follower } = scene();
   const cause = new Error('first');
   vi.spyOn(world.engine, 'range').mockRejectedValue(new CoterieError(code, { message, cause, problems: [] }));
   const error = await failure(follower.client());
   expect(error).toMatchObject({ code, cause, problems: [], retryable: true });
-  expect(error.message).toMatch(new RegExp(`^the configuration 'app' cannot be loaded.*: ${text}\\. .*fallbackFile`));
+  expect(error.message).toMatch(
+    new RegExp(`^the configuration 'app' cannot be loaded.* not answer: ${message}\\. .*fallbackFile`),
+  );
 });
 
 it("a schema's defaults do not apply before the first release", async () => {

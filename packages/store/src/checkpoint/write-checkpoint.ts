@@ -94,11 +94,12 @@ export async function writeCheckpoint(job: CheckpointJob): Promise<StoredCheckpo
   const written = await history.append(job.changes, keepFrom, job.slices);
   if (!cancelled()) await job.logDurable(state.appliedIndex);
   if (cancelled()) return undefined;
-  const shortage = job.capacity.descriptorShortage() ?? (await spaceShortage(job, recordBytes));
+  const ofDescriptors = job.capacity.descriptorShortage();
+  const shortage = ofDescriptors ?? (await spaceShortage(job, recordBytes));
   if (cancelled()) return undefined;
   if (shortage !== undefined) {
     await history.rollBack();
-    throw noSpaceError(shortage);
+    throw noSpaceError(shortage, undefined, ofDescriptors === undefined ? undefined : 'file-descriptors');
   }
   const { recorded, obsolete, stored } = await savePages(job, state);
   const record = { state: recorded, history: withoutCompacted(written, state.compactRevision) };

@@ -87,7 +87,7 @@ export class History {
       if (!noDescriptor && !isOutOfSpace(cause)) throw error;
       await this.rollBack();
       const lack = noDescriptor ? 'this process has no file descriptor left' : 'the disk is full';
-      throw noSpaceError(`${lack} for the history`, error);
+      throw noSpaceError(`${lack} for the history`, error, noDescriptor ? 'file-descriptors' : undefined);
     }
   }
 

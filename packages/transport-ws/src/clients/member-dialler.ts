@@ -154,7 +154,7 @@ export function lastingFault(error: unknown, url: string, clusterId: string): Co
   const reason = error.fault?.reason;
   // Use the member's reason without its close code. OpenSSL's messages are unreadable, so use the fault's detail.
   const said = error.message.includes('SSL routines') ? error.fault?.detail : error.message;
-  const message = `${url} refuses this client: ${said?.replace(/^refused: \d+ /, '')}`;
+  const message = `${url} refuses this client: ${error.closeReason || said}`;
   if (reason === 'other-cluster') return invalid('cluster.id', `'${clusterId}' is wrong: ${message}`);
   if (reason === 'not-admitted' || reason === 'other-list' || error.certificateRejected)
     return new CoterieError('ERR_UNAUTHENTICATED', { message, cause: error });

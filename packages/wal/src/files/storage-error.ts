@@ -18,9 +18,9 @@ export function isOutOfDescriptors(error: unknown): boolean {
   return code === 'EMFILE' || code === 'ENFILE';
 }
 
-/** The error for an operation that a full disk prevents. It can be retried once there is free space. */
-export function noSpaceError(message: string, cause?: unknown): CoterieError {
-  return new CoterieError('ERR_NO_SPACE', { message, ...(cause === undefined ? {} : { cause }) });
+/** The error for an operation that a full disk, or the `reason`, prevents. It can be retried once that has passed. */
+export function noSpaceError(message: string, cause?: unknown, reason?: 'file-descriptors'): CoterieError {
+  return new CoterieError('ERR_NO_SPACE', { message, cause, ...(reason && { reason }) });
 }
 
 /** Wraps a failed file operation in ERR_STORAGE for the storage's caller. A CoterieError is returned unchanged. */

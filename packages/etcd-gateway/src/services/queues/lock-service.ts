@@ -48,7 +48,12 @@ const untilAnswered = { timeoutMs: 0 } as const;
 /** etcd's Lock and Election services report their errors, and those of the calls that they make, as `Unknown`. */
 const failure = (text: string): StatusError => new StatusError('Unknown', text);
 const notLeader = 'election: not leader';
-const leaseNotFound = etcdError('leaseNotFound').message;
+
+class LeaseNotFound extends StatusError {
+  constructor() {
+    super('Unknown', etcdError('leaseNotFound').message);
+  }
+}
 
 /**
  * The Lock and Election services. Both use the keys of etcd's client recipes: each caller creates `NAME/LEASE`, with
@@ -269,7 +274,7 @@ function update(ticket: Ticket, value: Bytes, lease: number): TxnOperation {
 /** A leader whose lease is gone resigns, as in etcd. Otherwise a key that has no lease would lead forever. */
 async function updateOrResign(ticket: Ticket, value: Bytes, lease: number, user: User): Promise<void> {
   await write(update(ticket, value, lease), user).catch(async (error: unknown) => {
-    if (error instanceof StatusError && error.message === leaseNotFound) await write(removal(ticket), user);
+    if (error instanceof LeaseNotFound) await write(removal(ticket), user);
     throw error;
   });
 }
@@ -285,7 +290,7 @@ async function write(
 ): Promise<{ readonly done: TxnDone; readonly header: Header }> {
   checkWrite(txn);
   const { result, position } = await user.write(txn, control).catch((error: unknown) => {
-    throw hasCode(error, 'ERR_LEASE_NOT_FOUND') ? failure(leaseNotFound) : error;
+    throw hasCode(error, 'ERR_LEASE_NOT_FOUND') ? new LeaseNotFound() : error;
   });
   return { done: result as TxnDone, header: headerOf(position, result.revision) };
 }

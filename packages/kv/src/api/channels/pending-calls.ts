@@ -61,8 +61,8 @@ export function errorsFor(reason: CoterieError): (call: PendingCall) => CoterieE
   const made = new Map<Outcome, CoterieError>();
   return ({ outcome }) => {
     if (outcome === undefined) return reason;
-    const { code, message, cause, retryable } = reason;
-    if (!made.has(outcome)) made.set(outcome, new CoterieError(code, { message, cause, retryable, outcome }));
+    const { code, message, cause, ...fields } = reason;
+    if (!made.has(outcome)) made.set(outcome, new CoterieError(code, { ...fields, message, cause, outcome }));
     return made.get(outcome)!;
   };
 }

@@ -76,12 +76,14 @@ export function refusedStart({ name }: Context, problem: Error): Error {
 /** The error of a client that cannot start in an outage. Any other error is returned as it is. */
 export function unansweredStart({ name }: Context, error: unknown): unknown {
   if (!hasCode(error, 'ERR_NO_LEADER', 'ERR_TIMEOUT')) return error;
-  // The application made no such call.
-  const why = error.message.replace(/^a (range|get) did not finish/, 'the store did not answer').replace(/[.\s]+$/, '');
+  const why = error.message.replace(/[.\s]+$/, '');
   const advice =
     'If other members exit at their start, read their logs: they may have refused a release. ' +
     'With fallbackFile, a client that has run before can start without a quorum';
-  return reworded(error, `the configuration '${name}' cannot be loaded: ${why}. ${advice}`);
+  return reworded(
+    error,
+    `the configuration '${name}' cannot be loaded, because the store did not answer: ${why}. ${advice}`,
+  );
 }
 
 /** A copy, because the stack of the original has its old message, and other callers may get it too. */

@@ -107,7 +107,8 @@ export function createConfigHandler(config: ConfigCentre, opts?: ConfigHandlerOp
       report(logger, 'a configuration request failed', error);
       // The message stays in the log: it can name members and addresses.
       if (!(error instanceof CoterieError)) exchange.fail(500, undefined, 'the request failed');
-      else if (error.message.startsWith('namespacesMax')) exchange.fail(503, error.code, error.message);
+      else if (error.code === 'ERR_OVERLOADED' && error.reason === 'namespaces-max')
+        exchange.fail(503, error.code, error.message);
       else exchange.fail(error.code === 'ERR_PERMISSION' ? 403 : 503, error.code, 'the namespace cannot be read');
     });
   }

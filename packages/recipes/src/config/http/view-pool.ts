@@ -65,7 +65,8 @@ export class ViewPool {
       this.#followed.delete(name);
       return void release(view);
     }
-    throw new CoterieError('ERR_OVERLOADED', { message: `namespacesMax (${this.#capacity}) is reached` });
+    const message = `namespacesMax (${this.#capacity}) is reached`;
+    throw new CoterieError('ERR_OVERLOADED', { message, reason: 'namespaces-max' });
   }
 }
 
