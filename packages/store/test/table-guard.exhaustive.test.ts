@@ -3,6 +3,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { ClassicLevel } from 'classic-level';
+import { TimeSlice } from '@coterie/system';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { completion } from '../src/completion.js';
 import { getValues, nextPage } from '../src/images/spill.js';
@@ -10,7 +11,6 @@ import { classicOrderedStores } from '../src/level/classic-ordered-store.js';
 import { levelVersion } from '../src/level/files/check-level-files.js';
 import { ManifestTail } from '../src/level/guard/manifest-tail.js';
 import { hasSingleVersions } from '../src/level/guard/single-versions.js';
-import { Stretch } from '../src/level/guard/system-live-tables.js';
 import { TableCopies } from '../src/level/guard/table-copies.js';
 import { TableFile } from '../src/level/guard/table-file.js';
 import { TableGuard } from '../src/level/guard/table-guard.js';
@@ -102,7 +102,7 @@ function refuse(call: 'linkSync' | 'unlinkSync', code: string): () => void {
 function holdSweep(): () => void {
   let resume = (): void => undefined;
   const held = new Promise<void>((resolve) => (resume = resolve));
-  const spy = vi.spyOn(Stretch.prototype, 'rest').mockReturnValueOnce(held);
+  const spy = vi.spyOn(TimeSlice.prototype, 'rest').mockReturnValueOnce(held);
   const release = (): void => {
     spy.mockRestore();
     resume();

@@ -47,6 +47,7 @@ export {
   wallNow,
 } from './system-timers.js';
 export { utf8Text } from './utf8-text.js';
+export { sliceMs, TimeSlice } from './time-slice.js';
 export { coterieVersion } from './version.js';
 export { ensureWorkingDirectory } from './system-working-directory.js';
 export { describeFirstWait, describeLag, describeShortage, lacksDescriptor } from './shortages.js';

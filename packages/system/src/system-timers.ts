@@ -63,7 +63,7 @@ export const setImmediate = ((fn: Callback, ...args: unknown[]): NodeJS.Immediat
   inRootContext(() => nodeSetImmediate(fn, ...args))) as typeof timers.setImmediate;
 /**
  * Runs a function once no microtask is left, as a tick does that a microtask has queued. Jest can fake `nextTick`
- * before Coterie is loaded, but not `node:timers`, so an immediate stands in for a tick that never comes.
+ * before Coterie is loaded, but not `node:timers`, so an immediate is the fallback for a tick that never comes.
  */
 export function afterMicrotasks(fn: () => void): void {
   let hasRun = false;

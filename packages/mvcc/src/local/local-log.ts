@@ -1,5 +1,6 @@
 import { invariant, type CoterieError } from '@coterie/errors';
 import type { Clock, CommittedEntry, Entry, SubmitResult, TurnScheduler, WallClock } from '@coterie/raft';
+import { TimeSlice } from '@coterie/system';
 import type { MvccStateMachine } from '../machine.js';
 import { whyBehind } from '../session/write-admission.js';
 import type { Store } from '@coterie/store';
@@ -33,8 +34,6 @@ export const defaultLocalLogLimits: LocalLogLimits = {
 /** With the durability `os`, the log is synced after this much time, or this many bytes. */
 const syncEveryMs = 1000;
 const syncEveryBytes = 16 << 20;
-/** Less than the promised 5 ms, because the current entry must still finish. */
-const sliceMs = 4;
 
 export interface LocalLogParts {
   readonly wal: Wal;
@@ -212,9 +211,9 @@ export class LocalLog {
   #apply(): void {
     if (this.#running) return;
     const { machine, clock, turns } = this.#parts;
-    const begun = clock.now();
+    const slice = new TimeSlice(clock, turns);
     while (this.#head < this.#committed.length && !this.#preparing && !this.#stopped) {
-      if (clock.now() - begun >= sliceMs) {
+      if (slice.isOver) {
         this.#running = true;
         turns.defer(() => {
           this.#running = false;
@@ -275,7 +274,7 @@ export async function replayLog(
   { machine, clock, turns }: Pick<LocalLogParts, 'machine' | 'clock' | 'turns'>,
 ): Promise<void> {
   machine.logDurable(log.lastIndex);
-  let since = clock.now();
+  const slice = new TimeSlice(clock, turns);
   let bytes = 0;
   for (const group of inGroups(log.behind(machine.applied().index))) {
     // A lone writer's entry has one key, and a disk read of its own would cost more than its apply.
@@ -285,9 +284,7 @@ export async function replayLog(
       machine.apply(entry);
       // Small entries can fill the memtable too, as deletes of large values do.
       if (store.runningCheckpoint !== undefined) await store.runningCheckpoint;
-      if (clock.now() - since < sliceMs) continue;
-      await new Promise<void>((resolve) => turns.defer(resolve));
-      since = clock.now();
+      if (slice.isOver) await slice.rest();
     }
     bytes += group.bytes;
     if (bytes < replayCheckpointBytes) continue;

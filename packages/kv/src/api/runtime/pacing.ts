@@ -1,8 +1,7 @@
+import { sliceMs } from '@coterie/system';
 import { onceAborted } from './abort-listeners.js';
 import type { KvClock, KvScheduler } from './system-time.js';
 
-/** Below the 5 ms budget of an event-loop iteration, because the current item still has to finish. */
-const sliceMs = 4;
 /** Items between two clock reads. */
 const stride = 32;
 

@@ -1,13 +1,6 @@
 import { statSync } from 'node:fs';
 import { CoterieError, hasCode } from '@coterie/errors';
-import {
-  clearInterval,
-  inRootContext,
-  lacksDescriptor,
-  monotonicNow,
-  setImmediate,
-  setInterval,
-} from '@coterie/system';
+import { clearInterval, inRootContext, lacksDescriptor, setInterval, TimeSlice } from '@coterie/system';
 import { readError, systemErrorCode } from '@coterie/wal';
 import type { CheckedFiles } from '../files/check-level-files.js';
 import type { LevelManifest } from '../files/level-manifest.js';
@@ -18,28 +11,12 @@ import { pinnedNumber, TableFile, type Blocks } from './table-file.js';
 import type { TableMap } from './table-map.js';
 import { TableRuns } from './table-runs.js';
 
-/** How long verification runs without yielding. One more piece of a table may follow. */
-const stretchMs = 4;
 /** How soon an idle store notices a compaction. */
 const followMs = 1000;
 /** Writes wait while consumed tables of this size are not verified, because their pins take disk space. */
 const retiredBytesMax = 32 * 1024 * 1024;
 
 const allBlocks: readonly Blocks[] = [{ first: 0, last: Infinity }];
-
-/** Divides long synchronous work among event-loop iterations. */
-export class Stretch {
-  #endMs = monotonicNow() + stretchMs;
-
-  get isOver(): boolean {
-    return monotonicNow() >= this.#endMs;
-  }
-
-  async rest(): Promise<void> {
-    await new Promise((resolve) => setImmediate(resolve));
-    this.#endMs = monotonicNow() + stretchMs;
-  }
-}
 
 /**
  * The tables that a read may depend on, and their pins.
@@ -135,10 +112,10 @@ export class LiveTables {
   }
 
   /** Verifies what scans have read, or all of a retired table. @throws CoterieError */
-  async verify(table: TableFile, choose: (map: TableMap) => readonly Blocks[], stretch: Stretch): Promise<void> {
+  async verify(table: TableFile, choose: (map: TableMap) => readonly Blocks[], slice: TimeSlice): Promise<void> {
     let left: Blocks[] | undefined;
     do {
-      if (stretch.isOver) await stretch.rest();
+      if (slice.isOver) await slice.rest();
       // A get that is still under way may have used the filter of a retired table.
       left = this.read(table, () => table.verify((map) => left ?? choose(map), this.#retired.has(table)));
     } while (left !== undefined && left.length > 0);
@@ -234,7 +211,7 @@ export class LiveTables {
 
   #sweepSoon(): void {
     if (this.#retired.size === 0 || this.#damage !== undefined) return;
-    this.#sweeping ??= new Stretch()
+    this.#sweeping ??= TimeSlice.system()
       .rest()
       .then(() => this.#sweep())
       .catch((error: unknown) => {
@@ -245,9 +222,9 @@ export class LiveTables {
   }
 
   async #sweep(): Promise<void> {
-    const stretch = new Stretch();
+    const slice = TimeSlice.system();
     for (const table of this.#retired) {
-      await this.verify(table, () => allBlocks, stretch);
+      await this.verify(table, () => allBlocks, slice);
       this.#release(table);
     }
   }
@@ -279,9 +256,9 @@ export class LiveTables {
   }
 
   async #forEach(tables: readonly TableFile[], change: (table: TableFile) => void): Promise<void> {
-    const stretch = new Stretch();
+    const slice = TimeSlice.system();
     for (const table of tables) {
-      if (stretch.isOver) await stretch.rest();
+      if (slice.isOver) await slice.rest();
       this.#checkInPlace();
       change(table);
     }

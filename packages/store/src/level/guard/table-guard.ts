@@ -1,6 +1,7 @@
+import { TimeSlice } from '@coterie/system';
 import type { OrderedEntry, OrderedRange } from '../../ordered/ordered-store.js';
 import { hasSingleVersions } from './single-versions.js';
-import { LiveTables, Stretch } from './system-live-tables.js';
+import { LiveTables } from './system-live-tables.js';
 import { TableCopies } from './table-copies.js';
 import type { Blocks, TableFile } from './table-file.js';
 import { filterHash, type TableMap } from './table-map.js';
@@ -68,9 +69,9 @@ export class TableGuard {
   }
 
   async verifyGets(keys: readonly string[], values: readonly unknown[]): Promise<void> {
-    const stretch = new Stretch();
+    const slice = TimeSlice.system();
     for (let at = 0; at < keys.length; at++) {
-      if (stretch.isOver) await stretch.rest();
+      if (slice.isOver) await slice.rest();
       this.verifyGet(keys[at]!, values[at] !== undefined);
     }
   }
@@ -91,8 +92,8 @@ export class TableGuard {
 
   /** Every page depends on the few tables of the upper levels, so those of one iteration share their checks. */
   async #verifyPages(pages: readonly Scanned[]): Promise<void> {
-    const stretch = new Stretch();
-    await stretch.rest();
+    const slice = TimeSlice.system();
+    await slice.rest();
     this.#pages = undefined;
     await this.tables.verifyRetired();
     const byTable = new Map<TableFile, Scanned[]>();
@@ -102,7 +103,7 @@ export class TableGuard {
     }
     for (const [table, ofTable] of byTable) {
       if (table.copy === undefined) this.tables.read(table, () => this.#copies.offer(table));
-      await this.tables.verify(table, (map) => ofTable.map((page) => blocksOf(page, table, map)), stretch);
+      await this.tables.verify(table, (map) => ofTable.map((page) => blocksOf(page, table, map)), slice);
     }
   }
 
