@@ -1,40 +1,33 @@
 import { once } from 'node:events';
 import fs from 'node:fs';
 import type { AddressInfo } from 'node:net';
-import os from 'node:os';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { freePorts } from '@coterie/examples/free-ports';
 import { CoterieStore } from 'coterie/express-session';
 import express from 'express';
 import session from 'express-session';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import * as current from '../../src/index.js';
-import { importRelease } from './import-release.js';
-import { checkout, lastRelease } from './released-build.mjs';
+import { beforeAll, expect, onTestFinished, test } from 'vitest';
+import { buildNames as names, cluster, startMember, useLastRelease, type BuildName } from './mixed-builds.js';
+import { checkout } from './released-build.mjs';
 
-const cluster = { id: 'released', secret: 'the secret of this test' };
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-sessions-'));
-const builds = { current: { ...current, CoterieStore }, released: { ...current, CoterieStore } };
-const names = ['current', 'released'] as const;
+const { folder, builds } = useLastRelease();
+const stores = { current: CoterieStore, released: CoterieStore };
 
 beforeAll(async () => {
-  const build = await importRelease(lastRelease, folder);
   // The application installs the framework.
   const framework = 'node_modules/express-session';
   fs.symlinkSync(path.join(checkout, framework), path.join(folder, framework), 'junction');
   const adapter = pathToFileURL(path.join(folder, 'node_modules/coterie/dist/express-session.js')).href;
   const released = (await import(/* @vite-ignore */ adapter)) as { CoterieStore: typeof CoterieStore };
-  builds.released = { ...build, CoterieStore: released.CoterieStore };
+  stores.released = released.CoterieStore;
 });
-afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
 
 /** A shop whose sessions have a cart. */
-async function startShop(build: keyof typeof builds, url: string) {
+async function startShop(build: BuildName, url: string) {
   const client = await builds[build].connect({ urls: [url], cluster });
   onTestFinished(() => client.close());
-  const store = new builds[build].CoterieStore(client);
+  const store = new stores[build](client);
   const options = { store, secret: cluster.secret, resave: false, saveUninitialized: false };
   const app = express().use(session({ ...options, cookie: { maxAge: 3_600_000 } }), (request, response) => {
     const data = request.session as { cart?: string[] };
@@ -54,13 +47,7 @@ async function startShop(build: keyof typeof builds, url: string) {
 }
 
 test.each(names)('no session is lost beside processes of the last release, on a %s member', async (member) => {
-  const [port] = await freePorts(1);
-  const url = `ws://127.0.0.1:${port!}`;
-  const peers = { a: url };
-  const options = { name: 'a', dataDir: ':memory:', listen: { port: port! }, cluster: { ...cluster, peers } };
-  const peer = await builds[member].openPeer(options);
-  onTestFinished(() => peer.close());
-  await peer.ready();
+  const url = await startMember(builds[member]);
   const shops = { current: await startShop('current', url), released: await startShop('released', url) };
 
   /** A read also touches the session, so each build is asked again after the other. */

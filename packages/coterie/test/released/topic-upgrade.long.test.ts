@@ -1,22 +1,10 @@
-import fs from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
-import { freePorts } from '@coterie/examples/free-ports';
-import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
-import * as current from '../../src/index.js';
-import { importRelease } from './import-release.js';
-import { lastRelease } from './released-build.mjs';
+import { expect, test } from 'vitest';
+import type * as current from '../../src/index.js';
+import { buildNames, cluster, startMember, useLastRelease, type BuildName } from './mixed-builds.js';
 
-const cluster = { id: 'released', secret: 'the secret of this test' };
+const { builds } = useLastRelease();
 const retention = { count: 20_000, ms: 30 * 86_400_000 };
-const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-topics-'));
-const builds = { current, released: current };
 const upTo = (count: number): number[] => [...Array(count).keys()];
-
-beforeAll(async () => {
-  builds.released = await importRelease(lastRelease, folder);
-});
-afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
 
 async function read(subscription: current.TopicSubscription<number>, count: number): Promise<number[]> {
   const received: number[] = [];
@@ -27,20 +15,14 @@ async function read(subscription: current.TopicSubscription<number>, count: numb
   return received;
 }
 
-test.each(['current', 'released'] as const)(
+test.each(buildNames)(
   'no message is lost beside processes of the last release, on a %s member',
   async (member) => {
-    const [port] = await freePorts(1);
-    const url = `ws://127.0.0.1:${port!}`;
-    const peers = { a: url };
-    const options = { name: 'a', dataDir: ':memory:', listen: { port: port! }, cluster: { ...cluster, peers } };
-    const peer = await builds[member].openPeer(options);
-    onTestFinished(() => peer.close());
-    await peer.ready();
+    const url = await startMember(builds[member]);
 
     /** A short-lived process, which trims when it closes. */
     async function run<T>(
-      build: keyof typeof builds,
+      build: BuildName,
       topicOptions: current.TopicOptions,
       work: (topic: current.Topic<number>) => Promise<T>,
     ): Promise<T> {
