@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest';
+import { FlightWindow } from '@coterie/kv/parts';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import type { ChannelGap, Kv } from '../../src/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
 
@@ -114,4 +115,21 @@ test('the removal of a member ends its gap', async () => {
   await a.members.remove('c');
   await cluster.advance(10_000);
   expect([seen, await listen(a)]).toEqual([['gap', 'resumed'], []]);
+});
+
+test('a broken invariant of a link stops the peer, and ends its subscriptions', async () => {
+  await using cluster = await createTestCluster();
+  const [a, b] = cluster.peers;
+  const { signal } = await a.subscribe('c', () => undefined);
+  await listen(b);
+  await cluster.advance(1_000);
+  const spy = vi.spyOn(FlightWindow.prototype, 'pieceBytes', 'get').mockReturnValueOnce(0.5);
+  onTestFinished(() => spy.mockRestore());
+  await a.publish('c', '1');
+  await cluster.advance(10);
+  expect([a.status().state, b.status().state === 'failed']).toEqual(['failed', false]);
+  expect(signal.reason).toMatchObject({
+    code: 'ERR_CORRUPT',
+    message: expect.stringContaining('whole bytes') as string,
+  });
 });

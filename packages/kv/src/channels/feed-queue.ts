@@ -1,3 +1,4 @@
+import { invariant } from '@coterie/errors';
 import type { KvClock } from '../api/runtime/system-time.js';
 import type { Backlog } from './connection.js';
 import { FlightWindow } from './flight-window.js';
@@ -83,6 +84,8 @@ export class FeedQueue implements Backlog {
     this.#window.add(bytes, this.#clock.now());
     if (this.#notices.length > 0) this.#notices = this.#notices.filter(({ end }) => end > this.#queue.takenBytes);
     this.#release(({ end }) => end <= this.#queue.takenBytes);
+    const { ownBytes } = this;
+    invariant(ownBytes >= 0 && ownBytes <= this.#queue.bytes, 'a shared value is released once, when it has left');
     return piece;
   }
 

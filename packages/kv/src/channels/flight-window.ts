@@ -1,3 +1,4 @@
+import { invariant } from '@coterie/errors';
 import { resizedWindow, type Flight } from '@coterie/system';
 
 const windowBytesMin = 16 * 1024;
@@ -33,6 +34,7 @@ export class FlightWindow {
   }
 
   add(bytes: number, nowMs: number): void {
+    invariant(bytes <= this.freeBytes, 'a piece fits the window');
     this.sentBytes += bytes;
     // The age of older bytes is left out, because their acknowledgement may have been delayed on purpose.
     const flight = { end: this.sentBytes, bytes: this.sentBytes - this.acknowledgedBytes, startMs: nowMs, ageMs: 0 };
@@ -41,6 +43,7 @@ export class FlightWindow {
 
   /** @param isPrompt false if the receiver may have delayed it. Its time then says nothing about the connection. */
   acknowledge(offset: number, nowMs: number, isPrompt = true): void {
+    invariant(this.acknowledgedBytes <= offset && offset <= this.sentBytes, 'only bytes in flight are acknowledged');
     this.acknowledgedBytes = offset;
     let done = 0;
     while (done < this.#flights.length && this.#flights[done]!.end <= offset) done++;

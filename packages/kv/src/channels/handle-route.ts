@@ -1,3 +1,4 @@
+import { invariant } from '@coterie/errors';
 import type { ChannelReceiver } from './connection.js';
 import type { Waiter } from './hub-turns.js';
 import { ChannelRecord, interestKey, type Interest } from './records.js';
@@ -41,6 +42,7 @@ export class HandleRoute implements Waiter {
   delete(interest: Interest): boolean {
     if (!this.interests.delete(interestKey(interest))) return false;
     this.heldBytes -= memoryOf(interest);
+    invariant((this.heldBytes === 0) === (this.interests.size === 0), 'an interest releases the memory that it held');
     return true;
   }
 

@@ -1,3 +1,4 @@
+import { invariant } from '@coterie/errors';
 import { recordBytes, recordHeadBytes, type ChannelRecord } from './records.js';
 
 /** Smaller values are copied behind their head. A slab holds one with the longest name. */
@@ -63,6 +64,7 @@ export class RecordQueue {
   takeParts(bytesMax: number): Uint8Array[] {
     this.#seal();
     const length = Math.min(bytesMax, this.bytes);
+    invariant(Number.isInteger(length), 'a piece has whole bytes');
     const chunks = this.#chunks;
     const views: Uint8Array[] = [];
     let whole = 0;
@@ -75,6 +77,7 @@ export class RecordQueue {
     chunks.splice(0, whole);
     this.bytes -= length;
     this.takenBytes += length;
+    invariant((this.bytes === 0) === (chunks.length === 0), 'a queue counts the bytes of its chunks');
     return views;
   }
 

@@ -70,7 +70,8 @@ export class PeerLifecycle {
     this.view = view;
     this.#transport = transport;
     const revision = (): number => Math.max(this.#shownRevision, this.#stage.replica?.machine.revision ?? 0);
-    const lane = { ...parts.ports, heartbeatMs: parts.options.heartbeatMs, revision };
+    const failed = (error: CoterieError): void => this.#fail(error);
+    const lane = { ...parts.ports, heartbeatMs: parts.options.heartbeatMs, revision, failed };
     this.channels = transport.channels = new ChannelLane(lane, directory, (link, piece) =>
       links.sendBytes(link, piece),
     );

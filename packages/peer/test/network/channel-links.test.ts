@@ -1,7 +1,8 @@
 import { ChannelRecord, recordKinds } from '@coterie/kv/parts';
 import { SeededRandom, VirtualTime } from '@coterie/raft/testing';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { ChannelLinks } from '../../src/network/channels/channel-links.js';
+import { LinkSession } from '../../src/network/channels/link-session.js';
 
 const nothing = () => undefined;
 const message = (name: string) => new ChannelRecord(recordKinds.message, 0, name, new Uint8Array(100));
@@ -65,4 +66,22 @@ test('a member with many busy publishers of its own still slows a remote one, in
   const { unsent } = flood(0, 20_000);
   advance(10_000);
   expect(unsent.length).toBeGreaterThan(5_000);
+});
+
+test('an acknowledgement of half a byte breaks the session', () => {
+  const pieces: Uint8Array[] = [];
+  const broke = vi.fn();
+  const host = { uid: 7, clock: { now: () => 0 }, turns: { defer: nothing }, send: pieces.push.bind(pieces) };
+  const events = { opened: nothing, broke, received: () => true };
+  const [sender, receiver] = [1, 2].map((seed) => new LinkSession({ ...host, random: new SeededRandom(seed) }, events));
+  sender!.greet();
+  receiver!.receive(pieces.pop()!);
+  const answer = Buffer.from(pieces.pop()!);
+  sender!.receive(answer);
+  sender!.push(new ChannelRecord(recordKinds.message, 0, 'c', new Uint8Array(100_000)));
+  sender!.flush();
+  // The last field of the head.
+  answer.writeDoubleLE(0.5, answer.length - 8);
+  sender!.receive(answer);
+  expect(broke).toHaveBeenCalledOnce();
 });

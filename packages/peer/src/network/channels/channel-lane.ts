@@ -65,16 +65,18 @@ export class ChannelLane {
 
   /** Call it after the transport has the directory's links. */
   syncLinks(): void {
-    if (this.links === undefined || this.#stopped !== undefined) return;
+    const { links } = this;
+    if (links === undefined || this.#stopped !== undefined) return;
     const { memberLinks } = this.#directory;
     for (const link of this.#arrivals.keys()) if (!memberLinks.includes(link)) this.#arrivals.delete(link);
-    this.links.setMembers(this.#uid, memberLinks);
+    links.hub.guard(() => links.setMembers(this.#uid, memberLinks));
   }
 
   receive(link: NodeId, piece: Uint8Array): void {
     if (this.#uid === undefined || uidOfPiece(piece) !== this.#uid || this.#stopped !== undefined) return;
     if (piece.length > pieceHeadBytes) this.#arrivalsOf(link).pieceMs = this.#parts.clock.now();
-    this.start().receive(link, piece);
+    const links = this.start();
+    links.hub.guard(() => links.receive(link, piece));
   }
 
   observe(link: NodeId, messages: readonly Message[]): void {
@@ -96,7 +98,7 @@ export class ChannelLane {
   /** The transport may report this from inside a send, so the reaction is deferred. */
   refused(link: NodeId): void {
     const { links } = this;
-    if (links !== undefined) this.#parts.turns.defer(() => links.refused(link));
+    if (links !== undefined) this.#parts.turns.defer(() => links.hub.guard(() => links.refused(link)));
   }
 
   /** Ends the subscriptions and calls with this reason. Idempotent. */

@@ -1,3 +1,4 @@
+import { invariant } from '@coterie/errors';
 import {
   FlightWindow,
   recordBytes,
@@ -177,8 +178,8 @@ export class LinkSession implements Backlog {
     const { window } = streams;
     const offset = head.getFloat64(at.offset, true);
     const acknowledged = head.getFloat64(at.acknowledged, true);
-    // Written so that NaN fails too.
-    if (!(offset <= streams.receivedBytes && acknowledged <= window.sentBytes)) {
+    const isWhole = Number.isInteger(offset) && Number.isInteger(acknowledged);
+    if (!isWhole || offset > streams.receivedBytes || acknowledged > window.sentBytes) {
       this.restart();
       return;
     }
@@ -210,8 +211,10 @@ export class LinkSession implements Backlog {
       if (this.#streams !== streams || !this.#events.received(record)) break;
       streams.recordOffset += recordBytes(record);
     }
+    invariant(streams.recordOffset <= streams.receivedBytes, 'a received record is handled once');
     const waits = streams.handled < records.length;
     streams.handledBytes = waits ? Math.max(streams.handledBytes, streams.recordOffset) : streams.receivedBytes;
+    invariant(streams.reportedBytes <= streams.handledBytes, 'an acknowledgement is never taken back');
     if (2 * streams.handled >= records.length) {
       streams.records = records.slice(streams.handled);
       streams.handled = 0;

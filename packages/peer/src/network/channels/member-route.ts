@@ -1,3 +1,4 @@
+import { invariant } from '@coterie/errors';
 import {
   channelLimits,
   ChannelRecord,
@@ -90,6 +91,7 @@ export class MemberRoute implements Waiter {
   // ----------------------------------------------------------------------------------------------------- confirmations
 
   ask(round: number): void {
+    invariant(round > this.#asked, 'the rounds of confirmations rise');
     this.push(new ChannelRecord(recordKinds.confirm, round));
     this.#asked = round;
   }
@@ -144,6 +146,8 @@ export class MemberRoute implements Waiter {
   }
 
   #opened(): void {
+    const isFresh = this.state !== 'up' && this.#interests.size === 0 && this.#confirmed === 0;
+    invariant(isFresh, 'a session inherits nothing from the one that broke');
     for (const interest of this.#host.hub.interests()) this.session.push(interest);
     this.#asked = this.#host.nextRound();
     this.session.push(new ChannelRecord(recordKinds.confirm, this.#asked));
