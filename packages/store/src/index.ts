@@ -33,7 +33,7 @@ export { blockHeadBytes, decodeItems, encodeBlock, encodeItem } from './snapshot
 export { joinPages, pageLimits, PageWriter, PatchWriter, piecesOf, toPages } from './pages/paged-bytes.js';
 export type { Page, Piece } from './pages/paged-bytes.js';
 export { encodedState, leasePages, takeLeasePages, withLeasePages } from './pages/paged-state.js';
-export { stateBlock, StateBlockReader, streamStateBlock } from './snapshot/state-block.js';
+export { StateBlockReader, streamStateBlock } from './snapshot/state-block.js';
 export { sortedKeys } from './sorted-keys.js';
 export type { Store, StoreHost } from './store.js';
 export { StoreBuilder } from './store-builder.js';

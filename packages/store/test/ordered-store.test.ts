@@ -205,12 +205,6 @@ describe.each(implementations)('an ordered store: %s', (_, make) => {
           done(error);
         });
       }),
-      completion((done) => {
-        store.approximateBytes('a', 'z', (error, size) => {
-          expect(inside).toBe(false);
-          done(error, size);
-        });
-      }),
     ];
     inside = false;
     await Promise.all(calls);

@@ -27,7 +27,6 @@ export { syncFile } from './sync-file.js';
 export { isBusy, retryWhileBusy, retryWhileBusySync } from './system-busy-files.js';
 export {
   heapLimitBytes,
-  usedHeapShare,
   memoryLimitBytes,
   SystemClock,
   systemRandom,

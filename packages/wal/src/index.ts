@@ -17,7 +17,7 @@ export { headerBytes, lengthAt, recordBytes, sealRecord, segmentName, viewOf } f
 export { InlineWalRunner, type InlineWalRunnerOptions } from './log/inline-wal-runner.js';
 export type { ReplayedLog } from './log/replayed-log.js';
 export type { SegmentBytes } from './log/segment-bytes.js';
-export { corrupt, readSegment } from './log/segment-reader.js';
+export { corrupt } from './log/segment-reader.js';
 export { ThreadWalRunner } from './log/thread-wal-runner.js';
 export { Wal, type LogToReplay, type LogToResume, type WalOptions } from './log/wal.js';
 export type { WalRunner } from './log/wal-runner.js';

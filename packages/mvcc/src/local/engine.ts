@@ -1,7 +1,7 @@
 import type { PlainError } from '@coterie/errors';
 import type { BackupRequest } from '../backup/back-up.js';
 import type { BackupChunk } from '../backup/write-backup.js';
-import { type CallControl, type EngineStream, type KvEngine, kvSurface, type Surface } from '@coterie/kv';
+import type { CallControl, EngineStream, KvEngine } from '@coterie/kv';
 import type { StoreStatistics } from '@coterie/store';
 
 /** Metrics of a store, for tests, benchmarks and support. */
@@ -35,12 +35,3 @@ export interface LocalEngine extends KvEngine {
   /** Flushes everything to disk, then stops. Always resolves within closeTimeoutMs. Idempotent. */
   close(request: null, control: CallControl): Promise<null>;
 }
-
-/** How the calls of a {@link LocalEngine} cross a port. */
-export const localSurface: Surface<LocalEngine> = {
-  ...kvSurface,
-  backup: 'stream',
-  diagnostics: 'read',
-  stopped: 'read',
-  close: 'read',
-};

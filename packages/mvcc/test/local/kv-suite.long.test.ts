@@ -1,13 +1,20 @@
 import { MessageChannel } from 'node:worker_threads';
 import { describe, it } from 'vitest';
-import { connectEngine, serveEngine } from '@coterie/kv';
-import { localSurface, type LocalEngine } from '../../src/local/engine.js';
+import { connectEngine, kvSurface, serveEngine, type Surface } from '@coterie/kv';
+import type { LocalEngine } from '../../src/local/engine.js';
 import { LocalStore } from '../../src/local/local-store.js';
 import { openStore, openStoreEngine } from '../../src/local/open-store.js';
 import { kvSuite, type KvUnderTest } from '../../../kv/test/suite/kv-suite.js';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 
 const fresh = temporaryPaths();
+const localSurface: Surface<LocalEngine> = {
+  ...kvSurface,
+  backup: 'stream',
+  diagnostics: 'read',
+  stopped: 'read',
+  close: 'read',
+};
 
 describe('a store of one process on disk', () => {
   const make = async (): Promise<KvUnderTest> => {

@@ -242,24 +242,18 @@ class ModelOrderedStore implements OrderedStore {
     };
   }
 
-  approximateBytes(start: string, end: string, done: (error: Error | undefined, bytes: number) => void): void {
-    this.#later((fault) => {
-      let bytes = 0;
-      if (fault === undefined) {
-        this.#contents.tree.forRange(start, end, false, (key: string, value: Uint8Array) => {
-          bytes += key.length + value.length;
-        });
-      }
-      done(fault, bytes);
-    });
-  }
-
   /** As in LevelDB, a compaction may rewrite all of a small store. */
   mergeBytes(): Promise<number> {
     return new Promise((resolve) => {
-      this.approximateBytes('\0', '\u00ff', (error, bytes) =>
-        resolve(error === undefined ? Math.min(bytes, compactionBytes) : Infinity),
-      );
+      this.#later((fault) => {
+        let bytes = 0;
+        if (fault === undefined) {
+          this.#contents.tree.forRange('\0', '\u00ff', false, (key: string, value: Uint8Array) => {
+            bytes += key.length + value.length;
+          });
+        }
+        resolve(fault === undefined ? Math.min(bytes, compactionBytes) : Infinity);
+      });
     });
   }
 

@@ -98,8 +98,6 @@ export interface OrderedStore {
   ): void;
   iterate(range: OrderedRange): OrderedCursor;
   batch(): OrderedBatch;
-  /** The approximate disk usage of a range. It differs between members, so replicated decisions must not use it. */
-  approximateBytes(start: OrderedKey, end: OrderedKey, done: (error: Error | undefined, bytes: number) => void): void;
   /** The temporary disk space that compaction may need after `newBytes` are written. Without this method: none. */
   mergeBytes?(newBytes: number): Promise<number>;
   /** Frees the space of deleted records in the background, if that is due. It changes no contents. */

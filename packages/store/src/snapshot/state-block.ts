@@ -32,13 +32,6 @@ export async function* streamStateBlock(kind: number, state: StoreState, defer: 
   }
 }
 
-/** All pieces of {@link streamStateBlock} at once. */
-export async function stateBlock(kind: number, state: StoreState, defer: Defer): Promise<Uint8Array[]> {
-  const pieces: Uint8Array[] = [];
-  for await (const piece of streamStateBlock(kind, state, defer)) pieces.push(piece);
-  return pieces;
-}
-
 /** Reads such a block from chunks, straight into the pages that the state keeps. */
 export class StateBlockReader {
   readonly #content = new PageWriter();

@@ -38,10 +38,6 @@ export class PendingConnections {
     this.#limits = limits;
   }
 
-  get size(): number {
-    return this.#waiting.size;
-  }
-
   /**
    * Adds a socket. A TCP socket and the TLS socket on top of it count as one.
    * @returns false if a limit is reached and no other socket can be evicted

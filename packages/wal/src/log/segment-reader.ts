@@ -21,7 +21,7 @@ import {
 } from './format.js';
 import { decodeCarry } from './payloads.js';
 import type { SegmentBytes } from './segment-bytes.js';
-import { atOnce, stepBytes, type Steps } from './steps.js';
+import { stepBytes, type Steps } from './steps.js';
 
 /** Receives the records of a segment, in order. */
 export interface RecordTaker {
@@ -74,11 +74,6 @@ export function corrupt(path: string, offset: number, what: string): Error {
  *
  * @throws CoterieError ERR_CORRUPT; ERR_STORAGE for another format version
  */
-export function readSegment(source: SegmentSource, taker: RecordTaker): SegmentContent {
-  return atOnce(readingSegment(source, taker));
-}
-
-/** As {@link readSegment}. */
 export function readingSegment(source: SegmentSource, taker: RecordTaker): Steps<SegmentContent> {
   return new SegmentReader(source, taker).read();
 }
@@ -258,8 +253,8 @@ export interface SoundRecord {
 }
 
 /**
- * Reads a part of a segment again that {@link readSegment} found to be sound, from one record to another, and checks it
- * again: it may come from the disk now, and not be what it was.
+ * Reads a part of a segment again that {@link readingSegment} found to be sound, from one record to another, and checks
+ * it again: it may come from the disk now, and not be what it was.
  *
  * @throws CoterieError ERR_CORRUPT
  */

@@ -5,7 +5,8 @@ import { MemoryDisk } from '../../src/files/memory-disk.js';
 import { headerBytes, lengthAt, recordBytes, sealRecord, segmentName, viewOf } from '../../src/log/format.js';
 import { ReplayedLog } from '../../src/log/replayed-log.js';
 import { SegmentBytes } from '../../src/log/segment-bytes.js';
-import { corrupt, readSegment } from '../../src/log/segment-reader.js';
+import { corrupt, readingSegment } from '../../src/log/segment-reader.js';
+import { atOnce } from '../../src/log/steps.js';
 import { after, emptyState, expectEntries, isState, type ModelState } from '../log/log-model.js';
 import { entry, hardState, LogUnderTest, noConf } from '../log/log-under-test.js';
 
@@ -62,7 +63,7 @@ function load(input: Uint8Array): LoadedLog {
   const changes: (() => void)[] = [];
   // Reads as the loader does, with a window so small that every other record crosses its end.
   const content = new SegmentBytes('fuzzed', input.length, (into, at) => readFrom(input, into, at), windowBytes);
-  readSegment(
+  const reading = readingSegment(
     { path: 'fuzzed', sequence: 1, content, last: true },
     {
       record(type, payload, view) {
@@ -77,6 +78,7 @@ function load(input: Uint8Array): LoadedLog {
       },
     },
   );
+  atOnce(reading);
   return replayed.finish();
 }
 
