@@ -408,12 +408,10 @@ export class WsTransport implements Transport {
   }
 }
 
-/** Describes a failed dial as a link fault does. Builds without requests close the connection on their hello. */
+/** Describes a failed dial as a link fault does. */
 function requestFailure(error: unknown): Error {
   if (!(error instanceof DialError)) return new Error(String(error));
-  const old = error.message.startsWith(`refused: ${closeCodes.malformed} `);
-  const message = old ? 'it runs a build that does not support joins' : (error.fault?.detail ?? error.message);
-  return new Error(message, { cause: error });
+  return new Error(error.fault?.detail ?? error.message, { cause: error });
 }
 
 function checkName(argument: string, name: string): void {

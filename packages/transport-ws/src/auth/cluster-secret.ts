@@ -1,7 +1,7 @@
 import { createHash, createHmac, scrypt, timingSafeEqual } from 'node:crypto';
 import type { Socket } from 'node:net';
 import type { TLSSocket } from 'node:tls';
-import { legacySpellings, normalizeSecret } from './secret-text.js';
+import { normalizeSecret } from './secret-text.js';
 
 /** The maximum number of valid secrets: the current one and, during a rotation, the previous or next one. */
 export const secretsMax = 2;
@@ -29,29 +29,17 @@ export interface Transcript {
  * A proof is an HMAC-SHA-256 over the transcript, so it is useless on another connection. The key is derived with
  * scrypt and the cluster id: a fake listener receives the dialler's proof and can test guesses against it, at tens of
  * milliseconds each (RFC 7914 §2).
- *
- * Keys are derived from normalized secrets. Release 0.2.0 used the text as given, so its keys are derived too, but only
- * once a proof has failed: most processes never need them.
  */
 export class ClusterSecret {
   readonly #keys: readonly Buffer[];
-  readonly #deriveLegacy: () => Promise<readonly Buffer[]>;
-  #legacyKeys: readonly Buffer[] = [];
 
-  private constructor(keys: readonly Buffer[], deriveLegacy = (): Promise<Buffer[]> => Promise.resolve([])) {
+  private constructor(keys: readonly Buffer[]) {
     this.#keys = keys;
-    this.#deriveLegacy = deriveLegacy;
   }
 
   /** @param secrets each of them is sufficient; none: no authentication */
   static async of(secrets: readonly string[], clusterId: string): Promise<ClusterSecret> {
-    const derive = (texts: readonly string[]): Promise<Buffer[]> =>
-      Promise.all(texts.map((text) => keyOf(text, clusterId)));
-    let legacy: Promise<Buffer[]> | undefined;
-    return new ClusterSecret(
-      await derive(secrets.map(normalizeSecret)),
-      () => (legacy ??= derive(legacySpellings(secrets))),
-    );
+    return new ClusterSecret(await Promise.all(secrets.map((secret) => keyOf(normalizeSecret(secret), clusterId))));
   }
 
   /** @param key 32 random bytes, which cannot be guessed and so need no derivation */
@@ -63,26 +51,14 @@ export class ClusterSecret {
     return this.#keys.length > 0;
   }
 
-  /**
-   * Makes `match` accept the legacy spellings from now on.
-   * @returns the same spellings for a dialler to try, as many in each as one hello can carry
-   */
-  async loadLegacy(): Promise<ClusterSecret[]> {
-    const keys = (this.#legacyKeys = await this.#deriveLegacy());
-    const groups: ClusterSecret[] = [];
-    for (let at = 0; at < keys.length; at += secretsMax)
-      groups.push(new ClusterSecret(keys.slice(at, at + secretsMax)));
-    return groups;
-  }
-
   /** One proof per secret, because the other end may know only one of them. Empty if there is no secret. */
   prove(prover: Prover, transcript: Transcript): Uint8Array {
     return Buffer.concat(this.#keys.map((key) => sign(key, prover, transcript)));
   }
 
-  /** @returns the secret to answer with, or undefined if none of the proofs is valid */
-  match(proof: Uint8Array, prover: Prover, transcript: Transcript): ClusterSecret | undefined {
-    if (proof.length % proofBytes !== 0 || proof.length > secretsMax * proofBytes) return undefined;
+  /** Whether one of the proofs is valid for one of the secrets. */
+  accepts(proof: Uint8Array, prover: Prover, transcript: Transcript): boolean {
+    if (proof.length % proofBytes !== 0 || proof.length > secretsMax * proofBytes) return false;
     const made = (key: Buffer): boolean => {
       const expected = sign(key, prover, transcript);
       let known = false;
@@ -90,9 +66,7 @@ export class ClusterSecret {
         known = timingSafeEqual(expected, proof.subarray(at, at + proofBytes)) || known;
       return known;
     };
-    if (this.#keys.some(made)) return this;
-    const legacy = this.#legacyKeys.find(made);
-    return legacy === undefined ? undefined : new ClusterSecret([legacy]);
+    return this.#keys.some(made);
   }
 }
 

@@ -25,9 +25,8 @@ export interface HandshakeRules {
   readonly serviceName?: string | undefined;
 }
 
-/** The close reason of release 0.2.0 for a wrong proof. Such a listener compares secrets exactly as they were given. */
-export const legacyWrongSecret = 'cluster.secret differs';
-const wrongSecret = `${legacyWrongSecret} (ignoring surrounding white space)`;
+/** Not only `cluster.secret differs`, at which a dialler of 0.9.0 tries other spellings of its secret. */
+const wrongSecret = 'cluster.secret differs (ignoring surrounding white space)';
 
 /** Creates and verifies the proofs of one connection. */
 export class Handshake {
@@ -36,8 +35,8 @@ export class Handshake {
   readonly #socket: Socket;
   readonly #offers: readonly [dialler: Offer, listener: Offer] | undefined;
   readonly #transcript: Pick<Transcript, 'channel' | 'nonces'>;
-  /** The spelling of the secret that the other end used, once that is known. */
-  #matched: ClusterSecret | undefined;
+  /** Whether the other end has sent a valid proof. */
+  #isProven = false;
 
   /** @param offers undefined if one end speaks only protocol 1, which has no proofs */
   constructor(rules: HandshakeRules, socket: Socket, offers: readonly [dialler: Offer, listener: Offer] | undefined) {
@@ -63,12 +62,6 @@ export class Handshake {
   /** @param hello the encoded hello, as it was transmitted */
   welcome(bare: Welcome, hello: Uint8Array): Uint8Array {
     return encodeWelcome({ ...bare, proof: this.#prove('listener', [hello, encodeWelcome(bare)]) });
-  }
-
-  /** Call before a hello is checked: its proof may need keys that have not been derived yet. */
-  async prepareFor(hello: Hello): Promise<void> {
-    if (this.#whyUnproven(hello.proof, 'dialler', [withoutProof(hello)]) === wrongSecret)
-      await this.#rules.secret.loadLegacy();
   }
 
   ofHello(hello: Hello): Authentication {
@@ -97,7 +90,7 @@ export class Handshake {
    */
   credentialOf(hello: Hello, listed: readonly TransportPeer[]): TransportCaller['credential'] {
     const { secret, mutual, lenient } = this.#rules;
-    if (secret.isSet ? this.#matched !== undefined : !mutual && !lenient) return 'cluster';
+    if (secret.isSet ? this.#isProven : !mutual && !lenient) return 'cluster';
     const socket = this.#socket;
     if (!mutual || !(socket instanceof TLSSocket) || !this.#isTrusted) return 'none';
     if (isNamed(socket, { id: 0, name: hello.from.name, address: '' })) return 'name';
@@ -140,7 +133,7 @@ export class Handshake {
 
   #prove(prover: Prover, messages: readonly Uint8Array[]): Uint8Array {
     if (this.version === protocolVersion) return new Uint8Array();
-    return (this.#matched ?? this.#rules.secret).prove(prover, { ...this.#transcript, messages });
+    return this.#rules.secret.prove(prover, { ...this.#transcript, messages });
   }
 
   #whyUnproven(proof: Uint8Array, prover: Prover, messages: readonly Uint8Array[]): string | undefined {
@@ -154,8 +147,8 @@ export class Handshake {
     // Before TLS 1.3, two sessions may share a master secret, so a proof would be valid on both (RFC 9266 §5).
     const socket = this.#socket;
     if (socket instanceof TLSSocket && socket.getProtocol() !== 'TLSv1.3') return 'a proof needs TLS 1.3';
-    this.#matched = secret.match(proof, prover, { ...this.#transcript, messages });
-    return this.#matched === undefined ? wrongSecret : undefined;
+    this.#isProven = secret.accepts(proof, prover, { ...this.#transcript, messages });
+    return this.#isProven ? undefined : wrongSecret;
   }
 
   #whyUncertified(peer: TransportPeer): string | undefined {

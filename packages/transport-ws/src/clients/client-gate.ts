@@ -57,7 +57,6 @@ export class ClientGate {
     const own = Array.isArray(proof)
       ? handshake.withSecret(await this.#keyOf(name, proof as readonly string[]))
       : handshake;
-    await own.prepareFor(hello);
     const authFailure = own.whyNotClient(hello, proof === 'certificate', this.#peers());
     return authFailure === undefined ? own : { code: closeCodes.notAdmitted, reason: authFailure };
   }

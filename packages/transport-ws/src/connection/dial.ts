@@ -6,7 +6,7 @@ import type { ClientOptions, RawData } from 'ws';
 import { ws as library } from '#libraries';
 import { hostOf } from '../address.js';
 import { explainDialError, faultOfClose, faultOfError, faultOfSilence, faultOfStatus } from './dial-fault.js';
-import { Handshake, legacyWrongSecret, type HandshakeRules } from '../auth/handshake.js';
+import { Handshake, type HandshakeRules } from '../auth/handshake.js';
 import { decodeWelcome, checkWelcome, type Hello, type HelloContext, type Lane, type Welcome } from '../wire/hello.js';
 import { pendingPongsMax, type OpenSocket } from './connection.js';
 import { formatOffer, newestOffer, parseOffer, protocolHeader } from '../wire/protocol-header.js';
@@ -44,8 +44,6 @@ export class DialError extends Error {
   readonly fault: LinkFault | undefined;
   /** The socket error's code, if any. */
   readonly code: string | undefined;
-  /** The reason in the listener's close frame, if it sent one. */
-  closeReason: string | undefined;
   /** The listener hung up on a certificate that is known to be invalid. */
   certificateRejected = false;
 
@@ -71,26 +69,7 @@ const noMask = (mask: Buffer): void => void mask.fill(0);
  *
  * @throws DialError
  */
-export async function dial(host: DialHost, peer: TransportPeer, lane: Lane, signal: AbortSignal): Promise<OpenSocket> {
-  const refusedByLegacy = (error: unknown): boolean =>
-    error instanceof DialError && error.closeReason === legacyWrongSecret;
-  try {
-    return await dialOnce(host, peer, lane, signal);
-  } catch (refusal) {
-    if (!refusedByLegacy(refusal)) throw refusal;
-    // The listener may have the same secret with a trailing line break from its file.
-    for (const secret of await host.rules.secret.loadLegacy()) {
-      try {
-        return await dialOnce({ ...host, rules: { ...host.rules, secret } }, peer, lane, signal);
-      } catch (error) {
-        if (!refusedByLegacy(error)) throw error;
-      }
-    }
-    throw refusal;
-  }
-}
-
-function dialOnce(host: DialHost, peer: TransportPeer, lane: Lane, signal: AbortSignal): Promise<OpenSocket> {
+export function dial(host: DialHost, peer: TransportPeer, lane: Lane, signal: AbortSignal): Promise<OpenSocket> {
   return new Promise((resolve, reject) => {
     if (signal.aborted) {
       reject(new DialError('given up', 'unreachable'));
@@ -136,7 +115,6 @@ function dialOnce(host: DialHost, peer: TransportPeer, lane: Lane, signal: Abort
       const text = reason.toString();
       const said = text === '' ? `closed: ${code}` : `refused: ${code} ${text}`;
       failure ??= new DialError(said, 'unreachable', faultOfClose(code, text, peer, host.judge.clusterId));
-      failure.closeReason = text;
       reject(failure);
     };
     signal.addEventListener('abort', give, { once: true });

@@ -269,24 +269,23 @@ export class PeerServer {
         this.#pending.leave(socket);
         ws.send(this.#welcome(proving, hello));
       };
-      void this.#judge(hello, handshake, socket.remoteAddress, reachedAt).then((verdict) => {
-        if (ws.readyState !== ws.OPEN) return;
-        if (verdict === 'client') {
-          void this.#awaitClient(decodeHello(hello), ws, socket, handshake, accept);
-        } else if (verdict === 'request') {
-          this.#serveRequest(decodeHello(hello), ws, socket, handshake, () => {
-            allowed += maxRequestBytes;
-            ws.send(this.#welcome(handshake, hello));
-          });
-        } else if (verdict.ok) {
-          accept(handshake);
-          this.#unlisted.delete(verdict.peer.name);
-          this.#host.accepted({ ws, socket }, verdict);
-        } else {
-          // The hello timeout is still running: it destroys a connection that ignores the close.
-          ws.close(verdict.code, verdict.reason);
-        }
-      });
+      if (ws.readyState !== ws.OPEN) return;
+      const verdict = this.#judge(hello, handshake, socket.remoteAddress, reachedAt);
+      if (verdict === 'client') {
+        void this.#awaitClient(decodeHello(hello), ws, socket, handshake, accept);
+      } else if (verdict === 'request') {
+        this.#serveRequest(decodeHello(hello), ws, socket, handshake, () => {
+          allowed += maxRequestBytes;
+          ws.send(this.#welcome(handshake, hello));
+        });
+      } else if (verdict.ok) {
+        accept(handshake);
+        this.#unlisted.delete(verdict.peer.name);
+        this.#host.accepted({ ws, socket }, verdict);
+      } else {
+        // The hello timeout is still running: it destroys a connection that ignores the close.
+        ws.close(verdict.code, verdict.reason);
+      }
     });
   }
 
@@ -325,17 +324,11 @@ export class PeerServer {
     this.#host.acceptedClient({ ws, socket }, hello.from.name);
   }
 
-  async #judge(
-    data: Buffer,
-    handshake: Handshake,
-    remote?: string,
-    reachedAt?: string,
-  ): Promise<Verdict | 'client' | 'request'> {
+  #judge(data: Buffer, handshake: Handshake, remote?: string, reachedAt?: string): Verdict | 'client' | 'request' {
     const { judge, options } = this.#host;
     try {
       const hello = decodeHello(data);
       if (hello.lane === 'client') return 'client';
-      await handshake.prepareFor(hello);
       if (hello.lane === 'request') return 'request';
       const authentication = handshake.ofHello(hello);
       const verdict = checkHello(hello, judge, authentication);
