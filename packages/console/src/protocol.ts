@@ -45,7 +45,7 @@ export interface Member {
   readonly joining: boolean;
   readonly lag?: number | undefined;
   readonly zone?: string | undefined;
-  /** Unknown for a member that does not answer, or runs a release before 0.4.0. */
+  /** Unknown for a member that does not answer. */
   readonly version?: string | undefined;
   /** The size of its keys and values. Only for a user who may read all keys. */
   readonly liveBytes?: number | undefined;
@@ -138,7 +138,7 @@ export interface QueuePlace {
   readonly token: number;
   /** The mode, the number of permits or the published value. */
   readonly detail?: string | undefined;
-  /** The time since it was requested. Unknown if its process runs a release before 0.4.0. */
+  /** The time since it was requested. Unknown for a ticket that was stored before 0.4.0. */
   readonly ageMs?: number | undefined;
   /** Only for holders. */
   readonly lease?: KeyDetail['lease'];
@@ -219,8 +219,8 @@ export interface ServiceInstance {
   readonly url: string;
   readonly status: string;
   readonly reason: string;
-  /** Whether an operator has put it into maintenance. Absent if its process does not support that. */
-  readonly held?: boolean | undefined;
+  /** Whether an operator has put it into maintenance. */
+  readonly held: boolean;
   readonly weight: number;
   readonly zone?: string | undefined;
   readonly version?: string | undefined;

@@ -205,13 +205,10 @@ describe('services', () => {
     expect((await peer.put('after', '')).revision).toBe(revision + 1);
   });
 
-  it('can only delete the instance of an older release, and need write access', async () => {
-    await peer.put('~recipes/service/pay/a%2F1', '{"id":"a/1","status":"critical"}');
-    await expect(page.act('maintenance', target)).rejects.toThrow(/409.*older release/);
+  it('need write access', async () => {
+    await peer.put('~recipes/service/pay/a%2F1', '{"id":"a/1","status":"critical","held":false}');
     const viewer = await visit(peer, { authenticate: () => ({ name: 'ann', roles: { '': 'read' } }) });
     await expect(viewer.act('deregister', target)).rejects.toThrow('403');
-    await page.act('deregister', target);
-    await shown().toEqual([]);
   });
 });
 

@@ -35,17 +35,13 @@ const give =
   async (input, { user }) => {
     const key = input.text('scope') + instanceKeys(input.text('service'), input.text('name')).instance;
     const [entry] = (await user.read(keyAlone(binaryOf(key)))).entries;
-    if (entry === undefined) throw new HttpError(409, 'this instance is not registered');
-    const record = recordOf<InstanceRecord>(entry)?.value;
-    const obeys = record?.held !== undefined;
-    if (order !== 'deregister' && !obeys)
-      throw new HttpError(409, "this instance runs an older release: call setStatus('maintenance') in its process");
-    if (order !== 'deregister' && record?.status === 'draining') throw new HttpError(409, 'this instance is draining');
+    const record = entry && recordOf<InstanceRecord>(entry)?.value;
+    if (entry === undefined || record === undefined) throw new HttpError(409, 'this instance is not registered');
+    if (order !== 'deregister' && record.status === 'draining') throw new HttpError(409, 'this instance is draining');
     // The status takes the instance out of rotation even if its process hangs.
     const stop = { status: 'maintenance', held: true, reason: `set by ${fieldText(user.name)}` };
     const value = JSON.stringify({ ...record, ...(order !== 'resume' && stop), order });
-    const [kv, ifRevision] = [user.kv(), entry.modRevision];
-    const { ok } = await (obeys ? kv.put(key, value, { ifRevision, lease: 'keep' }) : kv.delete(key, { ifRevision }));
+    const { ok } = await user.kv().put(key, value, { ifRevision: entry.modRevision, lease: 'keep' });
     if (!ok) throw new HttpError(409, 'the instance has just changed: try again');
   };
 
@@ -60,7 +56,7 @@ function instanceOf(record: Partial<InstanceRecord>): ServiceInstance {
   return {
     ...fieldTexts({ id, status, reason, zone, version }),
     weight: Number(weight),
-    held: typeof held === 'boolean' ? held : undefined,
+    held: held === true,
     url: urlOf({ ...fieldTexts({ protocol, address }), port: Number(port) }),
   };
 }

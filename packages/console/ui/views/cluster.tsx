@@ -83,7 +83,7 @@ function Overview({ cluster, user }: { cluster: Cluster; user: SessionUser }): V
 }
 
 const unknown = (): VNode => (
-  <span class="muted" title="The member does not answer, or runs a release before 0.4.0.">
+  <span class="muted" title="The member does not answer.">
     unknown
   </span>
 );

@@ -88,10 +88,9 @@ function InstanceActions(props: { scope: string; service: string; instance: Serv
   const button = (order: keyof typeof orders): VNode => {
     const [label, effect, result] = orders[order];
     const danger = order === 'deregister';
-    const older = 'Its key is deleted. Its process runs an older release, and registers it again if it is still alive.';
     const body = (
       <p>
-        <strong>{id}</strong>: {held === undefined ? older : effect}
+        <strong>{id}</strong>: {effect}
       </p>
     );
     const run = () => act(order, { scope, service, name: id });
@@ -101,7 +100,7 @@ function InstanceActions(props: { scope: string; service: string; instance: Serv
   };
   return (
     <div class="actions">
-      {status !== 'draining' && held !== undefined && button(held ? 'resume' : 'maintenance')}
+      {status !== 'draining' && button(held ? 'resume' : 'maintenance')}
       {button('deregister')}
     </div>
   );

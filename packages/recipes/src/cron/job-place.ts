@@ -8,10 +8,7 @@ export interface JobPlace {
   readonly stateKey: string;
   /** Runs that have not ended. */
   readonly runs: Queue;
-  /**
-   * The prefix of the keys of processes that have scheduled it. It is outside `prefix`, where release 0.2.0 takes every
-   * key but the state for a run. No escaped name contains `%p`.
-   */
+  /** The prefix of the keys of processes that have scheduled it. No escaped name contains `%p`. */
   readonly participants: string;
 }
 

@@ -40,11 +40,11 @@ export interface InstanceRecord {
   readonly meta: object;
   /** The number of sessions under which its process has registered it. */
   readonly epoch: number;
-  /** Whether its checks have ever passed. Release 0.2.0 does not write this field. */
+  /** Whether its checks have ever passed. Records that release 0.2.0 stored lack it. */
   readonly hasPassed?: boolean;
-  /** Why it is not `passing`. Releases before 0.4.0 do not write this field or the next one. */
+  /** Why it is not `passing`. */
   readonly reason?: string | undefined;
-  /** Whether an operator has put it into maintenance. */
+  /** Whether an operator has put it into maintenance. Records that were stored before 0.4.0 lack it. */
   readonly held?: boolean;
   /** Only an operator writes this. The instance's process carries it out, and writes the record without it. */
   readonly order?: 'maintenance' | 'resume' | 'deregister';

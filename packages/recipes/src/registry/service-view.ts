@@ -176,19 +176,16 @@ export class ServiceView implements Follower {
   }
 
   #knownOf(entry: Entry<string, InstanceRecord>, last: Known | undefined, now: number): Known {
-    const { value, modRevision, lease, version } = entry;
+    const { value, modRevision, lease } = entry;
     const instance = instanceOf(this.name, value);
     const passes = instance.status === 'passing' || instance.status === 'warning';
     // An instance that lost its session is still the same process, and has raised its epoch.
     const before = lease === last?.lease || value.epoch > 1 ? last : undefined;
     // Instances found at the first load have served other callers already, and need no slow start.
     const since = this.#revision === 0 ? -Infinity : (before?.passingSinceMs ?? Infinity);
-    // Release 0.2.0 does not store `hasPassed`. An instance that it wrote only once has not passed yet, unless it does
-    // now.
-    const passedEarlier = before?.hasPassed ?? (last === undefined && (version > 1 || value.epoch > 1));
     return {
       instance,
-      hasPassed: passes || (value.hasPassed ?? passedEarlier),
+      hasPassed: passes || value.hasPassed === true,
       slowStartMs: value.slowStartMs ?? 0,
       passingSinceMs: passes ? Math.min(since, now) : Infinity,
       incarnation: before?.incarnation ?? modRevision,

@@ -93,7 +93,7 @@ describe('a job that is removed', () => {
     expect([await runsWithin(5_000), await world.keys()]).toEqual([0, []]);
   });
 
-  it('by release 0.2.0, which deletes the state and then the history, stays removed', async () => {
+  it('without a mark, as on a full store, stays removed', async () => {
     const { a, b, c, world, schedule, runsWithin } = setUp();
     for (const process of [a, b]) await schedule(process, everySecond);
     await world.pass(2_000);
@@ -126,19 +126,6 @@ describe('a deploy that changes a schedule and halts', () => {
     expect(await stored()).toBe(everySecond);
     b.cut = false;
     await world.pass(3_000);
-    expect(await stored()).toBe(yearly);
-  });
-
-  it('keeps a schedule of release 0.2.0 until it misses a run', async () => {
-    const { a, c, world, schedule, stored } = setUp();
-    await schedule(a, yearly);
-    const expression = '*/5 * * * * *';
-    for (let run = 0; run < 3; run++) {
-      await c.kv.put(stateKey, JSON.stringify({ expression, last: c.clock.wallMs, running: [] }));
-      await world.pass(5_000);
-      expect(await stored()).toBe(expression);
-    }
-    await world.pass(ttlMs + 500);
     expect(await stored()).toBe(yearly);
   });
 });

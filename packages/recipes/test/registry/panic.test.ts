@@ -62,19 +62,4 @@ describe('panic mode', () => {
     await late.ready();
     for (const each of [service, late]) expect([picked(each, 200), each.pick().panic]).toEqual([['1', '2', '3'], true]);
   });
-
-  test('infers from records of release 0.2.0 whether an instance has passed', async () => {
-    const { world, a, b, service } = await setUp();
-    const lease = await a.kv.lease({ ttlMs });
-    const write = (id: string, status: string) => {
-      const record = { id, address: 'h', port: 1, protocol: 'http', weight: 1, meta: {}, epoch: 1, status };
-      return a.kv.put(`~recipes/service/pay/${id}`, JSON.stringify(record), { lease });
-    };
-    for (const id of ['1', '2', '3']) for (const status of ['critical', 'passing', 'critical']) await write(id, status);
-    await write('starting', 'critical');
-    const late = registryOf(b).service('pay');
-    await late.ready();
-    await world.settle();
-    for (const each of [service, late]) expect(picked(each, 200)).toEqual(['1', '2', '3']);
-  });
 });
