@@ -1,10 +1,9 @@
 import { CoterieError } from '@coterie/errors';
-import type { Members } from '@coterie/peer';
+import type { Members, PeerStatus } from '@coterie/peer';
 import { monotonicNow, pause } from '@coterie/system';
 import type { Call, Command } from './command.js';
 import { exitCodes, fail } from './errors.js';
 import { duration } from './quantities.js';
-import type { Status } from './quorum.js';
 import { whyNotStop } from './stop-check.js';
 import { voterReports } from './voter-reports.js';
 
@@ -73,7 +72,7 @@ export const transfer: Command = async ({ operands: [to], out, connect }) => {
 
 export const status: Command = async ({ out, connect }) => {
   const { client } = await connect();
-  const now = (await client.status()) as unknown as Status;
+  const now = (await client.status()) as unknown as PeerStatus;
   const rows: (readonly [string, string | number])[] = [
     ['member', `${now.name} (${now.role}, ${now.state})`],
     ['leader', now.leader ?? 'none'],
@@ -81,7 +80,7 @@ export const status: Command = async ({ out, connect }) => {
     ['term', now.term],
     ['revision', now.revision],
     ['log', `committed up to ${now.commitIndex}, applied up to ${now.appliedIndex}`],
-    ...(now.quotas ?? []).map(
+    ...now.quotas.map(
       ({ prefix, bytes, used }) =>
         ['quota', `${used} of ${bytes} bytes${prefix === '' ? '' : ` under ${prefix}`}`] as const,
     ),

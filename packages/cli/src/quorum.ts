@@ -2,9 +2,6 @@ import type { Client } from '@coterie/client';
 import { CoterieError, hasCode } from '@coterie/errors';
 import type { PeerStatus } from '@coterie/peer';
 
-/** What a member reports. Older ones have no quotas. */
-export type Status = Omit<PeerStatus, 'quotas'> & Partial<Pick<PeerStatus, 'quotas'>>;
-
 /** A member reports its status from memory, so a short timeout is enough. */
 const statusTimeoutMs = 1_000;
 
@@ -15,9 +12,9 @@ const statusTimeoutMs = 1_000;
 export async function explainTimeout(client: Client, error: unknown): Promise<unknown> {
   if (!hasCode(error, 'ERR_TIMEOUT')) return error;
   if (error.outcome === 'unknown' || error.outcome === 'applied') return error;
-  let status: Status;
+  let status: PeerStatus;
   try {
-    status = (await client.status({ timeoutMs: statusTimeoutMs })) as unknown as Status;
+    status = (await client.status({ timeoutMs: statusTimeoutMs })) as unknown as PeerStatus;
   } catch (failure) {
     return hasCode(failure, 'ERR_NO_LEADER') ? failure : error;
   }

@@ -1,9 +1,8 @@
 import type { Client } from '@coterie/client';
 import { CoterieError, hasCode, invalid } from '@coterie/errors';
 import { featureLevels } from '@coterie/kv/commands';
-import type { MemberInfo } from '@coterie/peer';
+import type { MemberInfo, PeerStatus } from '@coterie/peer';
 import { monotonicNow, pause } from '@coterie/system';
-import type { Status } from './quorum.js';
 
 /** The voters get this many pauses, 2 s in all, to acknowledge the probe. */
 const pollsMax = 20;
@@ -23,7 +22,7 @@ const unusedLease = 2 ** 52 - 1;
 interface View {
   readonly voters: readonly MemberInfo[];
   /** Read after the list, which brings it up to date. */
-  readonly status: Status;
+  readonly status: PeerStatus;
   /** Whether the leader measured the lags during this call. */
   readonly fresh: boolean;
 }
@@ -42,7 +41,7 @@ const quorumOf = ({ voters }: View): number => Math.floor(voters.length / 2) + 1
  *
  * `healthy` is not enough, because a member that has just crashed still has it. So this commits a probe, a log entry
  * without effect. A voter that stores it is running, reaches the leader, can write to its disk and has all earlier
- * entries. That needs nothing of the members that earlier releases lack.
+ * entries.
  *
  * The probe shows only the leader's links. If the leader is to stop, the others also need links among themselves.
  *
@@ -53,7 +52,7 @@ const quorumOf = ({ voters }: View): number => Math.floor(voters.length / 2) + 1
 export async function whyNotStop(
   client: Client,
   name: string,
-  reportsOf: (voters: readonly MemberInfo[]) => Promise<readonly Status[]>,
+  reportsOf: (voters: readonly MemberInfo[]) => Promise<readonly PeerStatus[]>,
 ): Promise<string | undefined> {
   for (let attempt = 0; attempt < attemptsMax; attempt++) {
     const before = await viewOf(client);
@@ -81,7 +80,7 @@ async function viewOf(client: Client): Promise<View> {
   const askedMs = monotonicNow();
   const voters = (await client.members.list()).filter(({ voter }) => voter);
   const fast = monotonicNow() - askedMs < freshListMs;
-  const status = (await client.status()) as unknown as Status;
+  const status = (await client.status()) as unknown as PeerStatus;
   return { voters, status, fresh: fast && status.featureLevel >= featureLevels.membership };
 }
 
@@ -122,7 +121,11 @@ function countVoters(name: string, view: View, probeIndex: number, commitIndex: 
  * Looks for a group in which each voter reaches a quorum. The one with the newest log in it can win an election. One
  * well-connected voter is not enough, because its log may be the oldest. A link counts unless one end reports a fault.
  */
-function whyNoElection(view: View, remaining: readonly MemberInfo[], reports: readonly Status[]): string | undefined {
+function whyNoElection(
+  view: View,
+  remaining: readonly MemberInfo[],
+  reports: readonly PeerStatus[],
+): string | undefined {
   const misses = (from: string, to: string): boolean =>
     reports.some(({ name, members }) => name === from && members.some((each) => each.name === to && !each.healthy));
   const names = remaining.map(({ name }) => name);

@@ -1,17 +1,16 @@
 import fs from 'node:fs';
-import type { MemberInfo } from '@coterie/peer';
+import type { MemberInfo, PeerStatus } from '@coterie/peer';
 import { parseUrl } from '@coterie/system';
 import { isLoopback } from '@coterie/transport-ws';
 import { connectWith } from './connection.js';
 import type { Options } from './options.js';
-import type { Status } from './quorum.js';
 import { environment } from './system-process.js';
 
 /** A firewall may hide a healthy voter from the command, so each step waits only this long. */
 const reportTimeout = '2s';
 
 /** Asks the voters, and whichever members are at the given addresses, for their status. Omits those that fail. */
-export async function voterReports(options: Options, voters: readonly MemberInfo[]): Promise<Status[]> {
+export async function voterReports(options: Options, voters: readonly MemberInfo[]): Promise<PeerStatus[]> {
   const file = options['secret-file'];
   // A data directory has no credentials for other members, and a pipe yields its secret only once.
   if (options['data-dir'] !== undefined) return [];
@@ -29,7 +28,7 @@ function kindOf(address: string): string | undefined {
 }
 
 /** A client moves to the leader, but its first call goes to the member that it has dialed. */
-async function ask(options: Options, url: string): Promise<Status> {
+async function ask(options: Options, url: string): Promise<PeerStatus> {
   const client = await connectWith({ ...options, urls: url, timeout: reportTimeout });
-  return (await client.status().finally(() => client.close())) as unknown as Status;
+  return (await client.status().finally(() => client.close())) as unknown as PeerStatus;
 }

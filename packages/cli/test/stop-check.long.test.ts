@@ -1,8 +1,7 @@
 import type { Client } from '@coterie/client';
 import { CoterieError } from '@coterie/errors';
-import type { MemberInfo } from '@coterie/peer';
+import type { MemberInfo, PeerStatus } from '@coterie/peer';
 import { expect, test, vi } from 'vitest';
-import type { Status } from '../src/quorum.js';
 import { whyNotStop } from '../src/stop-check.js';
 
 const time = vi.hoisted(() => ({ nowMs: 0 }));
@@ -81,7 +80,7 @@ function clientOf({ voters, asked, load, joint }: State): Client {
   return { members: { list }, status, attachLease } as unknown as Client;
 }
 
-const noReports = async (): Promise<Status[]> => [];
+const noReports = async (): Promise<PeerStatus[]> => [];
 
 function oracle({ voters, asked }: State, name: string): string {
   if (!hasMajority(voters)) return 'ERR_NO_LEADER';

@@ -40,9 +40,9 @@ export class AddressBook {
     return urls.length > 0 ? urls : this.#given;
   }
 
-  /** The voters' names. Releases up to 0.2.0 report no roles; all their members count. */
+  /** The voters' names. */
   get voters(): readonly string[] {
-    return this.#members.filter(({ voter }) => voter !== false).map(({ name }) => name);
+    return this.#members.filter(({ voter }) => voter).map(({ name }) => name);
   }
 
   /** Whether all of {@link voters} keep their data in memory. */
@@ -61,7 +61,7 @@ export class AddressBook {
       return [...urls.slice(from), ...urls.slice(0, from)];
     };
     const advertised = (voters: boolean): readonly string[] =>
-      rotated([...this.#advertised.values()].filter(({ voter }) => (voter !== false) === voters).map(({ url }) => url));
+      rotated([...this.#advertised.values()].filter(({ voter }) => voter === voters).map(({ url }) => url));
     const leader = [this.addressOf(this.#leader) ?? []].flat();
     const preferred = new Set([
       ...leader.filter((url) => this.#direct || this.#given.includes(url)),

@@ -5,15 +5,12 @@ import type { Comparison, Operation, WriteRequest } from '@coterie/kv/commands';
 
 /** Former histories that are remembered, so that the client never returns to one. */
 const formerMax = 1_024;
-/** The highest feature level of the releases that report no uid. */
-const levelWithoutUid = 4;
 
 /**
  * Tracks which history of the cluster a client follows.
  *
  * A restore, a forced recovery and a new bootstrap each start a history with a new uid under the same cluster id.
- * Revisions, sessions and leases of one history mean nothing in another. Members of releases up to 0.2.0 report no uid;
- * they are assumed to belong to the current history, unless its feature level excludes them.
+ * Revisions, sessions and leases of one history mean nothing in another.
  */
 export class ClusterHistory {
   readonly #clock: KvClock;
@@ -23,7 +20,6 @@ export class ClusterHistory {
   #epoch = 0;
   #revision = 0;
   #firstRevision = 0;
-  #featureLevel = 0;
   #leaderlessSinceMs: number | undefined;
 
   constructor(clock: KvClock) {
@@ -57,7 +53,7 @@ export class ClusterHistory {
   /** Notes the revision in a member's report, unless it belongs to another history. */
   note({ history }: MemberReport): void {
     this.#firstRevision ||= history?.revision ?? 0;
-    if (history === undefined || history === null || history.uid !== this.#current?.uid) return;
+    if (history === null || history.uid !== this.#current?.uid) return;
     this.#current = history;
     this.#revision = Math.max(this.#revision, history.revision);
   }
@@ -79,14 +75,12 @@ export class ClusterHistory {
 
   /** Whether the member is known not to belong to the current history. */
   differs({ history }: MemberReport): boolean {
-    if (this.#current === undefined) return false;
-    return history === undefined ? this.#featureLevel > levelWithoutUid : history?.uid !== this.#current.uid;
+    return this.#current !== undefined && history?.uid !== this.#current.uid;
   }
 
   /** Why the client must not use this member; undefined if it may. */
   whyUnusable(report: MemberReport): string | undefined {
     if (!this.differs(report)) return undefined;
-    if (report.history === undefined) return 'it runs a release that is too old to be a member of this cluster';
     // Calls would wait there, and then run in whichever history the peer joins.
     const uid = report.history?.uid;
     if (uid === undefined) return 'it has not joined a cluster yet';
@@ -105,16 +99,15 @@ export class ClusterHistory {
    *
    * @param rolledBack it does so although it has the same uid
    */
-  adopt({ history, leader, featureLevel }: MemberReport, rolledBack = false): void {
+  adopt({ history, leader }: MemberReport, rolledBack = false): void {
     this.searching(leader === undefined);
-    if (history === undefined || history === null) return;
+    if (history === null) return;
     const before = this.#current;
     const same = before?.uid === history.uid && !rolledBack;
     invariant(!this.#former.includes(history.uid), 'a client never returns to a history', { uid: history.uid });
     this.#current = history;
     this.#firstRevision ||= history.revision;
     this.#revision = Math.max(history.revision, same ? this.#revision : 0);
-    this.#featureLevel = Math.max(featureLevel, same ? this.#featureLevel : 0);
     if (before === undefined || same) return;
     if (before.uid !== history.uid) this.#former = [...this.#former, before.uid].slice(-formerMax);
     this.#epoch++;

@@ -53,8 +53,7 @@ export interface Client extends Kv, Closable {
    * Transfers leadership to the voter named by `to`, by default the most up-to-date one. Resolves once another member
    * leads.
    *
-   * @throws CoterieError ERR_INVALID_ARGUMENT for an unknown name; ERR_NO_LEADER, ERR_TIMEOUT, ERR_PERMISSION;
-   *   ERR_FEATURE_LEVEL if the connected member runs release 0.2.0
+   * @throws CoterieError ERR_INVALID_ARGUMENT for an unknown name; ERR_NO_LEADER, ERR_TIMEOUT, ERR_PERMISSION
    */
   transferLeadership(opts?: CallOptions & { to?: string | undefined }): Promise<void>;
 }

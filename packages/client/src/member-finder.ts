@@ -4,7 +4,7 @@ import type { MemberReport } from '@coterie/session';
 import { backoffDelay } from '@coterie/system';
 import { AddressBook } from './address-book.js';
 import type { ClusterHistory } from './cluster-history.js';
-import { readReport } from './member-reports.js';
+import { readReport, whyTooOld } from './member-reports.js';
 import type { ClientPorts, FoundMember, MemberLink } from './ports.js';
 import { maySucceed, ReplacementCheck } from './replacement-check.js';
 
@@ -25,8 +25,9 @@ export interface FinderScope {
 }
 
 /**
- * What a dial is for. `use` waits for the member's report only if the client follows a history, so that the first
- * connection saves a round trip. `compare` always waits for it. `refresh` also refuses any other history.
+ * What a dial is for. `use` waits for the member's report only if the client follows a history or the address has
+ * a refusal, so that the first connection saves a round trip. `compare` always waits for it. `refresh` also refuses
+ * any other history.
  */
 export type Purpose = 'use' | 'compare' | 'refresh';
 
@@ -183,6 +184,13 @@ export class MemberFinder {
     this.#breakers.set(url, { failures: failures + 1, untilMs: this.#ports.clock.now() + waitMs });
   }
 
+  /** Checks a member whose dial did not wait for its report. @returns whether it was refused */
+  refuseIfTooOld(url: string, report: MemberReport): boolean {
+    const refusal = whyTooOld(report);
+    if (refusal !== undefined) this.#refusals.set(url, refusal);
+    return refusal !== undefined;
+  }
+
   /** The member that answers first. The next address is dialled when a dial is slow, and at once when one fails. */
   first(
     urls: readonly string[],
@@ -219,10 +227,14 @@ export class MemberFinder {
    */
   async dial(url: string, signal: AbortSignal, purpose: Purpose = 'use'): Promise<FoundMember | undefined> {
     let link: MemberLink | undefined;
+    let tooOld: CoterieError | undefined;
     try {
       signal.throwIfAborted();
       link = await this.#ports.dial(url, signal);
-      const report = purpose !== 'use' || this.#history.known ? await readReport(link, signal) : undefined;
+      const needsReport = purpose !== 'use' || this.#history.known || this.#refusals.has(url);
+      const report = needsReport ? await readReport(link, signal) : undefined;
+      tooOld = report && whyTooOld(report);
+      if (tooOld !== undefined) throw tooOld;
       if (report?.refusal?.fields['isOnlyCopy'] === true) throw fromPlainError(report.refusal);
       if (report !== undefined && this.#history.differs(report)) {
         const unusable = this.whyUnusable(report);
@@ -243,7 +255,7 @@ export class MemberFinder {
       if (signal.aborted) return undefined;
       this.failed(url);
       this.#faults.set(url, error instanceof Error ? error.message : describeThrown(error));
-      const refusal = this.#ports.lasting(error, url);
+      const refusal = tooOld ?? this.#ports.lasting(error, url);
       if (refusal === undefined) this.#refusals.delete(url);
       else this.#refusals.set(url, refusal);
       return undefined;

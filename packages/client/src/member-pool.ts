@@ -308,8 +308,8 @@ export class MemberPool {
           if (report.leader === undefined) void this.#leave(link);
           continue;
         }
-        // The peer gave up its membership, and may join another history. A new connection finds out.
-        if (this.history.differs(report)) {
+        // A peer that gave up its membership may join another history. A new connection finds out.
+        if (this.#finder.refuseIfTooOld(link.url, report) || this.history.differs(report)) {
           this.distrust(link);
           return;
         }

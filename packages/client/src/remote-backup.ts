@@ -1,4 +1,4 @@
-import { CoterieError, hasCode } from '@coterie/errors';
+import { CoterieError } from '@coterie/errors';
 import { onceAborted, throwIfAborted, type Consistency } from '@coterie/kv';
 import type { ClientPorts, MemberLink } from './ports.js';
 
@@ -14,7 +14,7 @@ export interface RemoteBackupOptions {
  * It has a connection of its own, because the pool's connection follows the leader, and a backup cannot continue on
  * another member.
  *
- * @throws CoterieError ERR_PROTOCOL if the members are too old; ERR_PERMISSION, ERR_NO_LEADER, ERR_CLOSED, ERR_ABORTED
+ * @throws CoterieError ERR_PERMISSION, ERR_NO_LEADER, ERR_CLOSED, ERR_ABORTED
  */
 export async function* remoteBackup(
   ports: Pick<ClientPorts, 'dial'>,
@@ -28,7 +28,7 @@ export async function* remoteBackup(
     const unlisten = onceAborted(signal, () => link?.close());
     try {
       link = await ports.dial(url, signal);
-      const stream = link.engine.backup!({ consistency });
+      const stream = link.engine.backup({ consistency });
       for (let pieces = await stream.next(); pieces !== undefined; pieces = await stream.next()) {
         started = true;
         yield* pieces;
@@ -49,10 +49,6 @@ export async function* remoteBackup(
 }
 
 function explained(cause: unknown, member: string, connected: boolean): CoterieError {
-  if (hasCode(cause, 'ERR_PROTOCOL')) {
-    const message = `member '${member}' cannot send a backup, which needs version 0.3.0: upgrade it, or call peer.backup() in its process`;
-    return new CoterieError('ERR_PROTOCOL', { message, cause });
-  }
   if (cause instanceof CoterieError && cause.code !== 'ERR_CLOSED') return cause;
   const message = connected
     ? `the connection to member '${member}' was lost during the backup`

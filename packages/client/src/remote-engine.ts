@@ -33,7 +33,7 @@ import {
   type WriteQueueOptions,
 } from '@coterie/session';
 import { closedError, isGone, outdatedError } from './call-errors.js';
-import { currentRevision, readAll, readVersions, requireCapability } from './member-reports.js';
+import { currentRevision, readAll } from './member-reports.js';
 import { isHistoryBound, replacedText } from './cluster-history.js';
 import { HostedGets } from './hosted-gets.js';
 import { MemberPool, type PoolOptions, type Use } from './member-pool.js';
@@ -172,10 +172,9 @@ export class RemoteEngine implements KvEngine {
 
   versions({ epoch: earlier, ...request }: VersionsRequest, control: CallControl): Promise<VersionsPage> {
     return this.#state('a history read', request, control, async (engine, left) => {
-      await requireCapability(engine, 'history');
       const { epoch } = this.pool.history;
       if (earlier !== undefined && earlier !== epoch) throw this.pool.history.streamError(request.minRevision!);
-      return { epoch, ...(await readVersions(engine, this.#after(request), left)) };
+      return { epoch, ...(await engine.versions(this.#after(request), left)) };
     });
   }
 
@@ -228,10 +227,7 @@ export class RemoteEngine implements KvEngine {
   }
 
   subscribers(request: SubscribersRequest, control: CallControl): Promise<readonly RawChannelCount[]> {
-    return this.#reads.read('subscribers', control, async (engine, left) => {
-      await requireCapability(engine, 'channels');
-      return engine.subscribers!(request, left);
-    });
+    return this.#reads.read('subscribers', control, (engine, left) => engine.subscribers(request, left));
   }
 
   /** What the member at the other end says of itself. */
@@ -243,7 +239,7 @@ export class RemoteEngine implements KvEngine {
   async close(timeoutMs: number): Promise<void> {
     const untilMs = this.#ports.clock.now() + timeoutMs;
     const canEnd = (): boolean => (this.pool.report?.featureLevel ?? 0) >= featureLevels.endings;
-    this.#queue.flush?.(this.#proposer);
+    this.#queue.flush(this.#proposer);
     // What waits in the line, or for the first report of a member, is not in the session yet.
     if (this.#writes > 0 && (this.#queue.size > 0 || !canEnd()))
       await this.#deadlines.within(new Promise<void>((resolve) => (this.#written = resolve)), timeoutMs);
@@ -309,7 +305,7 @@ export class RemoteEngine implements KvEngine {
   ): Promise<T> {
     const before = this.#revision;
     const answer = await this.#reads.read(what, control, ask, askHost);
-    // The cluster was started anew without its data. What was seen before is no measure of what comes.
+    // The members' disks were put back to an earlier copy. What was seen before is no measure of what comes.
     if (consistency === 'linearizable' && revision === undefined && answer.revision < before)
       this.#revision = answer.revision;
     return answer;
@@ -362,8 +358,6 @@ export class RemoteEngine implements KvEngine {
       },
       again: async (error, signal, established) => {
         if (this.pool.closed || !(error instanceof CoterieError)) throw error;
-        // How a member of a release up to 0.2.0 shows that the cluster was bootstrapped again.
-        if (!history.known && error.code === 'ERR_FUTURE_REVISION') this.#revision = 0;
         if (isGone(error)) return timeoutMs === 0 ? this.#reopening.wait(signal) : this.#reads.pause(0, signal);
         if (refusals++ === 0) refusedSinceMs = clock.now();
         const refusedMs = clock.now() - refusedSinceMs;
@@ -380,7 +374,6 @@ export class RemoteEngine implements KvEngine {
       epoch: () => epoch,
       now: () => ({
         revision: Math.max(this.#revision, history.revision),
-        knowsHistory: history.known,
         firstRevision: history.firstRevision,
         compactRevision: history.compactRevision,
         writes: this.#writesIssued,

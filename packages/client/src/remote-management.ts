@@ -1,4 +1,4 @@
-import { CoterieError, hasCode } from '@coterie/errors';
+import { CoterieError } from '@coterie/errors';
 import type { CallControl } from '@coterie/kv';
 import {
   withOutcome,
@@ -7,7 +7,6 @@ import {
   type MemberEngine,
   type MemberInfo,
 } from '@coterie/session';
-import { requireCapability } from './member-reports.js';
 import { replacedText, type ClusterHistory } from './cluster-history.js';
 
 /** The most time that is reserved for a member's response to reach the client. */
@@ -31,25 +30,11 @@ export class RemoteManagement implements ManagementEngine {
   }
 
   members(_: null, control: CallControl): Promise<readonly MemberInfo[]> {
-    return this.#failover('the member list', control, async (engine, left) => {
-      try {
-        return await managementOf(engine).members(null, left);
-      } catch (error) {
-        if (!isUnknownCall(error)) throw error;
-        const status = await engine.status(null, left);
-        return (status['members'] as readonly MemberInfo[]).map((member) => ({
-          ...member,
-          role: member.name === status['leader'] ? 'leader' : member.voter ? 'voter' : 'learner',
-        }));
-      }
-    });
+    return this.#failover('the member list', control, (engine, left) => engine.members(null, left));
   }
 
   metrics(control: CallControl): Promise<object> {
-    return this.#failover('the metrics', control, async (engine, left) => {
-      await requireCapability(engine, 'metrics');
-      return engine.metrics!(null, left);
-    });
+    return this.#failover('the metrics', control, (engine, left) => engine.metrics(null, left));
   }
 
   /** Changes are idempotent. Removing the connected member, for one, may complete through another member. */
@@ -81,12 +66,10 @@ export class RemoteManagement implements ManagementEngine {
           throw new CoterieError('ERR_NO_LEADER', { message: `the connection was lost during ${what}` });
         unsettled++;
         try {
-          return await ask(managementOf(engine), earlier(left));
+          return await ask(engine, earlier(left));
         } catch (error) {
           if (error instanceof CoterieError && error.outcome === 'not-applied') unsettled--;
-          if (!isUnknownCall(error)) throw error;
-          const message = `${what} through a client needs release 0.3.0 or newer on all members`;
-          throw new CoterieError('ERR_FEATURE_LEVEL', { message, cause: error });
+          throw error;
         }
       });
     } catch (error) {
@@ -95,19 +78,8 @@ export class RemoteManagement implements ManagementEngine {
   }
 }
 
-/** Custom ports that were written for release 0.2.0 lack these calls. */
-function managementOf(engine: MemberEngine): ManagementEngine {
-  if (engine.changeMembers !== undefined) return engine as ManagementEngine;
-  throw new CoterieError('ERR_PROTOCOL', { message: 'the member has no management calls', outcome: 'not-applied' });
-}
-
 /** The member gives up shortly before the client does, so that the caller gets its reason instead of a timeout. */
 function earlier(control: CallControl): CallControl {
   const { timeoutMs = 0 } = control;
   return { ...control, timeoutMs: Math.ceil(timeoutMs - Math.min(responseMsMax, timeoutMs / 5)) };
-}
-
-/** How releases up to 0.2.0 answer these calls. */
-function isUnknownCall(error: unknown): boolean {
-  return hasCode(error, 'ERR_PROTOCOL');
 }

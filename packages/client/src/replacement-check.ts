@@ -91,12 +91,9 @@ export class ReplacementCheck {
   }
 }
 
-/** Releases up to 0.3.0 mark a restore or a forced recovery only by its default jump of the revision. */
-const restoredRevisionMin = 1_000_000_000;
-
 /** Whether the member's cluster was started by a restore or a forced recovery. */
 function isRestored({ history }: MemberReport): boolean {
-  return isRestoredUid(history?.uid ?? 0) || (history?.revision ?? 0) >= restoredRevisionMin;
+  return isRestoredUid(history?.uid ?? 0);
 }
 
 /** Whether the member's cluster has taken the place of all these voters, which are then not about to return. */

@@ -2,7 +2,7 @@ import { CoterieError } from '@coterie/errors';
 import type { EngineStream, IterateRequest, RawBatch, RawEvent, WatchRequest } from '@coterie/kv';
 import { disjointRanges, keyAlone, type KeyRange, type RawEntry } from '@coterie/kv/commands';
 import type { IteratePage, MemberEngine } from '@coterie/session';
-import { confirmEnd, currentRevision } from './member-reports.js';
+import { currentRevision } from './member-reports.js';
 
 /** A member that stops ends all its watches. A stack trace for each would stall the event loop. */
 let stopped: CoterieError | undefined;
@@ -21,8 +21,6 @@ export interface Moment {
   readonly redials: number;
   /** The member in use. */
   readonly engine: MemberEngine | undefined;
-  /** False for members of release 0.2.0, which show a restart without data only by a lower revision. */
-  readonly knowsHistory: boolean;
 }
 
 /** How a stream finds its next member. */
@@ -134,14 +132,13 @@ export class ResumingIterate extends Resuming<RawEntry, IteratePage> {
   }
 
   protected open(engine: MemberEngine): EngineStream<IteratePage> {
-    const { range, revision } = this.#request;
+    const { revision } = this.#request;
     this.host.rebase(revision);
     const stream = engine.iterate(this.#request);
     return {
       next: async () => {
         const pages = await stream.next();
         if (pages !== undefined) return pages;
-        await confirmEnd(engine, range);
         // An empty range has no page, and so no revision, but it may show that keys were deleted.
         if (revision === undefined && !this.established) this.host.shown(await currentRevision(engine));
         return undefined;
@@ -179,8 +176,6 @@ export class ResumingWatch extends Resuming<RawBatch, RawBatch> {
   protected readonly ends = false;
   readonly #request: WatchRequest;
   #called: Moment;
-  /** The newest revision that this watch knows of. */
-  #seen: number;
   /** The first revision that was not delivered yet; undefined before the watch is open. */
   #from: number | undefined;
   /** The latest request: where it went, and whether it left the start to the member. */
@@ -193,7 +188,6 @@ export class ResumingWatch extends Resuming<RawBatch, RawBatch> {
     super(host);
     this.#request = request;
     this.#called = host.now();
-    this.#seen = this.#called.revision;
     this.#from = request.fromRevision;
     this.#synced = !request.initial;
   }
@@ -207,7 +201,6 @@ export class ResumingWatch extends Resuming<RawBatch, RawBatch> {
   protected open(engine: MemberEngine): EngineStream<RawBatch> {
     const replaced = this.host.rebase(this.#from === undefined ? undefined : this.#from - 1);
     const now = this.host.now();
-    if (replaced) this.#seen = 0;
     if (this.#called.revision === 0) this.#called = { ...this.#called, revision: now.firstRevision };
     // The state at the call is gone, but a later one is just as complete.
     const stateCompacted = this.#request.initial && this.#called.revision < now.compactRevision;
@@ -219,9 +212,7 @@ export class ResumingWatch extends Resuming<RawBatch, RawBatch> {
     }
     const fromRevision = this.#from ?? (this.#startsAtCall ? this.#called.revision + 1 : undefined);
     this.#sent = { engine, atPresent: fromRevision === undefined };
-    // A member that is behind `minRevision` needs a leader before it opens the watch.
-    const minRevision = now.knowsHistory ? 0 : this.#seen;
-    const resumed = fromRevision === undefined ? {} : { fromRevision, minRevision, initial: false };
+    const resumed = fromRevision === undefined ? {} : { fromRevision, initial: false };
     // Progress keeps the resume point of a quiet watch ahead of compaction.
     return engine.watch({ ...this.#request, progress: true, ...resumed });
   }
@@ -233,7 +224,6 @@ export class ResumingWatch extends Resuming<RawBatch, RawBatch> {
         taken.push(...this.#opened(batch));
         continue;
       }
-      this.#seen = Math.max(this.#seen, batch.revision);
       if (batch.kind === 'change' && batch.revision < this.#from!) continue;
       this.#from = Math.max(this.#from!, batch.revision + 1);
       this.#synced ||= batch.kind === 'synced';
@@ -258,7 +248,6 @@ export class ResumingWatch extends Resuming<RawBatch, RawBatch> {
     // A watch that names its revision opens with that, which may be still to come.
     if (this.#from === undefined) {
       this.#from = revision + 1;
-      this.#seen = Math.max(this.#seen, revision);
       this.host.shown(revision);
     }
     const first = this.established ? [] : [batch];

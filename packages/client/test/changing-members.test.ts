@@ -32,11 +32,9 @@ describe('behind one load-balancer address', () => {
 describe('a member with a different cluster history', () => {
   it.each<[string, Member, readonly [string | undefined, number]]>([
     ['is followed if it was restored', { name: 'b', uid: restoredUid, led: true }, ['b', 1]],
-    ['is followed if release 0.3.0 restored it', { name: 'b', uid: 2, led: true, revision: 1_000_000_007 }, ['b', 1]],
     ['is not followed if it was bootstrapped', { name: 'b', uid: 2, led: true }, [undefined, 0]],
     ['is not used without a leader', { name: 'b', uid: restoredUid, led: false }, [undefined, 0]],
     ['is not used before it has joined', { name: 'b', uid: null, led: false }, [undefined, 0]],
-    ['cannot be recognized in release 0.2.0', { name: 'b', led: true }, ['b', 0]],
   ])('%s', async (_, other, expected) => {
     const world = new World({ a, b: other });
     expect(await world.after(100)).toEqual(['a', 0]);
@@ -45,7 +43,7 @@ describe('a member with a different cluster history', () => {
   });
 
   it('replaces a member that was left running without a quorum, and the old connection is closed', async () => {
-    const world = new World({ a: { ...a, led: false }, b: { name: 'b', uid: 2, led: true, revision: 1_000_000_007 } });
+    const world = new World({ a: { ...a, led: false }, b: { name: 'b', uid: restoredUid, led: true } });
     expect(await world.after(replaceAfterMs - 100)).toEqual(['a', 0]);
     expect(await world.after(3_000)).toEqual(['b', 1]);
     expect(world.open.size).toBe(1);
@@ -88,13 +86,6 @@ describe('a member with a different cluster history', () => {
     expect(await world.after(10_000)).toEqual([undefined, 0]);
     world.routes['b'] = { name: 'b', uid: restoredUid, led: true };
     expect(await world.after(3_000)).toEqual(['b', 1]);
-  });
-
-  it('is recognized in release 0.2.0 once the feature level excludes that release', async () => {
-    const world = new World({ a: { ...a, featureLevel: 5 }, b: { name: 'b', led: true } });
-    await world.after(100);
-    world.stop();
-    expect(await world.after(10_000)).toEqual([undefined, 0]);
   });
 });
 

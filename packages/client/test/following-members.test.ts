@@ -1,3 +1,4 @@
+import type { MemberReport } from '@coterie/session';
 import { describe, expect, it } from 'vitest';
 import { AddressBook, advertisedMax } from '../src/address-book.js';
 import { FollowPolicy } from '../src/follow-policy.js';
@@ -132,20 +133,26 @@ describe('a client behind a load balancer, which reaches none of 64 advertised a
 });
 
 describe('the address book', () => {
+  const reportOf = (name: string, url: string): MemberReport => ({
+    name: 'a',
+    state: 'ready',
+    featureLevel: 9,
+    history: null,
+    members: [{ name, url, voter: true }],
+  });
+
   it('is bounded even if no report ever comes from a leader', () => {
     const book = new AddressBook(['given']);
-    for (let at = 0; at < 1_000; at++)
-      book.learn({ name: 'a', state: 'ready', featureLevel: 5, members: [{ name: `m${at}`, url: `m${at}` }] }, 'given');
+    for (let at = 0; at < 1_000; at++) book.learn(reportOf(`m${at}`, `m${at}`), 'given');
     expect(book.all).toHaveLength(advertisedMax + 1);
     expect(book.all).toEqual(expect.arrayContaining(['given', 'm999']));
   });
 
   it('follows a member to its new address', () => {
     const book = new AddressBook(['a']);
-    const news = (url: string) => ({ name: 'a', state: 'ready', featureLevel: 5, members: [{ name: 'b', url }] });
-    book.learn(news('old'), 'a');
+    book.learn(reportOf('b', 'old'), 'a');
     book.answered('old', 'b');
-    book.learn(news('new'), 'a');
+    book.learn(reportOf('b', 'new'), 'a');
     expect(book.addressOf('b')).toBe('new');
   });
 });

@@ -1,5 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { ProcessTime, VirtualTime } from '@coterie/raft/testing';
+import { memberCapabilities } from '@coterie/session';
 import { expect, test } from 'vitest';
 import type { MemberLink } from '../src/ports.js';
 import { RemoteEngine } from '../src/remote-engine.js';
@@ -11,7 +12,8 @@ const never = <T>(): Promise<T> => new Promise(nothing);
 test('a read whose connection is lost just after its deadline fails with ERR_TIMEOUT, not ERR_CLOSED', async () => {
   const time = new VirtualTime();
   const { clock, turns } = new ProcessTime(time, () => false);
-  const pages = [[{ name: 'a', state: 'ready', members: [], featureLevel: 4, leader: 'a' }]];
+  const report = { name: 'a', state: 'ready', members: [], featureLevel: 9, leader: 'a', history: null };
+  const pages = [[{ ...report, capabilities: memberCapabilities }]];
   const member = {
     news: () => ({ next: async () => pages.pop() ?? never(), close: nothing }),
     // Deadlines are checked every 10 ms, so this comes first.

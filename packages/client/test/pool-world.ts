@@ -1,20 +1,21 @@
 import { CoterieError } from '@coterie/errors';
 import { ProcessTime, VirtualTime } from '@coterie/raft/testing';
-import { Deadlines, type MemberReport } from '@coterie/session';
+import { Deadlines, memberCapabilities, type MemberReport } from '@coterie/session';
 import { MemberPool } from '../src/member-pool.js';
 import type { ClientPorts, MemberLink } from '../src/ports.js';
 
 /** A simulated member. Every member advertises its name as its address. */
 export interface Member {
   readonly name: string;
-  /** Null: it has not joined yet. Left out: release 0.2.0. */
-  readonly uid?: number | null;
+  /** Null: it has not joined yet. */
+  readonly uid: number | null;
   /** Whether it has a leader: itself, unless `leader` names another. */
   readonly led: boolean;
   readonly leader?: string;
   readonly voters?: readonly string[];
   readonly learners?: readonly string[];
-  readonly featureLevel?: number;
+  /** Default: those of this release. */
+  readonly capabilities?: readonly string[] | undefined;
   readonly revision?: number;
   readonly inMemory?: true;
   readonly dialMs?: number;
@@ -28,11 +29,12 @@ export type Route = Member | readonly Member[] | 'drops packets' | 'rejects the 
 const dialTimeoutMs = 2_000;
 
 function reportOf(member: Member): MemberReport {
-  const { name, uid, led, leader = name, voters = [], learners = [], featureLevel = 4, revision = 1 } = member;
+  const { name, uid, led, leader = name, voters = [], learners = [], revision = 1 } = member;
   const known = { revision, compactRevision: 0, ...(member.inMemory && { inMemory: true as const }) };
-  const history = uid === undefined ? {} : { history: uid === null ? null : { uid, ...known } };
+  const history = uid === null ? null : { uid, ...known };
   const members = [...voters, ...learners].map((each) => ({ name: each, url: each, voter: voters.includes(each) }));
-  return { name, state: 'ready', members, featureLevel, ...(led ? { leader } : {}), ...history };
+  const { capabilities = memberCapabilities } = member;
+  return { name, state: 'ready', members, featureLevel: 9, history, capabilities, ...(led ? { leader } : {}) };
 }
 
 /** A pool in virtual time. It is given the addresses of the initial routes, and holds a watch. */

@@ -145,45 +145,6 @@ describe('a watch', () => {
   });
 });
 
-describe('a member of release 0.2.0', () => {
-  const old = { history: undefined, featureLevel: 4 };
-
-  it('lists the members through its status', async () => {
-    const members = ['a', 'b', 'c'].map((name) => ({ name, voter: name !== 'c' }));
-    const { client } = await connected({ status: async () => ({ leader: 'a', members }) }, old);
-    expect((await client.management.members(null, {})).map(({ role }) => role)).toEqual(['leader', 'voter', 'learner']);
-  });
-
-  it('refuses newer calls, and the errors name the required release', async () => {
-    const { management } = (await connected({}, old)).client;
-    const needs = (release: string) => ({ code: 'ERR_FEATURE_LEVEL', message: expect.stringContaining(release) });
-    await expect(management.metrics({})).rejects.toMatchObject(needs('0.4.0'));
-    await expect(management.transferLeadership({}, {})).rejects.toMatchObject({
-      ...needs('0.3.0'),
-      outcome: 'not-applied',
-    });
-  });
-
-  it('cannot cut an iteration short by shutting down', async () => {
-    const entries = [{ key: 'k' }];
-    const iterate = vi
-      .fn()
-      .mockReturnValueOnce(new Pages(undefined))
-      .mockReturnValue(new Pages([{ revision: 10, entries }]));
-    const member = await connected({ iterate, range: () => Promise.reject(fault('ERR_CLOSED')) }, old);
-    expect(await member.end(member.client.iterate(everything).next())).toEqual(entries);
-  });
-
-  it.each(['read', 'watch'])('is not asked for an old revision once a %s has revealed its data loss', async (call) => {
-    const get = vi.fn().mockResolvedValueOnce({ revision: 10 }).mockResolvedValue({ revision: 1 });
-    const member = await connected({ get, watch: () => new Pages(fault('ERR_FUTURE_REVISION')) }, old);
-    await member.client.get(key, {});
-    await member.end(call === 'read' ? member.client.get(key, {}) : member.client.watch(changes).next());
-    await member.client.get({ ...key, consistency: 'serializable' }, {});
-    expect(get.mock.lastCall![0].minRevision).toBeLessThanOrEqual(1);
-  });
-});
-
 describe('a client', () => {
   it('passes on an unexpected exception of a management call', async () => {
     const error = new TypeError('bug');
@@ -230,7 +191,7 @@ describe('a client', () => {
 
   it('reports a member that accepts connections but has stopped', async () => {
     const news = vi.fn().mockImplementation(() => new Pages(undefined));
-    const member = new ScriptedMember({ news });
+    const member = new ScriptedMember({ news, metrics: () => Promise.reject(fault('ERR_CLOSED')) });
     news.mockReturnValueOnce(new Pages([member.report], undefined));
     const message = expect.stringContaining('a: it has stopped');
     expect(await member.end(member.client.management.metrics({}))).toMatchObject({ code: 'ERR_NO_LEADER', message });

@@ -28,7 +28,7 @@ async function backUp(members: (Pages<Uint8Array> | undefined)[], signal = new A
 
 it.each<[string, Parameters<typeof backUp>[0], unknown[]]>([
   ['skips members that cannot serve it', [undefined, new Pages(fault('ERR_NO_LEADER')), healthy()], [1]],
-  ['reports the first error if all fail', [new Pages(fault('ERR_PROTOCOL')), undefined], ['ERR_PROTOCOL']],
+  ['reports the first error if all fail', [new Pages(fault('ERR_STORAGE')), undefined], ['ERR_STORAGE']],
   ['asks no other member if it is forbidden', [new Pages(fault('ERR_PERMISSION')), healthy()], ['ERR_PERMISSION']],
   ['does not continue on another member', [new Pages(piece, fault('ERR_CLOSED')), healthy()], [1, 'ERR_CLOSED']],
 ])('a backup %s', async (_, members, expected) => {

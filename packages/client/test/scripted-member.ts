@@ -3,7 +3,13 @@ import { CoterieError, type ErrorCode } from '@coterie/errors';
 import type { EngineStream } from '@coterie/kv';
 import { decodeCommand, newestFeatureLevel } from '@coterie/kv/commands';
 import { ProcessTime, VirtualTime } from '@coterie/raft/testing';
-import type { KeptOutcome, MemberEngine, MemberReport, SessionEvent } from '@coterie/session';
+import {
+  memberCapabilities,
+  type KeptOutcome,
+  type MemberEngine,
+  type MemberReport,
+  type SessionEvent,
+} from '@coterie/session';
 import { RemoteEngine, type MemberLink } from '../src/index.js';
 
 export const requestTimeoutMs = 2_000;
@@ -49,6 +55,7 @@ export class ScriptedMember {
   report: MemberReport = {
     ...{ name: 'a', state: 'ready', leader: 'a', members: [{ name: 'a', url: 'a', voter: true }] },
     ...{ featureLevel: newestFeatureLevel, history: { uid: 1, revision: 10, compactRevision: 0 } },
+    capabilities: memberCapabilities,
   };
   /** The first event of each new connection. */
   sessionState: SessionEvent = { kind: 'state', last: 0, outcomes: [] };

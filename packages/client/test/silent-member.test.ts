@@ -1,5 +1,5 @@
 import { ProcessTime, VirtualTime } from '@coterie/raft/testing';
-import { Deadlines, type MemberReport } from '@coterie/session';
+import { Deadlines, memberCapabilities, type MemberReport } from '@coterie/session';
 import { describe, expect, it } from 'vitest';
 import { MemberPool } from '../src/member-pool.js';
 import type { MemberLink } from '../src/ports.js';
@@ -27,7 +27,7 @@ class Members {
   readonly #known: MemberReport['members'];
 
   constructor(names: readonly string[], home?: string) {
-    this.#known = names.map((name) => ({ name, url: name }));
+    this.#known = names.map((name) => ({ name, url: name, voter: true }));
     const nobody = () => undefined;
     const ports = {
       ...{ clock: this.client.clock, scheduler: this.client.turns, random: () => 0, lasting: nobody, home },
@@ -61,7 +61,14 @@ class Members {
 
   #dial(url: string): Promise<MemberLink> {
     this.dials.push(url);
-    const leaderless: MemberReport = { name: url, state: 'ready', members: this.#known, featureLevel: 0 };
+    const leaderless: MemberReport = {
+      name: url,
+      state: 'ready',
+      members: this.#known,
+      featureLevel: 0,
+      history: null,
+      capabilities: memberCapabilities,
+    };
     const news = { ...leaderless, leader: this.leader ?? url };
     let asked = false;
     const next = (): Promise<readonly MemberReport[]> => {

@@ -52,9 +52,8 @@ function sharedWorker() {
       receiver = next;
       return { hubStartedMs, send, flush: nothing, close: nothing };
     };
-    const engine = { news: () => ({ next: async () => [{ capabilities: ['channels'] }], close: nothing }) };
     state.answers = true;
-    onLink({ url, engine, closed: new Promise(nothing), hostedChannels: { connect } });
+    onLink({ url, closed: new Promise(nothing), hostedChannels: { connect } });
     await pass(10);
   }
 

@@ -1,6 +1,6 @@
 import { decodeCommand } from '@coterie/kv/commands';
 import { ProcessTime, VirtualTime } from '@coterie/raft/testing';
-import type { SessionEvent } from '@coterie/session';
+import { memberCapabilities, type SessionEvent } from '@coterie/session';
 import { expect, it } from 'vitest';
 import type { MemberLink } from '../src/ports.js';
 import { RemoteEngine } from '../src/remote-engine.js';
@@ -29,7 +29,15 @@ function world(options: { requestTimeoutMs?: number; patient?: boolean } = {}) {
   const time = new VirtualTime();
   const { clock, turns } = new ProcessTime(time, () => false);
   const member = { losing: true, refusing: false, backlogBytes: 0, last: 0, received: [] as number[], messages: 0 };
-  const news = feed({ name: 'a', state: 'ready', leader: 'a', members: [], featureLevel: 6 });
+  const news = feed({
+    name: 'a',
+    state: 'ready',
+    leader: 'a',
+    members: [],
+    featureLevel: 6,
+    history: null,
+    capabilities: memberCapabilities,
+  });
   const session = feed<SessionEvent>({ kind: 'state', last: 0, outcomes: [] });
   const submit = ({ commands }: { commands: Uint8Array[] }) => {
     member.messages++;

@@ -69,7 +69,7 @@ async function tryHost(
     throw directoryError(dir, error);
   }
   let peer: Peer | undefined;
-  lock.keepCrashMark?.(true);
+  lock.keepCrashMark(true);
   try {
     ensureWorkingDirectory();
     const held = { check: () => undefined, take: async () => lock };
@@ -78,7 +78,7 @@ async function tryHost(
     return peer;
   } finally {
     if (peer === undefined) await lock.release();
-    else lock.keepCrashMark?.(false);
+    else lock.keepCrashMark(false);
   }
 }
 

@@ -2,7 +2,7 @@ import type { Random } from '@coterie/raft';
 
 /**
  * A bootstrap draws its uid from 1 to 2^47, and a restore or a forced recovery from 2^48 on. The uid carries this fact
- * because every member stores and reports it, even one of an older release that joins later.
+ * because every member stores and reports it.
  */
 const restoredUidMin = 2 ** 48;
 const restoredUidCount = 2 ** 47;
@@ -12,7 +12,7 @@ export function drawRestoredUid(random: Random): number {
   return restoredUidMin + random.nextInt(restoredUidCount);
 }
 
-/** Whether a restore or a forced recovery started this cluster. False if a release up to 0.3.0 did that. */
+/** Whether a restore or a forced recovery started this cluster. Uids stored up to 0.3.0 lack the mark. */
 export function isRestoredUid(uid: number): boolean {
   return uid >= restoredUidMin;
 }

@@ -1,35 +1,4 @@
-// Clients and members of all releases run together, so each side must expect the other to lack these additions.
-//
-// 0.3.0:
-// - In `news`, whether each member votes, and the cluster uid, which reveals a replaced cluster.
-// - `members`, `changeMembers` and `transferLeadership`. With an older member, a client reads the list from `status`,
-//   and rejects the other two with ERR_FEATURE_LEVEL.
-// - The `backup` stream, which carries a backup file, about 1 MiB per request.
-//
-// 0.4.0:
-// - A uid of at least 2^48 after a restore or forced recovery. A bootstrap stays below that.
-// - In `news`: `capabilities`, `history.inMemory`, `refusal` and `outsiders`. Without a data directory, a peer's
-//   incarnation ends in `-memory`.
-// - The member's `revision` in a session event with a refusal. A client also reads it from a new `news` stream every
-//   second.
-// - `progress` batches by time and after a compaction, and `iterate` at an applied revision without a quorum.
-//
-// 0.5.0:
-// - In `news`: `noSpace`, and the status's `problems` while there is no leader.
-// - On a shared peer's local socket: `ready`, `quotas`, `writeQuota`, `diagnostics`, `statuses` and `backupChunks`. An
-//   older host answers them with ERR_PROTOCOL.
-//
-// 0.6.0:
-// - On a shared peer's local socket: `reportRecipes`.
-//
-// 0.7.0:
-// - In `news`: `lags`.
-//
-// 0.9.0:
-// - `channelFeed`, `channelSend` and `subscribers`, with the capability `channels`.
-//
-// `getMany` and `ttl` need no capability. They are the fields `keys` and `ttl` of `range`. A member that ignores them
-// omits `byKeys` or `remainingMs`, and the client falls back to other calls.
+// Clients and members of 0.9.0 run beside this release, so each side must keep sending what that release reads.
 import type { PeerTrouble, PlainError } from '@coterie/errors';
 import type { RawEntry, WriteRequest, WriteResult } from '@coterie/kv/commands';
 import {
@@ -51,8 +20,8 @@ export interface KnownMember {
   readonly name: string;
   /** The address at which other members reach it. */
   readonly url: string;
-  /** False for a learner. Releases up to 0.2.0 leave it out. */
-  readonly voter?: boolean;
+  /** False for a learner. */
+  readonly voter: boolean;
 }
 
 /** The history that a member belongs to, and its revisions when it reported that. */
@@ -61,7 +30,7 @@ export interface HistoryInfo {
   readonly uid: number;
   readonly revision: number;
   readonly compactRevision: number;
-  /** Set if no voter has a data directory. Releases up to 0.3.0 leave it out. */
+  /** Set if no voter has a data directory. */
   readonly inMemory?: true;
 }
 
@@ -75,32 +44,27 @@ export interface MemberReport {
   readonly leader?: string;
   readonly members: readonly KnownMember[];
   readonly featureLevel: number;
-  /** Null while the peer is not a member. Releases up to 0.2.0 leave it out. */
-  readonly history?: HistoryInfo | null;
-  /** Why the member refuses all writes, or has stopped as the only copy. Releases up to 0.3.0 leave it out. */
+  /** Null while the peer is not a member. */
+  readonly history: HistoryInfo | null;
+  /** Why the member refuses all writes, or has stopped as the only copy. */
   readonly refusal?: PlainError;
-  /** The names of the peers that belong to another cluster with the same id. Releases up to 0.3.0 leave it out. */
+  /** The names of the peers that belong to another cluster with the same id. */
   readonly outsiders?: readonly string[];
-  /** The names in the member's {@link memberCapabilities}. Releases up to 0.3.0 leave it out. */
+  /** The names in the member's {@link memberCapabilities}. Missing only from members that a client refuses. */
   readonly capabilities?: readonly string[];
-  /** What its disk has no space for. Releases up to 0.4.0 leave it out. */
+  /** What its disk has no space for. */
   readonly noSpace?: string;
-  /** Why the member may have no leader. Releases up to 0.4.0 leave it out. */
+  /** Why the member may have no leader. */
   readonly problems?: readonly PeerTrouble[];
-  /** Whether it is far behind the leader. Releases up to 0.6.0 leave it out. */
+  /** Whether it is far behind the leader. */
   readonly lags?: boolean;
 }
 
 /**
- * The optional calls and guarantees that members announce to clients, each with the release that introduced it. With
- * `completeReads`, an iteration or a history that the member's shutdown interrupts fails instead of ending.
+ * What members announce to clients. A client refuses a member without `channels`, which came with 0.9.0. Clients of
+ * 0.9.0 also look for the other names.
  */
-export const memberCapabilities = {
-  history: '0.4.0',
-  metrics: '0.4.0',
-  completeReads: '0.5.0',
-  channels: '0.9.0',
-} as const;
+export const memberCapabilities: readonly string[] = ['history', 'metrics', 'completeReads', 'channels'];
 
 /** The events of a session, in log order. */
 export type SessionEvent =
@@ -127,7 +91,7 @@ export type SessionEvent =
       readonly session: number;
       readonly sequence: number;
       readonly outcome: KeptOutcome;
-      /** The member's revision, if the outcome is a refusal, which has none. Releases up to 0.3.0 leave it out. */
+      /** The member's revision, if the outcome is a refusal, which has none. */
       readonly revision?: number;
     }
   | { readonly kind: 'gap'; readonly session: number; readonly expected: number; readonly refused: number }
@@ -147,14 +111,14 @@ export interface IteratePage {
  * What a member serves to remote clients: the reads of a `KvEngine`, and a session for writes. The session lets a write
  * that was lost with one member continue through another.
  */
-export interface MemberEngine extends Omit<KvEngine, 'write' | 'iterate'>, Partial<ManagementEngine> {
+export interface MemberEngine extends Required<Omit<KvEngine, 'write' | 'iterate'>>, ManagementEngine {
   /** Streams the current status, then the latest one after each change. */
   news(request: null): EngineStream<MemberReport>;
   /** Follows the session with this nonce, and those that are opened through this connection. */
   session(request: { readonly nonce?: string }): EngineStream<SessionEvent>;
   /**
    * Sends this client's commands to the leader. Their outcomes arrive on the `session` stream. `traces` has a
-   * `WriteTrace` or null for each command; releases up to 0.2.0 ignore it.
+   * `WriteTrace` or null for each command.
    */
   submit(request: { readonly commands: readonly Uint8Array[]; readonly traces?: unknown }): void;
   /** Reconstructs a write's result from history. See `SessionReplica.recall`. */
@@ -165,10 +129,10 @@ export interface MemberEngine extends Omit<KvEngine, 'write' | 'iterate'>, Parti
   /** Resolves when the compacted history is deleted from this member's disk. */
   deleteCompacted(request: { readonly revision: number }, control: CallControl): Promise<null>;
   iterate(request: IterateRequest): EngineStream<IteratePage>;
-  /** The bytes of a backup. Optional, because members serve it only from 0.3.0 on. */
-  backup?(request: { readonly consistency: Consistency }): EngineStream<Uint8Array>;
-  /** The member's `peer.metrics()`, with those of recipes only on a shared peer. Members serve it from 0.4.0 on. */
-  metrics?(request: null, control: CallControl): Promise<object>;
+  /** The bytes of a backup. */
+  backup(request: { readonly consistency: Consistency }): EngineStream<Uint8Array>;
+  /** The member's `peer.metrics()`, with those of recipes only on a shared peer. */
+  metrics(request: null, control: CallControl): Promise<object>;
   /** The member's `peer.status()`. */
   status(request: null, control: CallControl): Promise<Readonly<Record<string, unknown>>>;
 }

@@ -82,7 +82,7 @@ export class Proposer implements SessionListener {
   }
 
   /** See `WriteQueue.flush`. */
-  endSlowStart?(): void {
+  endSlowStart(): void {
     this.#window.endSlowStart();
   }
 

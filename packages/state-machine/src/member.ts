@@ -149,7 +149,7 @@ export class Member<Result> implements ReplicatedStateMachine<Result> {
       electionTimeoutMs: options.electionTimeoutMs,
       onMessages: (_from, messages) => this.#node?.receive(messages),
       onBytes: (_from, bytes) => this.#node?.receiveForwarded(bytes),
-      onArriving: (from) => this.#node?.arriving?.(from),
+      onArriving: (from) => this.#node?.arriving(from),
       onSnapshot: (from, meta) => this.#receiveSnapshot(from, meta),
       onUnreachable: (id, reason) => {
         this.#current.delete(this.#roster.nameOf(id));
@@ -187,7 +187,7 @@ export class Member<Result> implements ReplicatedStateMachine<Result> {
       for (const [name, address] of Object.entries(cluster.peers))
         if (name !== self && !this.#current.has(name) && !this.#asking.has(name)) void this.#ask(name, address);
       if (this.#node?.isLeader) this.#replaceLost(this.#node);
-      const behind = this.#node?.lag?.() ?? 0;
+      const behind = this.#node?.lag() ?? 0;
       const causes = [...this.status().problems, ...(behind > 0 ? [describeLag(self, behind)] : [])];
       this.#calls.sweep(requestTimeoutMs, this.#node?.termAt(this.#node.appliedIndex) ?? 0, causes);
       this.#send();

@@ -67,7 +67,7 @@ export class StoreBuilder {
   }
 
   /** Frees the space of a successor that will not be used. */
-  async discard?(): Promise<void> {
+  async discard(): Promise<void> {
     await this.close();
     await this.#place.directory.remove(this.#place.number, this.#place.ordered);
   }

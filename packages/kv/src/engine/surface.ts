@@ -21,7 +21,7 @@ type KindOf<M> = M extends (...args: never[]) => EngineStream<unknown>
 export type Surface<E> = { readonly [M in keyof E]: KindOf<E[M]> };
 
 /** The methods of a {@link KvEngine}. An engine with more methods spreads this into its own surface. */
-export const kvSurface: Surface<KvEngine> = {
+export const kvSurface: Surface<Required<KvEngine>> = {
   write: 'write',
   get: 'read',
   range: 'read',

@@ -12,7 +12,7 @@ export interface DataDirLock {
   /** Whether the previous holder crashed or was killed without releasing the lock. */
   readonly afterCrash?: boolean;
   /** While this is on, a release passes `afterCrash` on to the next holder, because the store is still unchecked. */
-  keepCrashMark?(on: boolean): void;
+  keepCrashMark(on: boolean): void;
   /** Announces the release, so that the next open in this process waits for it. */
   leaving?(): void;
   /** Idempotent. */
@@ -29,7 +29,7 @@ function sharedSet(name: string): Set<string> {
 }
 
 const holderName = 'HOLDER';
-/** The same file up to 0.3.0. Where letter case is ignored, this name resolves to the folder `lock`. */
+/** What a crash of a release up to 0.3.0 left instead. Where letter case is ignored, it is the folder `lock`. */
 const releasedHolderName = 'LOCK';
 
 /**

@@ -69,7 +69,7 @@ export class DuplicateFilter implements CommandFilter, SessionListener {
   }
 
   /** No session has the id 0. */
-  sourceOf?(command: Uint8Array): number | undefined {
+  sourceOf(command: Uint8Array): number | undefined {
     if (isOpening(command)) return 0;
     return isSequenced(command) ? getU48(command, 2) : undefined;
   }

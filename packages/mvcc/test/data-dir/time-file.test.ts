@@ -12,15 +12,15 @@ async function opened(): Promise<DataDir> {
 
 test('saved log time is returned only to the cluster that saved it', async () => {
   const dir = await opened();
-  dir.noteTime?.(note, '7');
-  expect(dir.notedTime?.('7')).toEqual(note);
-  expect(dir.notedTime?.('8')).toBeUndefined();
+  dir.noteTime(note, '7');
+  expect(dir.notedTime('7')).toEqual(note);
+  expect(dir.notedTime('8')).toBeUndefined();
 });
 
 test('log time that an earlier release saved without a cluster id is used until the directory is erased', async () => {
   const dir = await opened();
-  dir.noteTime?.(note);
-  expect(dir.notedTime?.('7')).toEqual(note);
+  dir.noteTime(note);
+  expect(dir.notedTime('7')).toEqual(note);
   await dir.erase();
-  expect(dir.notedTime?.('7')).toBeUndefined();
+  expect(dir.notedTime('7')).toBeUndefined();
 });

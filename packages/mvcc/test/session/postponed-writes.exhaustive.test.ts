@@ -83,7 +83,7 @@ test.each([
 test('a closing process sends a whole burst of transactions in one round trip', async () => {
   const { proposer, queue, until, burst, counts } = await setUp();
   const all = burst(4_000, () => comparing('missing'));
-  queue.flush!(proposer);
+  queue.flush(proposer);
   expect(queue.size).toBe(0);
   await until(all);
   expect(counts).toEqual({ commands: 4_000, roundTrips: 1 });

@@ -146,7 +146,7 @@ export interface StopReason {
  * The calls that a peer's handle makes on its engine. Only plain data crosses this boundary and every call is
  * asynchronous, so the engine can run in another thread.
  */
-export interface Engine extends KvEngine {
+export interface Engine extends Required<KvEngine> {
   /**
    * Resolves once a leader is known and everything committed before the call is applied locally.
    * @throws ERR_NO_LEADER, ERR_ABORTED, …
@@ -154,9 +154,9 @@ export interface Engine extends KvEngine {
   ready(request: null, control: CallControl): Promise<PeerStatus>;
   members(request: null, control: CallControl): Promise<readonly MemberInfo[]>;
   /** Resolves once this peer has applied the change. It validates the request, which may come from a remote client. */
-  changeMembers?(request: MemberChange, control: CallControl): Promise<null>;
+  changeMembers(request: MemberChange, control: CallControl): Promise<null>;
   /** Ends this peer's session and removes it from the cluster. The engine then stops with the reason `left`. */
-  leave?(request: null, control: CallControl): Promise<null>;
+  leave(request: null, control: CallControl): Promise<null>;
   /**
    * Transfers leadership to the member named `to`, by default the most up-to-date voter. Resolves once another member
    * leads. Rejects with ERR_NO_LEADER, ERR_INVALID_ARGUMENT or ERR_TIMEOUT.
@@ -168,11 +168,11 @@ export interface Engine extends KvEngine {
   quotas(request: null, control: CallControl): Promise<readonly QuotaInfo[]>;
   diagnostics(request: null, control: CallControl): Promise<PeerDiagnostics>;
   /** Answers in every state, without waiting for other members. */
-  metrics?(request: null, control: CallControl): Promise<PeerMetrics>;
+  metrics(request: null, control: CallControl): Promise<PeerMetrics>;
   /** Streams the current status, then the latest one after each change. */
   statuses(request: null): EngineStream<PeerStatus>;
   /** Streams the traced writes that this peer has committed as the leader. It has one reader. */
-  tracedCommits?(request: null): EngineStream<TracedCommit>;
+  tracedCommits(request: null): EngineStream<TracedCommit>;
   /** Settles with the reason when the engine has stopped serving. Never rejects. */
   stopped(request: null, control: CallControl): Promise<StopReason>;
   /** Transfers leadership, then stops. Always resolves within `closeTimeoutMs`. Idempotent. */

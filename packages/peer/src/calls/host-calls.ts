@@ -4,14 +4,10 @@ import { checkRequest } from '@coterie/kv/commands';
 import type { Engine } from '../api/engine.js';
 import type { RecipeReport, ReportReceiver } from '../metrics/recipe-report.js';
 
-/** What the host of a shared peer serves on its local socket besides the calls of a client, from release 0.5.0 on. */
-export interface HostEngine extends Pick<
-  Required<Engine>,
-  'ready' | 'metrics' | 'quotas' | 'diagnostics' | 'statuses'
-> {
+/** What the host of a shared peer serves on its local socket besides the calls of a client. */
+export interface HostEngine extends Pick<Engine, 'ready' | 'metrics' | 'quotas' | 'diagnostics' | 'statuses'> {
   readonly writeQuota: Engine['write'];
   readonly backupChunks: Engine['backup'];
-  /** From release 0.6.0 on. */
   readonly reportRecipes: ReportReceiver['reportRecipes'];
 }
 
@@ -26,7 +22,7 @@ export const hostSurface: Surface<HostEngine> = {
   reportRecipes: 'write',
 };
 
-export function hostCalls(engine: Required<Engine>, onReport: (report: RecipeReport) => void): HostEngine {
+export function hostCalls(engine: Engine, onReport: (report: RecipeReport) => void): HostEngine {
   return {
     reportRecipes: async (report) => {
       onReport(report);

@@ -15,7 +15,7 @@ import { closedError } from '../replica/peer-errors.js';
 import { deferredStream } from './deferred-stream.js';
 import { quotaCalls } from './quota-calls.js';
 
-type Host = HostEngine & Required<MemberEngine>;
+type Host = HostEngine & MemberEngine;
 
 /** The dependencies of a {@link HostedMember}. */
 export interface HostedMemberParts {
@@ -70,12 +70,12 @@ export class HostedMember {
     });
     if (parts.meter === undefined) return;
     this.#reporter = new RecipeReporter(parts.meter, systemRandom.nextInt(2 ** 47).toString(36));
-    parts.meter.flush = () => this.flush!(reportMs);
+    parts.meter.flush = () => this.flush(reportMs);
     this.#reportLater();
   }
 
   /** Reports the recipes' metrics, if a host answers in time. Never rejects. */
-  async flush?(withinMs: number): Promise<void> {
+  async flush(withinMs: number): Promise<void> {
     await this.#hold.during(this.#deadlines.within(this.#report(), Math.max(1, Math.min(withinMs, reportMs))));
   }
 
@@ -85,7 +85,7 @@ export class HostedMember {
     this.#reportTimer = setTimeout(() => void this.#report().then(() => this.#reportLater()), reportMs).unref();
   }
 
-  /** What fails here goes out with the next report. A host before release 0.6.0 refuses them all. */
+  /** What fails here goes out with the next report. */
   async #report(): Promise<void> {
     if (this.#closing.signal.aborted) return;
     await (this.#connection ??= this.#dial()).then(({ engine }) => this.#reporter?.send(engine)).catch(String);
@@ -196,9 +196,6 @@ export class HostedMember {
         throw error;
       });
     } catch (cause) {
-      const old = `${what} needs release 0.5.0 or newer in the process that hosts the shared peer: finish the reload`;
-      if (hasCode(cause, 'ERR_PROTOCOL'))
-        throw new CoterieError('ERR_FEATURE_LEVEL', { message: old, cause, outcome: 'not-applied' });
       if (call.isAnswered || !hasCode(cause, 'ERR_TIMEOUT')) throw cause;
       const why = this.#parts.whyUnhosted() ?? 'the host of the shared peer has not answered';
       throw new CoterieError('ERR_TIMEOUT', {

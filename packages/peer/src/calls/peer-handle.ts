@@ -84,7 +84,7 @@ export class PeerHandle extends KvHandle implements Peer {
     this.members = memberCalls({
       members: (request, control) => pacingRetries(this, () => engine.members(request, control)),
       changeMembers: (request, control) =>
-        pacingRetries(this, () => this.hold.during(engine.changeMembers?.(request, control) ?? unsupported())),
+        pacingRetries(this, () => this.hold.during(engine.changeMembers(request, control))),
     });
     this.quotas = quotaCalls({
       write: (request, control) => pacingRetries(this, () => this.hold.during(engine.write(request, control))),
@@ -162,11 +162,7 @@ export class PeerHandle extends KvHandle implements Peer {
       const [control, meter] = [callControl(opts), recipeMeterOf(placeOf(this).store)];
       const { flush } = meter;
       if (flush !== undefined) await flush();
-      const collected = this.#parts.engine.metrics?.(null, control);
-      // An application's own engine may have no metrics.
-      const ofEngine = collected
-        ? await this.hold.duringRead(collected)
-        : { clusterId: '', peer: this.name, metrics: {} };
+      const ofEngine = await this.hold.duringRead(this.#parts.engine.metrics(null, control));
       return flush ? ofEngine : { ...ofEngine, metrics: describe(recipeReadings(meter), ofEngine.metrics) };
     });
   }
@@ -178,9 +174,9 @@ export class PeerHandle extends KvHandle implements Peer {
   /** Only the demotion can be refused, so it comes before the hooks, which cannot be undone. */
   async #leave(control: CallControl): Promise<void> {
     const { engine, name } = this.#parts;
-    const leave = (): Promise<null> => engine.leave?.(null, control) ?? unsupported();
+    const leave = (): Promise<null> => engine.leave(null, control);
     try {
-      await (engine.changeMembers?.({ kind: 'demote', name, leaving: true }, control) ?? unsupported());
+      await engine.changeMembers({ kind: 'demote', name, leaving: true }, control);
     } catch (error) {
       if (hasCode(error, 'ERR_REMOVED')) return this.close();
       throw error;
@@ -210,7 +206,3 @@ export class PeerHandle extends KvHandle implements Peer {
 }
 
 /** An application's own engine may lack the membership calls. */
-function unsupported(): Promise<never> {
-  const message = 'this engine does not support membership changes';
-  return Promise.reject(new CoterieError('ERR_PROTOCOL', { message, outcome: 'not-applied' }));
-}

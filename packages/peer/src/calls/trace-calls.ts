@@ -5,8 +5,8 @@ import type { Replica } from '../replica/replica.js';
 /** Publishes the engine's traced commits in the application's thread, where the subscribers are. Never rejects. */
 export async function publishCommits(engine: Engine): Promise<void> {
   try {
-    const stream = engine.tracedCommits?.(null);
-    for (let commits = await stream?.next(); commits !== undefined; commits = await stream?.next())
+    const stream = engine.tracedCommits(null);
+    for (let commits = await stream.next(); commits !== undefined; commits = await stream.next())
       for (const commit of commits) commitChannel.publish(commit);
   } catch {
     // The engine has stopped.

@@ -148,24 +148,16 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
     });
   }
 
-  watch(request: WatchRequest & { readonly minRevision?: number }): EngineStream<RawBatch> {
+  watch(request: WatchRequest): EngineStream<RawBatch> {
     checkCall('watch', request, this.#rights);
-    const { minRevision = 0, ...watch } = request;
     return deferredStream(async (signal) => {
       // A watch outlasts a join or an outage of its member.
       const control = { signal, timeoutMs: 0 };
       const readable = this.#engine.fresh('a watch', { consistency: 'serializable' }, control);
       this.#watchesOpen = Promise.allSettled([this.#watchesOpen, readable]).then(() => undefined);
-      const { machine } = await readable;
-      if (machine.revision < minRevision) {
-        // The client has seen a later revision on another member. A linearizable read catches up with it.
-        await this.#engine.fresh('a watch', { consistency: 'linearizable' }, control);
-        const { revision } = machine;
-        const message = `the cluster is at revision ${revision} but was at ${minRevision}: it restarted without its data`;
-        if (revision < minRevision) throw new CoterieError('ERR_FUTURE_REVISION', { message, revision });
-      }
-      const stream = this.#engine.watch({ ...watch, remote: true });
-      return watch.initial ? this.#reads.pages(stream, { endsScan: ({ kind }) => kind === 'synced' }) : stream;
+      await readable;
+      const stream = this.#engine.watch({ ...request, remote: true });
+      return request.initial ? this.#reads.pages(stream, { endsScan: ({ kind }) => kind === 'synced' }) : stream;
     });
   }
 
@@ -184,7 +176,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
     return this.#engine.leases(request);
   }
 
-  backup(request: Parameters<NonNullable<MemberEngine['backup']>>[0]): EngineStream<Uint8Array> {
+  backup(request: Parameters<MemberEngine['backup']>[0]): EngineStream<Uint8Array> {
     checkCall('backup', request, this.#rights);
     // Each backup holds a view of the store, so a connection gets one at a time.
     this.#backup?.close();
@@ -403,8 +395,8 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
 }
 
 /**
- * Clients up to 0.3.0 learn the reason for a refusal only through a no-op in their session. A member that has found a
- * second cluster can commit one. A member whose state has diverged must not.
+ * A write that was sent before its client learned of the pause gets its outcome through a no-op in its session. A
+ * member that has found a second cluster can commit one. A member whose state has diverged must not.
  */
 function whySecondCluster(replica: Replica): CoterieError | undefined {
   const paused = replica.whyPaused();

@@ -28,22 +28,25 @@ export function memberReports(engine: PeerEngine): EngineStream<MemberReport> {
   };
 }
 
-/** Caches the result per status, because every client receives the same one. */
-const reportOfStatus = new WeakMap<PeerStatus, { readonly report: MemberReport; readonly text: string }>();
+/** The part of a report that follows from the status, and its JSON. */
+interface StatusReport {
+  readonly report: Omit<MemberReport, 'history'>;
+  readonly text: string;
+}
 
-function reportOf(
-  status: PeerStatus,
-  stop: CoterieError | undefined,
-): { readonly report: MemberReport; readonly text: string } {
+/** Caches the result per status, because every client receives the same one. */
+const reportOfStatus = new WeakMap<PeerStatus, StatusReport>();
+
+function reportOf(status: PeerStatus, stop: CoterieError | undefined): StatusReport {
   const known = reportOfStatus.get(status);
   if (known !== undefined) return known;
   const { name, state, leader, members, featureLevel, doubt, problems, noSpace } = status;
   const outsiders = otherClusterPeers(status);
-  const report: MemberReport = {
+  const report: StatusReport['report'] = {
     name,
     state,
     featureLevel,
-    capabilities: Object.keys(memberCapabilities),
+    capabilities: memberCapabilities,
     ...(leader === undefined ? problems && { problems } : { leader }),
     ...(doubt === undefined ? {} : { refusal: doubt }),
     // No other member can serve the client, so it should not wait for one.

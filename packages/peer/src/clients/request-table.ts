@@ -16,9 +16,9 @@ const freshness = {
 };
 
 const scan = { range, limit: whole, reverse: flag, keysOnly: flag, countOnly: flag };
-const revisions = { fromRevision: optional(whole), minRevision: optional(whole) };
+const start = { fromRevision: optional(whole) };
 const events = { prev: flag, only: optional(oneOf('put', 'delete')), initial: flag, progress: flag };
-const watch = { ranges: listOf(range, 1 << 16), ...revisions, ...events, overflow: oneOf('resume', 'error') };
+const watch = { ranges: listOf(range, 1 << 16), ...start, ...events, overflow: oneOf('resume', 'error') };
 
 const piece: Check = (value) => isUint8Array(value) && value.length <= pieceBytesMax;
 

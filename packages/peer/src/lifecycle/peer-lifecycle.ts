@@ -217,7 +217,7 @@ export class PeerLifecycle {
       electionTimeoutMs: this.#parts.options.electionTimeoutMs,
       onMessages: (messages) => this.#stage.replica?.node.receive(messages),
       onForwarded: (bytes, from) => this.#stage.replica?.node.receiveForwarded(bytes, from),
-      onArriving: (member) => this.#stage.replica?.node.arriving?.(member),
+      onArriving: (member) => this.#stage.replica?.node.arriving(member),
       onControl: (link, message) => this.#onControl(link, message),
       onRequest: (caller, message) => this.#onRequest(caller, message),
       onOtherRequest: (caller, bytes) =>

@@ -53,7 +53,7 @@ export async function prepareToStop(
   if (replica === undefined) return;
   const { node, machine, proposer, queue } = replica;
   const { clock } = parts.ports;
-  queue.flush?.(proposer);
+  queue.flush(proposer);
   const begunMs = clock.now();
   const ms = Math.min(timeoutMs / 2, parts.options.electionTimeoutMs);
   const waitFor = async (done: () => boolean): Promise<void> => {

@@ -28,16 +28,16 @@ export class CallMeter {
   };
 
   /** Counts a write of this process, and throws its error on. */
-  readonly countFailed? = (error: unknown): never => {
+  readonly countFailed = (error: unknown): never => {
     this.onFailure?.(error);
     this.#fail(error instanceof CoterieError ? error.code : 'other');
     throw error;
   };
 
   /** Like `countFailed`, for a write whose caller has a fallback below its feature level. */
-  readonly countFailedOptional? = (error: unknown): never => {
+  readonly countFailedOptional = (error: unknown): never => {
     if (hasCode(error, 'ERR_FEATURE_LEVEL')) throw error;
-    return this.countFailed!(error);
+    return this.countFailed(error);
   };
 
   /** A read that its caller has cancelled is not a failure. */

@@ -37,7 +37,7 @@ export interface MeterParts {
  */
 export class EngineMeter {
   readonly calls = new CallMeter();
-  readonly backups?: BackupMeter = new BackupMeter();
+  readonly backups: BackupMeter = new BackupMeter();
   readonly raft: RaftMeter;
   readonly log: StatusLog;
   readonly #eventLoop = new EventLoopMeter();
@@ -52,12 +52,12 @@ export class EngineMeter {
   }
 
   /** Runs the periodic measurements until the peer stops. */
-  watch?(peer: Watched): void {
+  watch(peer: Watched): void {
     let [responsiveMs, leaderlessMs] = [0, 0];
     this.#eventLoop.start((lateMs) => {
       this.log.tick();
       const status = peer.status();
-      const diskMs = probeMs * this.raft.probeDisk!(isRunning(status) && status.noSpace === undefined);
+      const diskMs = probeMs * this.raft.probeDisk(isRunning(status) && status.noSpace === undefined);
       peer.problems.waited(status.name, 'disk', diskMs);
       peer.problems.waited(status.name, 'loop', lateMs);
       // A pong that waits for this event loop says nothing about its link.
@@ -115,7 +115,7 @@ export async function collectMetrics(
   const budget = memory && isRunning(status) ? { coterie_memory_budget_bytes: [sample(memory.memoryBytes)] } : {};
   const [counted, backups] = await Promise.all([
     meter?.read(),
-    replica && isRunning(status) ? meter?.backups?.read(replica) : {},
+    replica && isRunning(status) ? meter?.backups.read(replica) : {},
   ]);
   return {
     clusterId,

@@ -45,7 +45,7 @@ export function replicaGauges(status: PeerStatus, { node, machine, log, proposer
   const voters = members.filter(({ voter }) => voter).length;
   const others = members.filter(({ name }) => name !== status.name);
   const { watches, leases, ttlKeyBytes = 0 } = machine.counts;
-  const memory = { ...machine.memoryUse?.(), unapplied: node.unappliedBytes?.() ?? 0, ttl_keys: ttlKeyBytes };
+  const memory = { ...machine.memoryUse(), unapplied: node.unappliedBytes(), ttl_keys: ttlKeyBytes };
   return {
     coterie_term: [sample(status.term)],
     coterie_feature_level: [sample(status.featureLevel)],

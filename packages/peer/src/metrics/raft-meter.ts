@@ -60,7 +60,7 @@ export class RaftMeter {
    *
    * @param writable false while the log is closed or the disk is full
    */
-  probeDisk?(writable: boolean): number {
+  probeDisk(writable: boolean): number {
     if (!writable) [this.#syncSeq, this.#probesWaited] = [-1, 0];
     return this.#durableSeq < this.#syncSeq ? this.#probesWaited++ : 0;
   }

@@ -167,7 +167,7 @@ export class ThreadedPeer {
 
   async #metrics(control: CallControl): Promise<PeerMetrics> {
     try {
-      return (this.#lastMetrics = await this.#remote.metrics!(null, control));
+      return (this.#lastMetrics = await this.#remote.metrics(null, control));
     } catch (error) {
       if (this.#thread.refusal === undefined) throw error;
       const counted = Object.entries(this.#lastMetrics.metrics).filter(([, { type }]) => type !== 'gauge');

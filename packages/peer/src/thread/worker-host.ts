@@ -56,7 +56,7 @@ export class ApplicationHost implements WorkerHost {
   }
 
   async keepCrashMark(on: boolean): Promise<null> {
-    this.#lock?.keepCrashMark?.(on);
+    this.#lock?.keepCrashMark(on);
     return null;
   }
 

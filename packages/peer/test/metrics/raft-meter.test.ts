@@ -29,7 +29,7 @@ test('the disk probe counts a wait only while a sync is pending, even for a vote
   const meter = new RaftMeter({ now: () => 0 });
   const after = (action: 'started' | 'durable', seq: number, mustSync = true): number[] => {
     meter.observe({ type: 'append', action, seq, first: 0, last: 0, term: 0, mustSync });
-    return [meter.probeDisk!(true), meter.probeDisk!(true)];
+    return [meter.probeDisk(true), meter.probeDisk(true)];
   };
   expect(after('started', 1)).toEqual([0, 1]);
   expect(after('started', 2)).toEqual([2, 3]);
@@ -37,5 +37,5 @@ test('the disk probe counts a wait only while a sync is pending, even for a vote
   expect(after('durable', 2)).toEqual([0, 0]);
   expect(after('started', 3, false)).toEqual([0, 0]);
   after('started', 4);
-  expect([meter.probeDisk!(false), meter.probeDisk!(true), meter.probeDisk!(true)]).toEqual([0, 0, 0]);
+  expect([meter.probeDisk(false), meter.probeDisk(true), meter.probeDisk(true)]).toEqual([0, 0, 0]);
 });

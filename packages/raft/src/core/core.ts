@@ -310,7 +310,7 @@ export class RaftCore {
   }
 
   /** Counts data from a member as a sign of life, although no message is complete yet. It confirms no read or lease. */
-  reportArriving?(id: NodeId): void {
+  reportArriving(id: NodeId): void {
     reportArriving(this.state, id);
   }
 

@@ -60,7 +60,7 @@ export class RaftNode {
    */
   receiveForwarded(bytes: Uint8Array, from: NodeId = 0): void {
     this.#loop.intake.heard(from, true);
-    if (this.isLeader && bytes.length >= bulkBytes) this.arriving?.(from);
+    if (this.isLeader && bytes.length >= bulkBytes) this.arriving(from);
     const hint = decodeHint(bytes);
     if (hint !== undefined) this.#loop.event(() => this.#loop.hints.take(hint, from));
     else if (!this.#loop.stopped) this.#loop.intake.receiveForwarded(bytes);
@@ -141,10 +141,10 @@ export class RaftNode {
   }
 
   /** Reports that bulk data from a member is arriving. Its heartbeats, or its responses to them, wait behind that. */
-  arriving?(from: NodeId): void {
+  arriving(from: NodeId): void {
     if (from === this.leader) this.#arrivingMs = this.#parts.clock.now();
     this.#loop.event(() => {
-      this.#loop.core.reportArriving?.(from);
+      this.#loop.core.reportArriving(from);
       this.#loop.intake.heard(from);
     });
   }
@@ -196,7 +196,7 @@ export class RaftNode {
   }
 
   /** The least number of entries by which a follower lags. On a slow link, the commit index waits behind them. */
-  lag?(): number {
+  lag(): number {
     if (this.isLeader || this.leader === 0) return 0;
     const { clock, options } = this.#parts;
     return Math.max(this.behind, Number(clock.now() - this.#arrivingMs < options.electionTimeoutMs));
@@ -221,7 +221,7 @@ export class RaftNode {
   }
 
   /** The memory of those that have arrived. */
-  unappliedBytes?(): number {
+  unappliedBytes(): number {
     return this.#loop.core.unappliedBytes;
   }
 

@@ -27,7 +27,7 @@ test('an unanswered probe is repeated without its entries, which follow once it 
 describe('while a slow link delivers bytes but no complete message', () => {
   function arrive(cluster: ScriptedCluster, from: number, to: number): void {
     for (let tick = 0; tick < 3 * electionTicks; tick++) {
-      cluster.core(to).reportArriving?.(from);
+      cluster.core(to).reportArriving(from);
       cluster.tickAll(1);
     }
   }

@@ -38,7 +38,7 @@ function extraInput(core: RaftCore, other: RaftCore, random: SeededRandom): void
     () => Array.from({ length: random.chance(0.1) ? 45 : 3 }, propose),
     () => core.tick(),
     () => core.status().progress.forEach(({ next }) => core.fetched(next, [])),
-    () => core.reportArriving?.(other.id),
+    () => core.reportArriving(other.id),
     () => core.setFit(random.chance(0.9)),
     () => random.chance(0.1) && core.transferLeadership(0),
     () => core.reportSnapshot(other.id, random.chance(0.5)),

@@ -178,9 +178,9 @@ export class ChannelsWorld implements WorldParts {
     const { process } = owner;
     const dial = async (url: string): Promise<MemberLink> => {
       const link = await dialHost(this, owner, url);
-      const channelFeed: NonNullable<MemberLink['engine']['channelFeed']> = (request) => {
+      const channelFeed: MemberLink['engine']['channelFeed'] = (request) => {
         handle.connection = { member: this.hostAt(url)! };
-        return link.engine.channelFeed!(request);
+        return link.engine.channelFeed(request);
       };
       return through(link, { engine: through(link.engine, { channelFeed }) });
     };

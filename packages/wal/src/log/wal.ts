@@ -132,7 +132,7 @@ export class Wal implements LogStorage {
    * @param pause called every few milliseconds, so that the application keeps running
    * @throws CoterieError as load
    */
-  readonly loadEnd?: (pause: () => Promise<void>) => Promise<LogToResume> = async (pause) => {
+  readonly loadEnd: (pause: () => Promise<void>) => Promise<LogToResume> = async (pause) => {
     const { log, lastIndex, terms, entries } = await this.#readable(withPauses(this.#loading(false), pause));
     const termAt = (index: number): number | undefined =>
       index > lastIndex || index < log.start.index ? undefined : terms.findLast(({ from }) => from <= index)?.term;

@@ -39,7 +39,7 @@ async function live(disk: MemoryDisk, random: SeededRandom): Promise<void> {
 
 async function expectSameAsWhole(disk: MemoryDisk): Promise<void> {
   const whole = open(disk).load();
-  const found = await open(disk).loadEnd!(() => Promise.resolve());
+  const found = await open(disk).loadEnd(() => Promise.resolve());
   const last = whole.start.index + whole.entries.length;
   expect([found.start, found.lastIndex]).toEqual([whole.start, last]);
   const head = { ...whole, entries: [] };
@@ -86,7 +86,7 @@ describe.each([
     }
 
     it('are not returned by loadEnd', async () => {
-      const found = await open(await written()).loadEnd!(() => Promise.resolve());
+      const found = await open(await written()).loadEnd(() => Promise.resolve());
       expect(shown((await found.from(10)).entries)).toBe(shown(behindMark));
     });
 

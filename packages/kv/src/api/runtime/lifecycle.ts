@@ -37,8 +37,8 @@ export class KvLifecycle {
   readonly #lastly = new Set<(signal: AbortSignal | undefined) => Promise<void>>();
   readonly #running = new Set<CloseListener>();
   readonly #closing = new AbortController();
-  /** Aborts before the first handler runs. Optional, so that the type of earlier releases stays assignable. */
-  readonly closing?: AbortSignal = this.#closing.signal;
+  /** Aborts before the first handler runs. */
+  readonly closing: AbortSignal = this.#closing.signal;
   /** Set by a peer. Aborts with the error once that has failed or was removed. Its handle stays open until `close`. */
   failed?: AbortSignal;
   /** The time that `runHandlers` gets, if its caller has set a limit. */
@@ -46,7 +46,7 @@ export class KvLifecycle {
   /** Set while tasks end, and not a handler. They were registered after the position `after`. */
   ending?: { readonly after: number; readonly work: Promise<unknown> } | undefined;
   /** The position of the latest handler or task. */
-  readonly position?: () => number = () => this.#registered;
+  readonly position: () => number = () => this.#registered;
   #closed = false;
 
   get closed(): boolean {
@@ -72,8 +72,8 @@ export class KvLifecycle {
     };
   }
 
-  /** Registers a task of a recipe. Optional, as `closing` is. */
-  enlist?(phase: ClosePhase, fn: () => unknown): Disposable {
+  /** Registers a task of a recipe. */
+  enlist(phase: ClosePhase, fn: () => unknown): Disposable {
     this.assertOpen();
     const task = { fn, phase, order: ++this.#registered };
     this.#tasks.add(task);
