@@ -302,7 +302,7 @@ describe.each(kinds)('$name, TLS $secure, drainMs $drainMs', (kind) => {
   });
 
   if (kind.second && kind.drainMs === undefined) {
-    test('aborts downloads on the cut-downloads event of 0.8.0, but does not emit it for a limit', async () => {
+    test('aborts downloads on the cut-downloads event of another copy, but does not emit it for a limit', async () => {
       const { visit, stop, thing } = await scene(kind, Infinity, Infinity, { plugin: 3_600_000 });
       const { server } = thing as FastifyInstance;
       const cutAll = vi.fn();

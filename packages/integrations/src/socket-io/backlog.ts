@@ -21,7 +21,7 @@ export interface Offset {
   readonly sequence: number;
 }
 
-/** A client's rooms, each with the offset at which it joined. A session of 0.4.0 has no offsets. */
+/** A client's rooms, each with the offset at which it joined. A session that 0.4.0 stored has no offsets. */
 export type Rooms = Map<string, Offset | undefined>;
 
 const isAfter = (offset: Offset | undefined, { sender, sequence }: Kept, position: bigint): boolean =>

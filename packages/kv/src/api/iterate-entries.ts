@@ -30,7 +30,7 @@ interface Running {
  * Unlike a watch, it throws when it is stopped from outside, so a normal end means that the last key was reached.
  *
  * @param request built when the iteration was created; the first `next` throws its validation error
- * @param limit counted here, so that it also works with members of older releases
+ * @param limit counted here, because an engine's stream has none
  */
 export function iterateEntries(
   context: IterateContext,

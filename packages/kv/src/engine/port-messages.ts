@@ -13,7 +13,7 @@ export type ToEngine =
       readonly timeoutMs: number | undefined;
       /** A `cancel` may come. */
       readonly cancellable: boolean;
-      /** The caller also reads packed entries. Releases up to 0.3.0 neither send nor honour it. */
+      /** Asks for packed entries, which a member of 0.9.0 sends only on request. */
       readonly packed?: true;
     }
   | { readonly kind: 'notice'; readonly id: 0; readonly method: string; readonly request: unknown }

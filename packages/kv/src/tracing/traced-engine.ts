@@ -58,7 +58,7 @@ export function tracedEngine(engine: KvEngine, member: string | undefined): KvEn
   };
 }
 
-/** Asks the engine for the context that was handed over with a key. Other engines and older members have none. */
+/** Asks the engine for the context that was handed over with a key. Only a peer's engine has one. */
 export async function lookUpHandover(engine: KvEngine, key: BinaryKey): Promise<unknown> {
   const answer = await engine.get({ key, consistency: 'serializable', handover: true }, { timeoutMs: lookupTimeoutMs });
   return 'handover' in answer ? answer.handover : undefined;

@@ -8,7 +8,7 @@ export interface ClockReading {
   readonly uptimeMs: number;
   /** Only Linux has one. */
   readonly bootId?: string | undefined;
-  /** Only without a boot id. Release 0.4.0 does not write it. */
+  /** Only without a boot id. Anchors that release 0.4.0 stored lack it. */
   readonly hostname?: string | undefined;
 }
 

@@ -42,7 +42,7 @@ export interface RosterMember {
   readonly started: boolean;
   /** Empty if the member has no gateway. For a member that does not respond, its last known URLs. */
   readonly clientUrls: readonly string[];
-  /** Its release, and the size of its keys and values. Unknown unless it answered the poll and runs 0.4.0 or later. */
+  /** Its release, and the size of its keys and values. Unknown unless it answered the poll. */
   readonly version?: string | undefined;
   readonly liveBytes?: number | undefined;
 }

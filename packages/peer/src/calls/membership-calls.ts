@@ -107,7 +107,7 @@ export class MembershipCalls {
     if (stage.replica === undefined || settled()) return;
     const { id, conf } = stage.replica.node.status();
     const old = displacedVoter(id, view.directory.members, conf)?.name;
-    // A leader of release 0.3.0 does not drop that voter, and no leader does once both vote.
+    // The leader does not drop that voter once both vote.
     let remedy =
       old === undefined ? '' : ` (an older voter has this address: if it is gone, call members.remove('${old}'))`;
     const own = view.directory.members.find((member) => member.id === id);

@@ -18,7 +18,7 @@ const membersMax = 64;
  *
  * Each member decides for itself from all reports, so the leader is judged like any other member. A majority means a
  * majority of all voters, not of those that reported: two of five that agree prove nothing. A silent member (down,
- * lagging, just restarted, restored from a snapshot, or of a build without hashes) counts for neither side and raises
+ * lagging, just restarted, or restored from a snapshot) counts for neither side and raises
  * no alarm.
  */
 export class HashComparison {

@@ -90,7 +90,7 @@ export function sparesFor({ write = [], remove = [] }: ConfEdit, members: readon
   return others.filter((member) => !member.voter && mayVote(member) && !isJoining(member));
 }
 
-/** A leaving member is marked as demoted too, so that a leader of release 0.3.0 does not promote it. */
+/** The stored record of a leaving member is marked as demoted too, so that no leader promotes it. */
 function demotion(member: Member, leaving: boolean): Pick<Member, 'wanted' | 'leaving' | 'promoted'> {
   if (!leaving) return { wanted: 'demoted', leaving: undefined };
   return mayVote(member) ? { wanted: 'demoted', leaving, promoted: member.wanted === 'voter' || undefined } : {};

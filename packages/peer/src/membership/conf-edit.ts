@@ -39,7 +39,7 @@ export interface EncodedEdit {
 }
 
 /**
- * Encodes an edit. A cluster that only moves or replaces founders keeps the basic format, which older builds can read.
+ * Encodes an edit. A cluster that only moves or replaces founders keeps the basic format.
  *
  * Every other edit rewrites the record of one remaining voter, normally the leader. That record then has the highest
  * `rev`, which is the configuration's version, and the current removals.

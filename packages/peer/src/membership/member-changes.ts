@@ -188,7 +188,7 @@ export class MemberChanges {
 
   /**
    * An address that an operator has set with `members.update` stays until `advertise` changes. The address and the zone
-   * go first and alone, because a leader of release 0.3.0 ignores the other fields.
+   * go first, in a change of their own.
    */
   #descriptionOf(own: Member, movedTo: string | undefined): Description {
     const { directory, zone } = this.#host;

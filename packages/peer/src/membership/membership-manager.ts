@@ -204,7 +204,7 @@ export class MembershipManager {
     if (admission === undefined || 'edit' in admission) return undefined;
     if ('refusal' in admission) {
       const { refusal, remedy } = admission;
-      // Older builds take every refusal as final.
+      // A listed peer keeps asking, so a passing obstacle needs no answer.
       if (remedy === 'wait' && 'link' in route) return undefined;
       return { ...head, type: 'refused', reason: `${identity.name}: ${refusal}`, ...(remedy && { remedy }) };
     }
@@ -280,7 +280,6 @@ export class MembershipManager {
 
   #ask(link: NodeId): void {
     const { directory, identity } = this.#host;
-    // Without an address book, the message is the one that older builds send.
     const details = directory.book === undefined ? {} : { url: directory.url, memberId: identity.memberId! };
     this.#host.send(link, { ...this.#me(), type: 'who', ...details });
   }

@@ -9,7 +9,7 @@ export const tolerantVoters = 3;
  * Whether a member has finished joining or returning, so that an operator may take the next member down.
  *
  * While a previous id of its name is in the configuration, the quorum counts a vote that is lost. Only the
- * configuration is used here, so the answer is the same under a leader of any release.
+ * configuration is used here, so the answer is the same under any leader.
  *
  * @param members the applied configuration's records
  */
@@ -19,7 +19,7 @@ export function hasFinishedJoining(id: NodeId, members: readonly Member[], conf:
   if (members.some((member) => member.name === own.name && member.id < id)) return false;
   if (displacedVoter(id, members, conf) !== undefined) return false;
   const voter = conf.voters.includes(id);
-  // A leader of release 0.3.0 may never clear these marks, so they count only while the vote is missing for safety.
+  // Records that 0.3.0 stored may have stale marks, so they count only while the vote is missing for safety.
   if (!voter && (own.leaving ?? own.returning) === true && conf.voters.length < tolerantVoters) return false;
   return !isJoining({ ...own, voter });
 }

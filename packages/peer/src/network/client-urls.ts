@@ -5,13 +5,13 @@ import { listOf, parseJson, text } from '../options/shapes.js';
 import type { LinkDirectory } from './link-directory.js';
 import type { Member } from './member-record.js';
 
-/** The first byte of this channel's messages. Releases that do not know it ignore them. */
+/** The first byte of this channel's messages. */
 export const clientUrlsKind = 4;
 
 /** Larger messages are dropped unread. */
 const messageBytesMax = 64 * 1024;
 
-/** What a member reports about itself. Release 0.3.0 sends only `urls`. */
+/** What a member reports about itself. */
 export interface SelfReport {
   readonly urls: readonly string[];
   readonly version?: string | undefined;
@@ -20,7 +20,7 @@ export interface SelfReport {
 
 interface Report extends SelfReport {
   readonly ask: boolean;
-  /** The sender's stored URLs of other members. Release 0.3.0 does not send them. */
+  /** The sender's stored URLs of other members. */
   readonly known: UrlsByName;
 }
 

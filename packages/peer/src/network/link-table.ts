@@ -95,7 +95,7 @@ export function wantedLinks(sources: LinkSources): readonly Link[] {
 
 /** Listed founders are dialed even while they are not members: after a restore or a recovery, they have yet to join. */
 function founderLinks({ listed, founders, applied, book, sparse }: LinkSources): readonly Link[] {
-  // A book that an earlier release has stored or sent does not name the dropped founders.
+  // A book that an earlier release has stored does not name the dropped founders.
   const { members = [], retired = [], dropped = [] } = (applied?.version === book?.version ? applied : book) ?? {};
   return founders.flatMap((founder): Link[] => {
     const { name, url } = founder;

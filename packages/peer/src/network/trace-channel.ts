@@ -12,7 +12,7 @@ export interface TraceNotes {
   readonly keys?: readonly KeyNote[];
 }
 
-/** The first byte of an item with notes. Releases up to 0.2.0 skip items of unknown kinds. */
+/** The first byte of an item with notes. */
 export const tracesKind = 3;
 
 /** Keeps an item below the 1 MiB that every transport carries, even with the longest `tracestate`. */

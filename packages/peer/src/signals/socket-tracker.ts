@@ -8,7 +8,7 @@ type AnyServer = Server & { closeIdleConnections?(): void };
 
 /** An event of the server, because a list and a framework's plugin may come from different copies of this package. */
 const cutEvent = 'coterie.cut-downloads';
-/** Not an argument of `cutEvent`, at which a copy of 0.8.0 cuts off every download at once. */
+/** Not an argument of `cutEvent`, at which a copy of 0.9.0 cuts off every download at once. */
 const limitEvent = 'coterie.limit-downloads';
 
 function isServer(value: unknown): value is AnyServer {

@@ -17,7 +17,7 @@ export interface ElectionHint extends LogTimeReport {
   readonly projection?: Projection | undefined;
 }
 
-/** Replaces the count of a command list. No list is that long, so releases up to 0.3.0 drop the item. */
+/** Replaces the count of a command list. No list is that long. */
 const marker = 0xffff_ffff;
 const markerBytes = 4;
 const fieldCount = 6;
@@ -61,7 +61,7 @@ function decodeProjection(view: DataView): Projection | undefined {
  * Sends the commit index and log time along with each vote request and its answer. Only a leader spreads them
  * otherwise, and an election has none.
  *
- * A hint travels beside the Raft message, because released builds refuse a message with more fields. It states only
+ * A hint travels beside the Raft message, because release 0.9.0 refuses a message with more fields. It states only
  * facts that stay true, so it may be lost, late or repeated.
  */
 export class ElectionHints {

@@ -71,7 +71,7 @@ describe('an election hint, which reports that a membership change is committed,
 describe('the encoding of an election hint', () => {
   const hint: ElectionHint = { term: 3, commit: { index: 9, term: 2 }, stampMs: 70, logTimeMs: 80, sure: true };
 
-  it('round-trips, and cannot be decoded as a command list, so earlier releases drop it', () => {
+  it('round-trips, and cannot be decoded as a command list', () => {
     expect(decodeHint(encodeHint(hint))).toEqual(hint);
     const projected = { ...hint, projection: { logTimeMs: 70_000, wallMs: 1_800_000_000_000 } };
     expect(decodeHint(encodeHint(projected))).toEqual(projected);

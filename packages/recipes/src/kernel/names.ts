@@ -30,7 +30,7 @@ export type Kind =
 /** A longer name could exceed the store's key limit later, in the middle of an operation. */
 const nameBytesMax = 1_024;
 
-/** These use one key, whose length the store checks. Release 0.1.0 allowed their names up to that limit. */
+/** These use one key, whose length the store checks. Names that release 0.1.0 stored can be that long. */
 const singleKeys: ReadonlySet<Kind> = new Set<Kind>(['counter', 'ids', 'sequence']);
 
 /**

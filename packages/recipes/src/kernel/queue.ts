@@ -5,7 +5,7 @@ import { readRange } from './read-range.js';
 /** The value of a queue entry. */
 export interface Ticket {
   readonly member: string;
-  /** When it was requested, in ms since the epoch on its maker's clock. Releases before 0.4.0 do not write it. */
+  /** When it was requested, in ms since the epoch on its maker's clock. Tickets stored before 0.4.0 lack it. */
   readonly at?: number | undefined;
   /** Exclusive unless `read`. */
   readonly mode?: 'read' | undefined;

@@ -23,7 +23,7 @@ interface Mark {
  * has issued after it.
  *
  * A member serves the state from its own copy. So a read runs beside the watch, and shows whether that copy was behind.
- * This needs nothing from the member that older releases lack.
+ * This needs nothing from the member that release 0.9.0 lacks.
  */
 export class CurrentStates {
   readonly #engine: KvEngine;

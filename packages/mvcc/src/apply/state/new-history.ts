@@ -14,7 +14,7 @@ export function drawGenerationGap(random: Random): number {
 
 /**
  * The sessions and leases with which a new history starts from a saved state. Clients of the old history may still be
- * running, and those of releases up to 0.2.0 cannot detect the change.
+ * running, and their calls must have no effect even before they detect the change.
  *
  * No session survives: its sequence numbers may be ahead of the saved state. Leases keep their ids, keys and deadlines
  * but get new generations, so an old handle can neither renew nor revoke any lease. Otherwise a client could keep alive

@@ -1,7 +1,7 @@
 /*
  * From feature level 8, a leased key is a job only if it descends from one (ADR 0008). An enqueuing put or a claim
  * makes a job. It stays one when a revision rewrites it, or deletes it and puts a key with its queue and id. Workers
- * need no special operation for that, so the rule also covers those of 0.4.0.
+ * need no special operation for that, so the rule also covers the jobs that those of 0.4.0 have stored.
  */
 import { type BinaryKey, parseJobKey, returnedKey } from '@coterie/kv/commands';
 import type { KeyEvent, RevisionEvents } from '@coterie/store';

@@ -10,7 +10,7 @@ import {
 } from '@coterie/kv/parts';
 import type { Clock, Random, TurnScheduler } from '@coterie/raft';
 
-/** The first byte of a piece. Releases up to 0.8.0 skip items of this kind. */
+/** The first byte of a piece. */
 export const channelsKind = 5;
 
 /** u8 kind, f64 cluster uid, u32 epochs of the sender and the receiver, f64 offset, f64 acknowledged offset. */

@@ -16,7 +16,7 @@ const fileBytesMax = 3 * configLimits.releaseBytes * (configLimits.grays + 1);
 let temporaryFiles = 0;
 
 interface Saved {
-  /** The writer's own release. Builds up to 0.5.0 read and write only this. */
+  /** The writer's own release. Files that were written up to 0.5.0 have only this. */
   readonly release: string;
   /** Present during a gray release, because the clients that share a file may then need different releases. */
   readonly choices?: readonly Choice[] | undefined;
