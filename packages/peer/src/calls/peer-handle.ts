@@ -1,4 +1,4 @@
-import { CoterieError, fromPlainError, hasCode } from '@coterie/errors';
+import { fromPlainError, hasCode } from '@coterie/errors';
 import {
   callControl,
   KvHandle,

@@ -44,6 +44,8 @@ export class DialError extends Error {
   readonly fault: LinkFault | undefined;
   /** The socket error's code, if any. */
   readonly code: string | undefined;
+  /** The reason in the listener's close frame, if it sent one. */
+  closeReason: string | undefined;
   /** The listener hung up on a certificate that is known to be invalid. */
   certificateRejected = false;
 
@@ -115,6 +117,7 @@ export function dial(host: DialHost, peer: TransportPeer, lane: Lane, signal: Ab
       const text = reason.toString();
       const said = text === '' ? `closed: ${code}` : `refused: ${code} ${text}`;
       failure ??= new DialError(said, 'unreachable', faultOfClose(code, text, peer, host.judge.clusterId));
+      failure.closeReason = text;
       reject(failure);
     };
     signal.addEventListener('abort', give, { once: true });
