@@ -171,11 +171,11 @@ onHosts('one host: a release that cannot start closes, and is rolled back', { ti
 });
 
 onHosts('one host: a release that has raised the feature level stays', { timeout: 300_000 }, async () => {
-  const hosts = await oneHost({ FEATURE_LEVEL_MAX: '8' });
+  const hosts = await oneHost({ FEATURE_LEVEL_MAX: '9' });
   await outputOf(hosts.deploy('bootstrap a'));
   const before = await outputOf(hosts.ssh('a', 'sed -i /^FEATURE_LEVEL_MAX/d shop.env; readlink current'));
   setApp(hosts, 'await new Promise(() => {});');
-  const output = expect.stringContaining('feature level has risen from 8');
+  const output = expect.stringContaining('feature level has risen from 9');
   expect(await hosts.deploy('update a', 15)).toEqual({ ok: false, output });
   expect(await outputOf(hosts.ssh('a', 'readlink current'))).not.toBe(before);
 });

@@ -1,6 +1,5 @@
 import type { Client } from '@coterie/client';
 import { CoterieError, hasCode, invalid } from '@coterie/errors';
-import { featureLevels } from '@coterie/kv/commands';
 import type { MemberInfo, PeerStatus } from '@coterie/peer';
 import { monotonicNow, pause } from '@coterie/system';
 
@@ -79,9 +78,9 @@ export async function whyNotStop(
 async function viewOf(client: Client): Promise<View> {
   const askedMs = monotonicNow();
   const voters = (await client.members.list()).filter(({ voter }) => voter);
-  const fast = monotonicNow() - askedMs < freshListMs;
+  const fresh = monotonicNow() - askedMs < freshListMs;
   const status = (await client.status()) as unknown as PeerStatus;
-  return { voters, status, fresh: fast && status.featureLevel >= featureLevels.membership };
+  return { voters, status, fresh };
 }
 
 function leadershipOf({ status, voters }: View): string {

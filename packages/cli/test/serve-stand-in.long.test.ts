@@ -60,10 +60,10 @@ const kinds: Record<string, Kind> = {
   solo: { size: 1, options: () => ({ cluster: { solo: true } }) },
   'solo with a zone': { size: 1, options: () => ({ cluster: { solo: true }, zone: 'west' }) },
   'solo and shared': { size: 1, options: () => ({ cluster: { solo: true }, shared: true }) },
-  'solo at level 2': { size: 1, options: () => ({ cluster: { solo: true }, featureLevelMax: 2 }) },
+  'solo at level 9': { size: 1, options: () => ({ cluster: { solo: true }, featureLevelMax: 9 }) },
   'one with a listener': { size: 1, options: listed },
   static: { size: 3, options: listed },
-  'static at level 6': { size: 3, options: (place) => ({ ...listed(place), featureLevelMax: 6 }) },
+  'static at level 9': { size: 3, options: (place) => ({ ...listed(place), featureLevelMax: 9 }) },
   'static with a secret': {
     size: 3,
     options: ({ port, peers }) => ({ listen: { port }, cluster: { peers, secret } }),
@@ -135,7 +135,7 @@ async function command(dataDir: string, ...args: string[]): Promise<string> {
 async function settled(all: readonly Application[], { size, voters = size }: Kind): Promise<ApplicationState> {
   return vi.waitFor(async () => {
     const [first, ...others] = await Promise.all(all.map((each) => each.state()));
-    expect(first!.featureLevel).toBeGreaterThan(1);
+    expect(first!.featureLevel).toBeGreaterThanOrEqual(9);
     expect([first!.members.length, first!.members.filter(({ voter }) => voter).length]).toEqual([size, voters]);
     for (const other of others) expect(other).toEqual(first);
     return first!;
@@ -160,7 +160,7 @@ async function deploy(kind: Kind) {
   if ('join' in kind.options({ ...members[0]!, peers, discoveryUrl }).cluster) {
     const [{ dataDir, port }] = members as [(typeof members)[number]];
     const alone = { id: 'shop', peers: { n1: urls[0]! } };
-    await (await openPeer({ name: 'n1', dataDir, listen: { port }, cluster: alone, featureLevelMax: 8 })).close();
+    await (await openPeer({ name: 'n1', dataDir, listen: { port }, cluster: alone, featureLevelMax: 9 })).close();
   }
   const running = start();
   await settled(running, kind);
@@ -204,7 +204,7 @@ describe.skipIf(lacks('signals'))('serve --data-dir', () => {
   });
 
   test('--listen on another port keeps the address, and --advertise, --zone and --feature-level-max win', async () => {
-    const held: Kind = { size: 1, options: (place) => ({ ...joined(place), featureLevelMax: 8 }) };
+    const held: Kind = { size: 1, options: (place) => ({ ...joined(place), featureLevelMax: 9 }) };
     const { members, state } = await deploy(held);
     const { dataDir } = members[0]!;
     const [port] = await freePorts(1);
@@ -218,8 +218,8 @@ describe.skipIf(lacks('signals'))('serve --data-dir', () => {
       return JSON.parse(out);
     };
     expect(await statusWith(`--listen ${port}`)).toMatchObject(state);
-    const moved = { featureLevel: 9, members: [{ url, zone: 'zone-n1' }] };
-    expect(await statusWith(`--advertise ${url} --feature-level-max 9`)).toMatchObject(moved);
+    const moved = { featureLevel: 10, members: [{ url, zone: 'zone-n1' }] };
+    expect(await statusWith(`--advertise ${url} --feature-level-max 10`)).toMatchObject(moved);
     expect(await statusWith('--zone west')).toMatchObject({ members: [{ url, zone: 'west' }] });
     // Without credentials it opens no port, but keeps its address.
     await useAndStop(dataDir, [serve(`--data-dir ${dataDir} --zone east`)], 'v');

@@ -56,16 +56,29 @@ async function listening(size: number): Promise<string> {
   return dataDirs[0]!;
 }
 
-function releasedData(): string {
+function releasedData(release = releases.at(-1)!): string {
   const folder = fresh();
-  unpack(fixture(releases.at(-1)!, 'data.br'), folder);
+  unpack(fixture(release, 'data.br'), folder);
   return folder;
 }
 
 describe('serve takes the member from its directory', () => {
+  test('but refuses one below feature level 9, unless it may raise the level', async () => {
+    const dataDir = path.join(releasedData('84e042c'), 'solo');
+    const message = expect.stringContaining('--feature-level-max 9');
+    await expect(plan(dataDir)).rejects.toMatchObject({ code: 'ERR_FEATURE_LEVEL', level: 9, supported: 8, message });
+    expect((await plan(dataDir, '--feature-level-max 9')).peer).toMatchObject({ name: 'solo', featureLevelMax: 9 });
+  });
+
+  test('and holds a damaged one, whose level is unknown, at the lowest that is served', async () => {
+    const dataDir = await directoryOf(solo);
+    fs.writeFileSync(path.join(dataDir, 'REBUILD'), '');
+    expect((await plan(dataDir)).peer).toMatchObject({ ...solo, featureLevelMax: 9 });
+  });
+
   test('and keeps its history, unless the configuration limits it', async () => {
-    const dataDir = await directoryOf({ ...solo, featureLevelMax: 6 });
-    expect((await plan(dataDir)).peer).toMatchObject({ ...solo, featureLevelMax: 6, autoCompact: false });
+    const dataDir = await directoryOf({ ...solo, featureLevelMax: 9 });
+    expect((await plan(dataDir)).peer).toMatchObject({ ...solo, featureLevelMax: 9, autoCompact: false });
     const config = `${fresh()}.json`;
     const autoCompactBy = {
       historyRevisions: undefined,

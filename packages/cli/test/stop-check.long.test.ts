@@ -21,8 +21,8 @@ type Condition = (typeof conditions)[number];
 interface State {
   /** Of the voters v0, v1 and so on. v0 leads at first. A learner and a standby are always up. */
   readonly voters: readonly Condition[];
-  /** The last two have only a report from before the command. */
-  readonly asked: 'leader' | 'follower' | 'follower without a report' | 'follower at level 4';
+  /** The last one has only a report from before the command. */
+  readonly asked: 'leader' | 'follower' | 'follower without a report';
   /** Under load, even a follower that is up always lacks the newest entries. */
   readonly load: boolean;
   /** After this many probes, a joint configuration also lists the outgoing voter `old`, until the next commit. */
@@ -68,8 +68,7 @@ function clientOf({ voters, asked, load, joint }: State): Client {
   };
   const status = async (): Promise<object> => {
     if (load) commitIndex += 10;
-    const featureLevel = asked === 'follower at level 4' ? 4 : 8;
-    return { name: asked, leader: leader(), term: 1, commitIndex, featureLevel, members: listed };
+    return { name: asked, leader: leader(), term: 1, commitIndex, members: listed };
   };
   const attachLease = async (): Promise<never> => {
     if (!hasMajority(voters)) throw new CoterieError('ERR_NO_LEADER', { message: 'no leader' });
@@ -91,7 +90,7 @@ function oracle({ voters, asked }: State, name: string): string {
 
 function* statesOf(size: number): Iterable<State> {
   for (const followers of combinations(size - 1))
-    for (const asked of ['leader', 'follower', 'follower without a report', 'follower at level 4'] as const)
+    for (const asked of ['leader', 'follower', 'follower without a report'] as const)
       for (const load of [false, true]) {
         for (const joint of [undefined, 0, 1, 'after a failed handover'] as const)
           yield { voters: ['up', ...followers], asked, load, joint };

@@ -16,8 +16,9 @@ import type {
   WatchRequest,
 } from '@coterie/kv';
 import {
-  featureLevels,
+  firstFeatureLevel,
   levelOf,
+  lowestServedLevel,
   type RawEntry,
   type RawRange,
   type WriteRequest,
@@ -117,7 +118,7 @@ export class RemoteEngine implements KvEngine {
     this.#queue = new WriteQueue({
       ...common,
       turns: scheduler,
-      featureLevel: () => this.pool.report?.featureLevel ?? featureLevels.base,
+      featureLevel: () => this.pool.report?.featureLevel ?? firstFeatureLevel,
       // Every client may make this linearizable read, because no lease has the id 0.
       catchUp: () => this.#reads.read('a write', {}, (engine, left) => engine.lease({ id: 0 }, left)),
       whyRefuse: (request) => this.#whyOutdated(request) ?? this.pool.refusal ?? this.#proposer.whyFull(request),
@@ -140,7 +141,7 @@ export class RemoteEngine implements KvEngine {
     this.#writesIssued++;
     if (isHistoryBound(request)) this.#issuedIn.set(request, this.pool.history.epoch);
     // The queue may need a member's feature level before the session connects. It also reports a failure.
-    if (levelOf(request) > featureLevels.base) this.pool.link('a write', control).catch(() => {});
+    if (levelOf(request) > firstFeatureLevel) this.pool.link('a write', control).catch(() => {});
     try {
       const result = await this.#queue.write(request, control);
       this.#shown(result.revision);
@@ -238,13 +239,13 @@ export class RemoteEngine implements KvEngine {
   /** Ends the session behind the last write, within this time, and leaves every member. */
   async close(timeoutMs: number): Promise<void> {
     const untilMs = this.#ports.clock.now() + timeoutMs;
-    const canEnd = (): boolean => (this.pool.report?.featureLevel ?? 0) >= featureLevels.endings;
+    const isServed = (): boolean => (this.pool.report?.featureLevel ?? 0) >= lowestServedLevel;
     this.#queue.flush(this.#proposer);
     // What waits in the line, or for the first report of a member, is not in the session yet.
-    if (this.#writes > 0 && (this.#queue.size > 0 || !canEnd()))
+    if (this.#writes > 0 && (this.#queue.size > 0 || !isServed()))
       await this.#deadlines.within(new Promise<void>((resolve) => (this.#written = resolve)), timeoutMs);
-    // Below that level no member could read it; the session ends with its time.
-    if (canEnd() && (this.#proposer.session !== 0 || this.#proposer.open > 0))
+    // Without a member that serves, the session is left to expire.
+    if (isServed() && (this.#proposer.session !== 0 || this.#proposer.open > 0))
       await this.#deadlines.within(this.#proposer.end(), Math.max(1, untilMs - this.#ports.clock.now()));
     this.#queue.close(closedError());
     this.#proposer.close(closedError());

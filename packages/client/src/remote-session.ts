@@ -1,4 +1,4 @@
-import { CoterieError, fromPlainError, type ErrorCode } from '@coterie/errors';
+import { CoterieError, fromPlainError, hasCode, type ErrorCode } from '@coterie/errors';
 import type { WriteRequest, WriteResult } from '@coterie/kv/commands';
 import type { CallControl, EngineStream } from '@coterie/kv';
 import type { SubmitResult } from '@coterie/raft';
@@ -48,7 +48,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
   #beginning = false;
   /** Of the latest session that any member was asked to open. */
   #offered: string | undefined;
-  /** What keeps this client out for good. */
+  /** Why this client gets no session, if waiting does not help. */
   #shutOut: CoterieError | undefined;
   #refused: { readonly result: SubmitResult; readonly untilMs: number } | undefined;
 
@@ -193,6 +193,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
         if (this.#attaching === link) {
           this.#attaching = undefined;
           this.#attached = link;
+          this.#shutOut = undefined;
         }
         // A subscription begins with a linearizable read, so its state cannot lack a write that has settled.
         const [state, settled] = [events[0], this.#settled];
@@ -203,6 +204,7 @@ export class RemoteSession implements SessionReplica, SessionLookup {
         for (const event of events) this.#tell(event);
       }
     } catch (error) {
+      if (hasCode(error, 'ERR_FEATURE_LEVEL')) this.#shutOut = error;
       this.#ports.logger.debug({ error: String(error) }, 'the session is no longer responding');
     } finally {
       stream?.close();

@@ -1,5 +1,5 @@
 import { freePort } from '@coterie/examples/free-ports';
-import { featureLevels } from '@coterie/kv/commands';
+import { lowestServedLevel } from '@coterie/kv/commands';
 import { openPeer, openPeerEngine, type Peer } from '@coterie/peer';
 import { createElections, createLocks } from '@coterie/recipes';
 import fs from 'node:fs';
@@ -120,7 +120,7 @@ it('opens a session only for writes, and removes it on close', async () => {
   });
   await engine.ready(null, {});
   // A new cluster rises within about a second; before that no member knows how a session ends.
-  while (engine.status.featureLevel < featureLevels.endings) await new Promise((resolve) => setTimeout(resolve, 20));
+  while (engine.status.featureLevel < lowestServedLevel) await new Promise((resolve) => setTimeout(resolve, 20));
   const sessions = (): number => engine.replica!.machine.sessions.size;
   const remote = await connect({ urls: [url], cluster: { id: 'one' } });
   const before = sessions();

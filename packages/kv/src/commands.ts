@@ -88,6 +88,7 @@ export {
   firstFeatureLevel,
   heldLevel,
   levelOf,
+  lowestServedLevel,
   newestFeatureLevel,
   supportedLevel,
 } from './features.js';

@@ -139,8 +139,8 @@ export class Proposer implements SessionListener {
   }
 
   /**
-   * Refuses new writes and closes the session after the last one, which frees its slot. Call it once, at the feature
-   * level `endings` or above, and then call `close`. Resolves when the session has ended, or on `close`.
+   * Refuses new writes and closes the session after the last one, which frees its slot. Call it once, and then
+   * call `close`. Resolves when the session has ended, or on `close`.
    */
   end(): Promise<void> {
     if (this.#closed !== undefined) return Promise.resolve();

@@ -45,6 +45,7 @@ interface MemberWorld {
   readonly network: MemoryNetwork;
   readonly peers: Readonly<Record<string, string>>;
   readonly parameters: SimParameters;
+  readonly alive: readonly SimMember[];
 }
 
 /** How a world configures and observes one process. */
@@ -89,6 +90,8 @@ export class SimMember implements ClientHost {
       world.parameters;
     const { leaderPriorities, integrity, heldMs } = world.parameters;
     this.holdsLevel = name === Object.keys(world.peers).at(-1) && world.time.now < heldMs;
+    // Beside the holder, every process serves at any level, as 0.9.0 does. That writes the log of an old release.
+    const isOld = world.time.now < heldMs || world.alive.some(({ holdsLevel }) => holdsLevel);
     const wallMs = (): number => epochMs + process.wallOffsetMs + clock.now();
     this.keepsAnchor = world.parameters.anchors && machine.keepsAnchor;
     const disks = simStorage(machine, {
@@ -135,6 +138,7 @@ export class SimMember implements ClientHost {
       history: { revisions: 1_000_000, ms: 1e9, bytes: 1e9 },
       featureLevel: newestFeatureLevel,
       ...(this.holdsLevel ? { featureLevelMax: firstFeatureLevel } : {}),
+      ...(isOld ? { servedLevel: firstFeatureLevel } : {}),
       requestTimeoutMs: 10_000,
       closeTimeoutMs: 5000,
       logger: guardedLogger(undefined),

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { runSeed, type MembershipParameters } from '../src/index.js';
 
 const cases: [event: string, heldMs: number, membership: Partial<MembershipParameters>][] = [
-  ['member lost below level 5', 7000, { formation: 'static', founders: 5, actions: ['join'], faults: ['destroy'] }],
+  ['member lost below level 9', 7000, { formation: 'static', founders: 5, actions: ['join'], faults: ['destroy'] }],
   ['killed during leave', 0, { founders: 3, actions: ['join', 'leave', 'leave'], faults: ['wipe'] }],
 ];
 

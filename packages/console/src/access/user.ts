@@ -1,7 +1,7 @@
 import { CoterieError } from '@coterie/errors';
 import { createKv, type CallControl, type Kv, type KvEngine, type RangeRequest } from '@coterie/kv';
 import { keyAlone, type KeyRange } from '@coterie/kv/commands';
-import type { ClientRole, Peer } from '@coterie/peer';
+import type { ClientRole } from '@coterie/peer';
 import { GatewayUser, Rights, type GatewayEngine } from '@coterie/peer/gateway';
 import { limits } from '../limits.js';
 import type { ConsoleUser } from '../options.js';
@@ -36,14 +36,14 @@ export class User {
   readonly #writer: GatewayUser;
   readonly #usage: Usage;
 
-  constructor(engine: GatewayEngine, peer: Peer, { name, account }: Identity, usage: Usage) {
+  constructor(engine: GatewayEngine, { name, account }: Identity, usage: Usage) {
     this.name = name;
     this.rights = account && new Rights(name, account);
     this.prefixes = Object.keys(account?.roles ?? {}).sort();
     this.control = { signal: usage.signal };
     this.charge = usage.charge;
     this.#engine = engine;
-    this.#writer = new GatewayUser(engine, peer, this.rights);
+    this.#writer = new GatewayUser(engine, this.rights);
     this.#usage = usage;
   }
 

@@ -158,7 +158,7 @@ export class Api {
     charge: Pass['charge'] = () => Promise.resolve(),
   ): Call {
     const [peer, { engine }, settings] = [this.#peer, this.#host, this.#settings];
-    const user = new User(engine, peer, identity, {
+    const user = new User(engine, identity, {
       readOnly: settings.readOnly,
       charge,
       consistency: acts ? 'linearizable' : 'serializable',

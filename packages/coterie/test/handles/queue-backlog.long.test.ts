@@ -53,7 +53,7 @@ test('a client needs the role read to list and count, and write to drain, on thi
   expect(await writer.drain({ delayed: true })).toBe(2);
 });
 
-test.each([7, 8, 9])('a full store is drained at feature level %i, with lowered limits', async (featureLevelMax) => {
+test.each([9, 10])('a full store is drained at feature level %i, with lowered limits', async (featureLevelMax) => {
   await using site = await Site.of(1);
   const kv = await site.open('peer', { featureLevelMax, limits: { txnOps: 16, rangeEntries: 10 }, logger: false });
   const queue = createQueue<number>(kv, { name: 'q', resultRetentionMs: 60_000 });

@@ -1,3 +1,4 @@
+import { lowestServedLevel } from '@coterie/kv/commands';
 import { freePort, freePorts } from '@coterie/examples/free-ports';
 import { MvccStateMachine, openStore, restoreStore, type KvStore } from '@coterie/mvcc';
 import { openLevelStore } from '@coterie/store';
@@ -19,6 +20,9 @@ import { fixture, installRelease, lastRelease, releases } from './released-build
 vi.setConfig({ testTimeout: 240_000 });
 
 type State = Awaited<ReturnType<typeof read>>;
+
+/** The level that allows a rollback to the last release. */
+const lastLevel: number = JSON.parse(fs.readFileSync(fixture(lastRelease, 'manifest.json'), 'utf8')).newestFeatureLevel;
 
 let root: string;
 beforeAll(() => {
@@ -62,14 +66,13 @@ async function writesOn<T extends Peer | KvStore>(kv: T, again: () => Promise<T>
 }
 
 describe.each(releases)('data of %s', (release) => {
-  const { newestFeatureLevel } = JSON.parse(fs.readFileSync(fixture(release, 'manifest.json'), 'utf8'));
   const at = (name: string): string => path.join(root, release, 'data', name);
   const was = (name: string) => JSON.parse(fs.readFileSync(at(`${name}.json`), 'utf8')) as State;
 
   beforeAll(() => unpack(fixture(release, 'data.br'), at('')));
 
   test('a store opens with all its data, accepts writes, and can be rolled back to the last release', async () => {
-    const open = (): Promise<KvStore> => openStore({ dir: at('store'), featureLevelMax: newestFeatureLevel });
+    const open = (): Promise<KvStore> => openStore({ dir: at('store'), featureLevelMax: lastLevel });
     const store = await open();
     expect(await read(store)).toEqual(was('store'));
     await expectPast(store, was('store'));
@@ -79,7 +82,7 @@ describe.each(releases)('data of %s', (release) => {
 
   test.each(['solo', 'killed'])('a solo peer (%s) keeps its data and quotas, and can be rolled back', async (name) => {
     const { quotas, ...state } = was(name) as State & { quotas: unknown };
-    const open = (): Promise<Peer> => solo(name, at(name), newestFeatureLevel);
+    const open = (): Promise<Peer> => solo(name, at(name), lastLevel);
     const peer = await open();
     await peer.ready();
     expect(await read(peer)).toEqual(state);
@@ -101,6 +104,32 @@ describe.each(releases)('data of %s', (release) => {
     expect(await read(peer)).toMatchObject({ entries, leases, content });
     await (await peer.attachLease(77)).revoke();
     expect(await peer.get('leased/1')).toBeUndefined();
+  });
+
+  test('a cluster that has lost one of three members reaches level 9, and replaces that member', async () => {
+    const { quotas, ...state } = was('cluster') as State & { quotas: unknown };
+    const ports = await freePorts(4);
+    const urls = ports.map((port) => `ws://127.0.0.1:${port}`);
+    const peers = { a: urls[0]!, b: urls[1]!, c: urls[2]! };
+    const open = (name: string, port: number, cluster: { peers: typeof peers } | { join: string[] }): Promise<Peer> =>
+      openPeer({
+        ...{ name, dataDir: at(`two-of-three/${name}`), cluster: { id: 'released', ...cluster } },
+        ...{ listen: { port, host: '127.0.0.1' }, electionTimeoutMs: 500 },
+      });
+    for (const name of ['a', 'b']) fs.cpSync(at(`cluster/${name}`), at(`two-of-three/${name}`), { recursive: true });
+    await using a = await open('a', ports[0]!, { peers });
+    await using b = await open('b', ports[1]!, { peers });
+    for (const peer of [a, b]) {
+      await peer.ready({ timeoutMs: 60_000 });
+      expect(peer.status().featureLevel, peer.name).toBe(lowestServedLevel);
+      expect(await read(peer), peer.name).toEqual(state);
+      expect(await peer.quotas.list(), peer.name).toEqual(quotas);
+    }
+    await b.members.remove('c');
+    await using d = await open('d', ports[3]!, { join: [peers.a] });
+    await d.ready({ timeoutMs: 60_000 });
+    expect(await read(d)).toMatchObject({ entries: state.entries, leases: state.leases });
+    await goOn(d, 'today/');
   });
 
   test('a cluster of three, of which two members were killed, continues and grows', async () => {
@@ -163,29 +192,29 @@ describe.each(releases)('data of %s', (release) => {
     await expectBackup(peer, restored);
     await peer.close();
   });
+});
 
-  test('the last release restores a backup that the current build made at that feature level', async () => {
-    const store = await openStore({ dir: ':memory:', featureLevelMax: newestFeatureLevel });
-    await goOn(store, 'today/');
-    const { revision, entries, content } = await read(store);
-    const backup = at('today.backup');
-    await store.backup(fs.createWriteStream(backup));
-    await store.close();
-    const restored = await readByRelease('restore', at('restored-by-release'), backup);
-    expect(restored).toMatchObject({ revision: revision + 1_000_000_000, entries, content });
-  });
+test('the last release restores a backup that the current build made at its feature level', async () => {
+  const store = await openStore({ dir: ':memory:', featureLevelMax: lastLevel });
+  await goOn(store, 'today/');
+  const { revision, entries, content } = await read(store);
+  const backup = path.join(root, 'today.backup');
+  await store.backup(fs.createWriteStream(backup));
+  await store.close();
+  const restored = await readByRelease('restore', path.join(root, 'restored-by-release'), backup);
+  expect(restored).toMatchObject({ revision: revision + 1_000_000_000, entries, content });
 });
 
 // `unpaged.br` has a solo peer at level 8, with keys for several pages in its checkpoint, and later ones in its log.
-test('many keys with a TTL of 0.5.0 keep their leases at level 8, and when level 9 moves them into pages', async () => {
+test('many keys with a TTL of 0.5.0 keep their leases when level 9 moves them into pages', async () => {
   const folder = path.join(root, 'unpaged');
   unpack(fixture('84e042c', 'unpaged.br'), folder);
   let expected = JSON.parse(fs.readFileSync(path.join(folder, 'unpaged.json'), 'utf8'));
   expect(expected).toHaveLength(2_100);
-  for (const [run, level] of [8, 8, 9, 9].entries()) {
-    await using peer = await solo('unpaged', path.join(folder, 'unpaged'), level);
+  for (let run = 0; run < 3; run++) {
+    await using peer = await solo('unpaged', path.join(folder, 'unpaged'), lowestServedLevel);
     await peer.ready();
-    await vi.waitFor(() => expect(peer.status().featureLevel).toBe(level), 30_000);
+    expect(peer.status().featureLevel).toBe(lowestServedLevel);
     expect(await describeTtlKeys(peer)).toEqual(expected);
     await putTtlKeys(peer, run + 2);
     // This writes a checkpoint.

@@ -7,7 +7,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
-import { PeerCluster } from '../../../peer/test/e2e/processes/peer-cluster.js';
+import { PeerCluster, type Build as MemberBuild } from '../../../peer/test/e2e/processes/peer-cluster.js';
 import { childFile, endProcesses } from '../../../peer/test/e2e/processes/peer-process.js';
 import * as current from '../../src/index.js';
 import { importRelease, type Build } from './import-release.js';
@@ -169,23 +169,23 @@ async function expectLevel(cluster: PeerCluster, level: number): Promise<void> {
     await eventually(async () => expect((await cluster.status(name)).featureLevel, name).toBe(level));
 }
 
-/** Restarts a member on this build, and waits for some load to pass through the cluster. */
-async function upgrade(cluster: PeerCluster, name: string, producer: Producer): Promise<void> {
+/** Restarts a member with a build, by default this one, and waits for some load to pass through the cluster. */
+async function restart(cluster: PeerCluster, name: string, producer: Producer, build: MemberBuild = {}): Promise<void> {
   expect(await cluster.at(name).call('rebuilds'), name).toBe(0);
   expect(await (await cluster.close(name)).exit).toEqual({ code: 0, signal: null });
-  await cluster.start(name);
+  await cluster.start(name, build);
   await cluster.ready([name]);
   const enough = producer.added.length + 30;
   await eventually(() => expect(producer.added.length).toBeGreaterThan(enough));
 }
 
-// The rise from the lower level changes how apply recognizes a job.
-test.each([featureLevels.jobRecords - 1, featureLevels.leasePages])(
-  'a rolling upgrade from the last release at level %i loses no job of its clients',
+test(
+  'a rolling upgrade from the last release, its rollback and a second upgrade lose no job of its clients and workers',
   { timeout: 300_000 },
-  async (level) => {
+  async () => {
+    const level = featureLevels.leasePages;
     const { folder, build, member } = await install();
-    const was = { command: [member, 'coterie'], options: { featureLevelMax: level } };
+    const was = { command: [member, 'coterie'] };
     await using cluster = await PeerCluster.of(['a', 'b', 'c']);
     await Promise.all(cluster.names.map((name) => cluster.start(name, was)));
     await cluster.ready();
@@ -201,11 +201,13 @@ test.each([featureLevels.jobRecords - 1, featureLevels.leasePages])(
     const beside = workBeside(newClient);
     const stop = new AbortController();
     const steps = async (): Promise<void> => {
-      for (const name of ['a', 'b']) await upgrade(cluster, name, producer);
+      for (const name of cluster.names) await restart(cluster, name, producer, { options: { featureLevelMax: level } });
+      for (const name of cluster.names) await restart(cluster, name, producer, was);
+      for (const name of ['a', 'b']) await restart(cluster, name, producer);
       await beforeRise(producer, victim);
       const across = await producer.stored('across');
       await expectLevel(cluster, level);
-      await upgrade(cluster, 'c', producer);
+      await restart(cluster, 'c', producer);
       await expectLevel(cluster, newestFeatureLevel);
       expect(await producer.stored('across'), 'the jobs were delayed or running throughout').toEqual(across);
       await afterRise(producer, victim);

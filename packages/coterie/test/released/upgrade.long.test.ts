@@ -1,14 +1,17 @@
-import { firstFeatureLevel, newestFeatureLevel } from '@coterie/kv/commands';
+import { newestFeatureLevel } from '@coterie/kv/commands';
+import { freePorts } from '@coterie/examples/free-ports';
 import type { Entry, PeerDiagnostics } from 'coterie';
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { PeerCluster, type Build } from '../../../peer/test/e2e/processes/peer-cluster.js';
 import { childFile, endProcesses, ProcessEnded, RemoteError } from '../../../peer/test/e2e/processes/peer-process.js';
 import { until } from '@coterie/test-support/until';
 import { WriteLedger, type Shown } from '../../../peer/test/e2e/processes/write-ledger.js';
+import * as current from '../../src/index.js';
+import { importRelease } from './import-release.js';
 import { fixture, installRelease, lastRelease, releasesWithBuilds } from './released-build.mjs';
 
 /** Written between two restarts at least. */
@@ -109,8 +112,8 @@ test.each(releasesWithBuilds)(
     await using cluster = await PeerCluster.of(['a', 'b', 'c']);
     const upgrade = new Upgrade(cluster);
     const { ledger } = upgrade;
-    // Founded by both builds, one of which holds the level: so there is one to rise to whatever the two know.
-    const hold = held(firstFeatureLevel);
+    // Both builds bootstrap the cluster.
+    const hold = held(level);
     await Promise.all([cluster.start('a', was), cluster.start('b', was), cluster.start('c', hold)]);
     await cluster.ready();
     expect(await cluster.at('a').call('build')).toContain(folder);
@@ -120,19 +123,16 @@ test.each(releasesWithBuilds)(
 
     await upgrade.restart('a', hold);
     await upgrade.restart('b', hold);
-    await upgrade.check(firstFeatureLevel);
-    // Taken back. The level is held as long as one member holds it.
-    await upgrade.restart('a', was);
-    await upgrade.restart('b', was);
-    await upgrade.check(firstFeatureLevel);
-    await upgrade.restart('c', was);
+    await upgrade.check(level);
+    // Rolled back.
+    for (const name of cluster.names) await upgrade.restart(name, was);
     await upgrade.check(level);
 
-    // Upgraded again, at the level that the released build knows as well.
-    await upgrade.restart('b', held(level));
+    // Upgraded again.
+    await upgrade.restart('b', hold);
     await upgrade.check(level);
-    await upgrade.restart('c', held(level));
-    await upgrade.restart('a', held(level));
+    await upgrade.restart('c', hold);
+    await upgrade.restart('a', hold);
     await upgrade.check(level);
     // Released.
     for (const name of cluster.names) await upgrade.restart(name, {});
@@ -157,6 +157,58 @@ test.each(releasesWithBuilds)(
     }
   },
 );
+
+test('clients and workers of the last release lose no write in a rolling upgrade and its rollback', async () => {
+  const folder = path.join(root, 'attached');
+  const released = await importRelease(lastRelease, folder);
+  const names = ['a', 'b', 'c'];
+  const ports = await freePorts(names.length);
+  const peers = Object.fromEntries(names.map((name, at) => [name, `ws://127.0.0.1:${ports[at]}`]));
+  const common = { requestTimeoutMs: 60_000, logger: false } as const;
+  const open = async (build: typeof released, name: string) => {
+    // As in another process.
+    Reflect.deleteProperty(globalThis, Symbol.for('coterie.shared-peers'));
+    const place = { name, dataDir: path.join(folder, name), listen: { port: ports[names.indexOf(name)]! } };
+    const kv = await build.openSharedPeer({ ...common, ...place, cluster: { id: 'x', peers }, featureLevelMax: 9 });
+    onTestFinished(() => kv.close());
+    return kv;
+  };
+  const hosts = new Map<string, Awaited<ReturnType<typeof open>>>();
+  for (const name of names) hosts.set(name, await open(released, name));
+  await using client = await released.connect({ ...common, urls: Object.values(peers), cluster: { id: 'x' } });
+
+  let acknowledged = 0;
+  /** Adds to a counter until the returned function is called. A repeated or lost write would show in its value. */
+  const keepAdding = (kv: Pick<typeof client, 'add'>): (() => Promise<void>) => {
+    const stop = new AbortController();
+    const adding = (async () => {
+      for (; !stop.signal.aborted; acknowledged++) await kv.add('n', 1).then(() => sleep(5));
+    })();
+    return () => (stop.abort(), adding);
+  };
+  const progress = (enough = acknowledged + writesBetween): Promise<unknown> =>
+    until('acknowledged writes', async () => acknowledged >= enough || undefined);
+
+  const stopClient = keepAdding(client);
+  const workers = new Map<string, Awaited<ReturnType<typeof open>>>();
+  const stops = [stopClient];
+  for (const name of names) {
+    await hosts.get(name)!.close();
+    hosts.set(name, await open(current, name));
+    await hosts.get(name)!.ready();
+    workers.set(name, await open(released, name));
+    stops.push(keepAdding(workers.get(name)!));
+    await progress();
+  }
+  // The rollback: each old worker takes over from its new host.
+  for (const name of names) {
+    await hosts.get(name)!.close();
+    await workers.get(name)!.ready();
+    await progress();
+  }
+  await Promise.all(stops.map((stop) => stop()));
+  for (const kv of [client, ...workers.values()]) expect((await kv.get('n'))?.value).toBe(String(acknowledged));
+}, 240_000);
 
 test('a rolling upgrade loses no write, and channels reach the members of both builds', async () => {
   const folder = path.join(root, 'channels');

@@ -85,18 +85,6 @@ test('delayed and running jobs survive a restart and a restore', async () => {
   }
 });
 
-test('below feature level 7, adding fails and leaves nothing', async () => {
-  await using peer = await openPeer({
-    name: 'a',
-    dataDir: ':memory:',
-    cluster: { id: 'held', solo: true },
-    featureLevelMax: 6,
-  });
-  const adding = createQueue(peer, { name: 'q' }).add(1, { id: 'x' });
-  await expect(adding).rejects.toMatchObject({ code: 'ERR_FEATURE_LEVEL', outcome: 'not-applied' });
-  expect((await peer.range({ all: true })).entries).toEqual([]);
-});
-
 test('the test kit runs a job that is due in a day, and moves the job of a crashed peer', async () => {
   await using cluster = await createTestCluster();
   const [a, b] = cluster.peers;

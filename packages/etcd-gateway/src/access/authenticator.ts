@@ -1,7 +1,6 @@
 import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { invalid } from '@coterie/errors';
-import type { Peer } from '@coterie/peer';
 import { GatewayUser as User, Rights, type GatewayHost } from '@coterie/peer/gateway';
 import { wallNow } from '@coterie/system';
 import { isLoopback, normalizeSecret } from '@coterie/transport-ws';
@@ -33,17 +32,13 @@ export class Authenticator {
   readonly #certified = new WeakMap<PeerCertificate, User | undefined>();
 
   /** @throws CoterieError ERR_INVALID_ARGUMENT if no client could use the gateway */
-  constructor(
-    peer: Peer,
-    { engine, accounts, requestTimeoutMs }: GatewayHost,
-    { open, insecure, host, tls, limits }: Settings,
-  ) {
+  constructor({ engine, accounts, requestTimeoutMs }: GatewayHost, { open, insecure, host, tls, limits }: Settings) {
     for (const [name, account] of Object.entries(accounts)) {
       const secrets = [account.secret ?? []].flat().map(normalizeSecret);
-      const user = new User(engine, peer, new Rights(name, account), {}, requestTimeoutMs);
+      const user = new User(engine, new Rights(name, account), {}, requestTimeoutMs);
       this.#accounts.set(name, { user, secrets });
     }
-    this.#unrestricted = new User(engine, peer);
+    this.#unrestricted = new User(engine);
     this.enabled = !open;
     this.#acceptsPasswords = tls !== undefined || insecure || isLoopback(host);
     this.#tokenTtlMs = limits.tokenTtlMs;

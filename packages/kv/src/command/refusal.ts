@@ -34,7 +34,7 @@ const texts: Readonly<Record<Refusal['code'], string>> = {
   ERR_LEASE_EXISTS: 'a lease with this id already exists',
   ERR_OVERLOADED:
     `the cluster already has ${replicatedLimits.leases} leases (limit leases), or too many keys with a TTL ` +
-    `(limits ttlKeys and ttlKeyBytes; below feature level 6 they count as leases): delete some, or let them expire`,
+    `(limits ttlKeys and ttlKeyBytes): delete some, or let them expire`,
   ERR_PERMISSION: 'the lease has keys that this client may not write',
   ERR_ABORTED: 'the call was canceled before it was sent',
 };

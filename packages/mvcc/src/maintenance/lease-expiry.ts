@@ -1,5 +1,5 @@
 import type { CallControl } from '@coterie/kv';
-import { encodeExpireLeases, featureLevels, type LeaseHandle, replicatedLimits } from '@coterie/kv/commands';
+import { encodeExpireLeases, type LeaseHandle, replicatedLimits } from '@coterie/kv/commands';
 import type { SubmitResult } from '@coterie/raft';
 import type { Proposer } from '@coterie/session';
 import type { MvccStateMachine } from '../machine.js';
@@ -11,7 +11,7 @@ const sliceTimeoutMs = 30_000;
 
 /** What expiry reads and proposes through. */
 export interface ExpiryHost {
-  readonly machine: Pick<MvccStateMachine, 'takeDueLeases'> & Partial<Pick<MvccStateMachine, 'featureLevel' | 'time'>>;
+  readonly machine: Pick<MvccStateMachine, 'takeDueLeases'> & Partial<Pick<MvccStateMachine, 'time'>>;
   readonly proposer: Pick<Proposer, 'write'>;
   /** The timestamp of the next entry, or undefined if this process is not the leader. */
   logTimeMs(): number | undefined;
@@ -33,7 +33,7 @@ export class LeaseExpiry {
   /** @param logTimeMs the timestamp of the leader's next entry */
   propose(logTimeMs: number): void {
     if (this.#waiting) return;
-    const due = takeSlice(this.#host.machine, logTimeMs);
+    const due = this.#host.machine.takeDueLeases(logTimeMs, leaseDeletesPerEntry);
     if (due.length === 0) return;
     if (this.#host.submit(commandsOf(due)).ok && due.length > leasesPerCommand) void this.#continue();
   }
@@ -83,12 +83,7 @@ export class LeaseExpiry {
 
 /** The commands of one entry that ends the next slice of expired leases. */
 export function expiryCommands(machine: ExpiryHost['machine'], logTimeMs: number): Uint8Array[] {
-  return commandsOf(takeSlice(machine, logTimeMs));
-}
-
-function takeSlice(machine: ExpiryHost['machine'], logTimeMs: number): readonly LeaseHandle[] {
-  const large = (machine.featureLevel ?? 0) >= featureLevels.expiry;
-  return machine.takeDueLeases(logTimeMs, large ? leaseDeletesPerEntry : leasesPerCommand);
+  return commandsOf(machine.takeDueLeases(logTimeMs, leaseDeletesPerEntry));
 }
 
 function commandsOf(due: readonly LeaseHandle[]): Uint8Array[] {

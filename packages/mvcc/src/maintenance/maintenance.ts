@@ -1,5 +1,5 @@
 import { encodeEndSession } from '@coterie/kv/commands';
-import type { Logger } from '@coterie/kv';
+import type { CallControl, Logger } from '@coterie/kv';
 import type { MemorySizes } from '@coterie/store';
 import type { MvccStateMachine } from '../machine.js';
 import { CheckpointRetry } from './checkpoint-retry.js';
@@ -18,7 +18,7 @@ type Used = 'takeDueLeases' | 'expiredSessions' | 'quotaCounts' | 'historyFrom' 
 /** What maintenance reads and proposes through: a cluster member or a single-process store. */
 export interface MaintenanceHost extends ExpiryHost {
   readonly machine: Pick<MvccStateMachine, Used> &
-    Partial<Pick<MvccStateMachine, 'look' | 'featureLevel' | 'counts' | 'time'>> &
+    Partial<Pick<MvccStateMachine, 'look' | 'counts' | 'time'>> &
     History;
   /** Called several times a second on a follower, to keep up with the leader's log time. */
   follow?(): void;
@@ -78,7 +78,7 @@ export class Maintenance {
     this.#host.checkInPlace?.();
     machine.look?.();
     this.#checkpointRetry.tick();
-    this.#memoryWarning?.check(machine.counts?.ttlKeyBytes, machine.featureLevel);
+    this.#memoryWarning?.check(machine.counts?.ttlKeyBytes);
     const logTimeMs = this.#host.logTimeMs();
     if (logTimeMs === undefined) return;
     const expired = machine.expiredSessions(logTimeMs);
@@ -93,12 +93,12 @@ export class Maintenance {
     });
   }
 
-  /** Proposes a level that all these members support. Apply checks that no other member has joined. */
-  raiseLevel(level: number, members: readonly number[]): void {
+  /** Proposes a level for a cluster of these members. Apply checks that no other member has joined. */
+  raiseLevel(level: number, members: readonly number[], control: CallControl = {}): void {
     if (this.#raising) return;
     this.#raising = true;
     this.#host.proposer
-      .write({ kind: 'raiseLevel', level, members }, {})
+      .write({ kind: 'raiseLevel', level, members }, control)
       .catch((error: unknown) => this.#logger.debug({ error: String(error) }, 'raising the feature level'))
       .finally(() => {
         this.#raising = false;

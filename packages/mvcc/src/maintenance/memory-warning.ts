@@ -1,11 +1,8 @@
 import type { Logger } from '@coterie/kv';
-import { featureLevels } from '@coterie/kv/commands';
 import type { MemorySizes } from '@coterie/store';
 
 /** The fixed term of the formula in `docs/operations/sizing.md`. */
 const runtimeBytes = 160 * 2 ** 20;
-/** Without pages, a checkpoint has copies of all leases in its record, its batches and LevelDB's buffers. */
-const unpagedCopies = 5;
 /** Keys that take a smaller share of the container are not the cause of a shortage. */
 const shareMin = 1 / 32;
 /** The warning is repeated after growth by this factor, or after shrinking by it and growing again. */
@@ -28,14 +25,11 @@ export class MemoryWarning {
     this.#nextBytes = this.#firstBytes;
   }
 
-  check(ttlKeyBytes = 0, featureLevel = 0): void {
-    const paged = featureLevel >= featureLevels.leasePages;
-    const bytes = ttlKeyBytes * (paged ? 1 : unpagedCopies);
+  check(bytes = 0): void {
     if (bytes < this.#firstBytes / repeatFactor) this.#nextBytes = this.#firstBytes;
     if (bytes < this.#nextBytes) return;
     this.#nextBytes = bytes * repeatFactor;
     const error = `they need ${Math.ceil(bytes / 2 ** 20)} MiB of ${Math.ceil(this.#limitBytes / 2 ** 20)}`;
-    const remedy = paged ? {} : { remedy: 'Finish the upgrade: from feature level 9 they need far less' };
-    this.#logger.warn({ warning: 'MEMORY', error, ...remedy }, 'keys with a TTL may soon exhaust the memory');
+    this.#logger.warn({ warning: 'MEMORY', error }, 'keys with a TTL may soon exhaust the memory');
   }
 }

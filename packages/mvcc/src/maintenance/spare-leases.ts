@@ -3,7 +3,6 @@ import {
   encodeOpenSession,
   encodeTouch,
   encodeWrite,
-  featureLevels,
   replicatedLimits,
 } from '@coterie/kv/commands';
 import type { MvccStateMachine } from '../machine.js';
@@ -23,10 +22,10 @@ const nonce = 'sparing leases..';
  * @returns undefined if no session can be opened and closed
  */
 export function sparingCommands(
-  { featureLevel, sessions, time }: Pick<MvccStateMachine, 'featureLevel' | 'sessions' | 'time'>,
+  { sessions, time }: Pick<MvccStateMachine, 'sessions' | 'time'>,
   index: number,
 ): readonly Uint8Array[] | undefined {
-  if (featureLevel < featureLevels.endings || sessions.size >= sessionsMax) return undefined;
+  if (sessions.size >= sessionsMax) return undefined;
   if (sessions.find(nonce) !== undefined) return undefined;
   const commands = time.sessionIds().map((session) => encodeTouch(session, 0));
   commands.push(encodeOpenSession(nonce));

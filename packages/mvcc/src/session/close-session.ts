@@ -1,10 +1,10 @@
 import type { SubmitResult } from '@coterie/raft';
-import { encodeStamp, featureLevels } from '@coterie/kv/commands';
+import { encodeStamp } from '@coterie/kv/commands';
 import type { Proposer } from '@coterie/session';
 
 /** A process that is about to close. */
 export interface ClosingHost {
-  readonly machine: { readonly featureLevel: number; readonly nextLeaseEndMs: number; logTimeMs(): number };
+  readonly machine: { readonly nextLeaseEndMs: number; logTimeMs(): number };
   readonly proposer: Pick<Proposer, 'session' | 'open' | 'end'>;
   /** The current log time, if this process knows it. */
   logTimeMs(): number | undefined;
@@ -27,7 +27,7 @@ const lostMsMax = 100;
 export async function closeSession(host: ClosingHost): Promise<() => boolean> {
   const { machine, proposer } = host;
   const before = machine.logTimeMs();
-  if (machine.featureLevel >= featureLevels.endings && (proposer.session !== 0 || proposer.open > 0)) {
+  if (proposer.session !== 0 || proposer.open > 0) {
     await proposer.end();
     return () => true;
   }

@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { newestFeatureLevel } from '@coterie/kv/commands';
+import { lowestServedLevel, newestFeatureLevel } from '@coterie/kv/commands';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 import { expect, test } from 'vitest';
 import { readBackup } from '../../src/backup/read-backup.js';
@@ -12,7 +12,7 @@ import { restoreStore } from '../../src/local/restore-store.js';
 
 const fresh = temporaryPaths();
 const keys = Array.from({ length: 400 }, (_, at) => `k${String(at).padStart(3, '0')}`);
-const levels = Array.from({ length: newestFeatureLevel }, (_, at) => at + 1);
+const levels = [lowestServedLevel, newestFeatureLevel];
 
 /** A physical compaction writes a checkpoint. */
 async function checkpoint(store: KvStore): Promise<void> {

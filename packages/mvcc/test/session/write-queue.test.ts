@@ -52,16 +52,16 @@ function setUp(options: Partial<WriteQueueOptions> = {}) {
 }
 
 test.each([
-  [7, 'sent', ['add'], []],
-  [6, 'refused', [], ['add ERR_FEATURE_LEVEL not-applied']],
+  [10, 'sent', ['add'], []],
+  [9, 'refused', [], ['add ERR_FEATURE_LEVEL not-applied']],
 ])(
-  'a write that needs feature level 7 waits for the member to catch up, and at level %i is then %s',
+  'a write that needs feature level 10 waits for the member to catch up, and at level %i is then %s',
   async (reached, _, ...result) => {
     let level = 1;
     let caughtUp!: () => void;
     const catchUp = () => new Promise<void>((resolve) => (caughtUp = resolve));
     const { said, write, pass, names } = setUp({ featureLevel: () => level, catchUp });
-    write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000 });
+    write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000, restartTtl: true });
     await pass(5_000);
     expect([names(), said]).toEqual([[], []]);
     level = reached;
@@ -73,11 +73,12 @@ test.each([
 );
 
 test.each([
-  ['for about 3 s in a new cluster', 1, []],
-  ['for at most 300 ms in an existing cluster', 6, ['later']],
-])('a write that waits for feature level 7 blocks later writes %s (at level %i)', async (_, level, taken) => {
-  const { write, pass, names } = setUp({ featureLevel: () => level });
-  write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000 });
+  ['for about 3 s in a new cluster', 1, false, []],
+  ['for about 3 s in a new cluster that has risen halfway', 9, true, []],
+  ['for at most 300 ms in an existing cluster', 9, false, ['later']],
+])('a write that waits for feature level 10 blocks later writes %s', async (_, level, isNewCluster, taken) => {
+  const { write, pass, names } = setUp({ featureLevel: () => level, isNewCluster });
+  write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000, restartTtl: true });
   write(put('later'));
   await pass(0);
   await pass(300);
@@ -86,13 +87,13 @@ test.each([
   expect(names()).toEqual(['later']);
 });
 
-test('a write that needs feature level 7 is sent once an upgraded cluster raises its level', async () => {
-  let level = 6;
+test('a write that needs feature level 10 is sent once an upgraded cluster raises its level', async () => {
+  let level = 9;
   const { write, pass, names } = setUp({ featureLevel: () => level });
-  write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000 });
+  write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000, restartTtl: true });
   await pass(0);
   await pass(1_000);
-  level = 7;
+  level = 10;
   await pass(10);
   expect(names()).toEqual(['add']);
 });

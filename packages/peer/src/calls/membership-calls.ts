@@ -1,6 +1,5 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import type { CallControl } from '@coterie/kv';
-import { featureLevels } from '@coterie/kv/commands';
 import { remaining, type Deadlines, type MemberChange, type MemberInfo } from '@coterie/session';
 import { flushChannels } from '../lifecycle/flush-channels.js';
 import type { PeerLifecycle } from '../lifecycle/peer-lifecycle.js';
@@ -11,7 +10,6 @@ import { checkedChange } from '../membership/member-change.js';
 import { displacedVoter, hasFinishedJoining } from '../membership/readiness.js';
 import { errorForCall } from '../replica/peer-errors.js';
 import type { Replica } from '../replica/replica.js';
-import { awaitFeatureLevel } from './feature-level-gate.js';
 
 const pollMs = 10;
 /** `members.list()` waits at most this long for the leader's view. */
@@ -38,9 +36,9 @@ export class MembershipCalls {
   }
 
   /** A follower first asks the leader, which alone knows the lags. Without an answer, it reports what it knows. */
-  async list({ node, machine }: Replica, control: CallControl): Promise<readonly MemberInfo[]> {
+  async list({ node }: Replica, control: CallControl): Promise<readonly MemberInfo[]> {
     const { view } = this.#lifecycle;
-    if (node.leader !== 0 && !node.isLeader && machine.featureLevel >= featureLevels.membership) {
+    if (node.leader !== 0 && !node.isLeader) {
       const past = view.report;
       const answered = (): boolean => view.report !== past && node.appliedIndex >= (view.report?.commit ?? 0);
       const timeoutMs = Math.min(reportMsMax, control.timeoutMs || reportMsMax);
@@ -65,8 +63,7 @@ export class MembershipCalls {
     const rest = (): CallControl => remaining(control, requestTimeoutMs, ports.clock.now() - begunMs);
     const what = `members.${change.kind}`;
     try {
-      const replica = await this.#fresh(what, rest());
-      if (replica.machine.featureLevel < featureLevels.membership) await this.#awaitLevel(change, replica, rest());
+      await this.#fresh(what, rest());
     } catch (error) {
       throw error instanceof CoterieError ? errorForCall(error, 'not-applied') : error;
     }
@@ -120,19 +117,6 @@ export class MembershipCalls {
   get #running(): Running | undefined {
     const { stage } = this.#lifecycle;
     return stage.name === 'running' ? stage : undefined;
-  }
-
-  /** The removal of a lost member does not wait for the level, which could not rise before it. */
-  #awaitLevel({ kind, name }: MemberChange, replica: Replica, control: CallControl): Promise<void> {
-    const { ports, options } = this.#parts;
-    const levels = this.#running?.levels;
-    const answeredByMs = ports.clock.now() + options.electionTimeoutMs;
-    const removesLostMember = (): boolean => {
-      if (kind !== 'remove' || levels === undefined || ports.clock.now() < answeredByMs) return false;
-      const isMember = this.#lifecycle.view.directory.members.some((member) => member.name === name);
-      return levels.below(featureLevels.membership).length === 0 && (!isMember || levels.silent().includes(name));
-    };
-    return awaitFeatureLevel(featureLevels.membership, replica, levels, this.#deadlines, control, 0, removesLostMember);
   }
 
   /** A peer that removes itself waits until it has stopped, so that its later calls reject with ERR_REMOVED. */

@@ -1,27 +1,35 @@
 import type { CallControl } from '@coterie/kv';
-import { levelOf, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
+import type { WriteRequest, WriteResult } from '@coterie/kv/commands';
 import { awaitPhysicalCompaction } from '@coterie/mvcc';
 import type { Deadlines } from '@coterie/session';
 import type { PeerLifecycle } from '../lifecycle/peer-lifecycle.js';
 import type { PeerParts } from '../lifecycle/peer-parts.js';
 import { errorForCall } from '../replica/peer-errors.js';
 import type { Replica } from '../replica/replica.js';
-import { awaitFeatureLevel } from './feature-level-gate.js';
+import type { FeatureLevelGate } from './feature-level-gate.js';
 import { withLeaseId } from './lease-ids.js';
 import type { ReplicaWaits } from './replica-waits.js';
 
-/** Takes a peer's writes to the queue of its replica, once there is one and the feature level allows them. */
+/** Takes a peer's writes to the queue of its replica, once there is one. */
 export class PeerWrites {
   readonly #parts: PeerParts;
   readonly #lifecycle: PeerLifecycle;
   readonly #deadlines: Deadlines;
   readonly #waits: ReplicaWaits;
+  readonly #levelGate: FeatureLevelGate;
 
-  constructor(parts: PeerParts, lifecycle: PeerLifecycle, deadlines: Deadlines, waits: ReplicaWaits) {
+  constructor(
+    parts: PeerParts,
+    lifecycle: PeerLifecycle,
+    deadlines: Deadlines,
+    waits: ReplicaWaits,
+    levelGate: FeatureLevelGate,
+  ) {
     this.#parts = parts;
     this.#lifecycle = lifecycle;
     this.#deadlines = deadlines;
     this.#waits = waits;
+    this.#levelGate = levelGate;
   }
 
   write(request: WriteRequest, control: CallControl): Promise<WriteResult> {
@@ -54,15 +62,11 @@ export class PeerWrites {
     const running = stage.name === 'running' ? stage : undefined;
     const refusal = stage.refusal ?? running?.divergence;
     if (refusal !== undefined) return Promise.reject(errorForCall(refusal, 'not-applied'));
-    const level = levelOf(request);
-    // Writes of keys wait for their level in the queue, so they keep the order of their calls.
-    if (replica.machine.featureLevel >= level || request.kind === 'add' || request.kind === 'txn')
-      return this.#enqueue(replica, request, control);
-    const { requestTimeoutMs } = this.#parts;
-    const reached = awaitFeatureLevel(level, replica, running?.levels, this.#deadlines, control, requestTimeoutMs);
-    return this.#waits
-      .explainNoLeader(reached, control, 'not-applied')
-      .then(() => this.#enqueue(replica, request, control));
+    if (!replica.awaitsLevel) return this.#enqueue(replica, request, control);
+    // The write waits for the feature level in the queue, which keeps the order of the calls.
+    return this.#enqueue(replica, request, control).catch((error: unknown) => {
+      throw this.#levelGate.explain(error);
+    });
   }
 
   #enqueue(replica: Replica, request: WriteRequest, control: CallControl): Promise<WriteResult> {

@@ -11,6 +11,12 @@ import { ConditionPoller, type Condition } from './condition-poller.js';
 export interface Freshness {
   readonly consistency: Consistency | 'any';
   readonly minRevision?: number;
+  /** Whether the call waits for the served feature level. Default: if it needs a leader. */
+  readonly needsLevel?: boolean;
+}
+
+export function needsLevel({ consistency, needsLevel: given }: Freshness): boolean {
+  return given ?? (consistency === 'linearizable' || consistency === 'lease');
 }
 
 type Lifecycle = Pick<PeerLifecycle, 'stage' | 'shownRevision' | 'status'>;

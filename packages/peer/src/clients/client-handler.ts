@@ -4,7 +4,6 @@ import {
   decodeCommand,
   encodeSkip,
   encodeWrite,
-  featureLevels,
   isSetting,
   type Command,
   type KeyRange,
@@ -193,7 +192,8 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
     const follow = async (signal: AbortSignal): Promise<SessionSubscriber> => {
       // The replica must have applied everything that the client has learned about its session.
       const consistency = nonce === undefined ? 'serializable' : 'linearizable';
-      const replica = await this.#engine.fresh('a session', { consistency }, { signal });
+      // No command is accepted without a subscriber, so this also keeps the client's writes from a lower level.
+      const replica = await this.#engine.fresh('a session', { consistency, needsLevel: true }, { signal });
       this.#subscriber?.close();
       this.#subscriber = replica.clients.follow(nonce);
       return this.#subscriber;
@@ -326,8 +326,6 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
     const known = ['write', 'skip', 'closeSession', 'touch'].includes(command.kind);
     if (!known || !('session' in command) || !subscriber.owns(command.session))
       throw new CoterieError('ERR_PERMISSION', { message: `a client may not send the command '${command.kind}'` });
-    if (command.kind === 'closeSession' && replica.machine.featureLevel < featureLevels.endings)
-      return encodeSkip(command.session, command.sequence, command.ackedBelow);
     if (command.kind !== 'write') return bytes;
     try {
       this.#authorizeWrite(command, replica);
@@ -367,7 +365,7 @@ export class ClientHandler extends ClientManagement implements MemberEngine {
       const leases = rights.renewable(request.leases, (id, generation) => keysIn(machine, id, generation));
       return encoded({ ...request, leases });
     }
-    if (request.kind === 'revokeLease' && machine.featureLevel >= featureLevels.reach) {
+    if (request.kind === 'revokeLease') {
       // A key may be attached after this check, so apply checks again.
       const within = rights?.reach;
       if (within !== undefined) return encoded({ ...request, within });

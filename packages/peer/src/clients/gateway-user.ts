@@ -1,11 +1,10 @@
 import type { CoterieError } from '@coterie/errors';
 import type { CallControl } from '@coterie/kv';
-import { featureLevels, onlyKey, replicatedLimits, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
+import { onlyKey, replicatedLimits, type WriteRequest, type WriteResult } from '@coterie/kv/commands';
 import { Deadlines, remaining, withOutcome } from '@coterie/session';
 import { ByteQueue } from '@coterie/store';
 import { SystemClock, systemRandom } from '@coterie/system';
 import type { GatewayEngine, Positioned } from '../api/gateway-engine.js';
-import type { Peer } from '../api/peer.js';
 import { leasesOf, needsOf, type Rights } from './rights.js';
 
 /** A write that may read no more than this does not wait. */
@@ -24,18 +23,10 @@ export class GatewayUser {
   /** Aborts the writes of a call that its client has given up. */
   readonly control: CallControl;
   readonly #engine: GatewayEngine;
-  readonly #peer: Pick<Peer, 'status'>;
   readonly #timeoutMs: number;
 
-  constructor(
-    engine: GatewayEngine,
-    peer: Pick<Peer, 'status'>,
-    rights?: Rights,
-    control: CallControl = {},
-    timeoutMs = defaultWaitMs,
-  ) {
+  constructor(engine: GatewayEngine, rights?: Rights, control: CallControl = {}, timeoutMs = defaultWaitMs) {
     this.#engine = engine;
-    this.#peer = peer;
     this.rights = rights;
     this.control = control;
     this.#timeoutMs = timeoutMs;
@@ -43,7 +34,7 @@ export class GatewayUser {
 
   /** The same user, for one call. */
   until(signal: AbortSignal): GatewayUser {
-    return new GatewayUser(this.#engine, this.#peer, this.rights, { signal }, this.#timeoutMs);
+    return new GatewayUser(this.#engine, this.rights, { signal }, this.#timeoutMs);
   }
 
   /** @throws CoterieError ERR_PERMISSION, and the errors of a write */
@@ -89,7 +80,7 @@ export class GatewayUser {
     // The id records the owner. Apply refuses one that is in use.
     if (request.kind === 'grantLease' && request.id === 0)
       return { ...request, id: rights.leases.draw(systemRandom, () => false) };
-    if (request.kind !== 'revokeLease' || this.#peer.status().featureLevel < featureLevels.reach) return request;
+    if (request.kind !== 'revokeLease') return request;
     // A key may be attached after the check, so apply checks again.
     const within = rights.reach;
     return within === undefined ? request : { ...request, within };

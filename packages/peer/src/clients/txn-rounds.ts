@@ -1,4 +1,4 @@
-import { featureLevels, onlyKey, replicatedLimits, type Command } from '@coterie/kv/commands';
+import { onlyKey, replicatedLimits, type Command } from '@coterie/kv/commands';
 import type { Replica } from '../replica/replica.js';
 import { needsOf } from './rights.js';
 
@@ -37,8 +37,7 @@ export async function endOfRound(replica: Replica | undefined): Promise<boolean>
   const before = machine.replayBytes;
   // An empty renewal changes nothing and is never postponed. The member's session takes it across leader changes.
   await queue.write({ kind: 'renewLeases', leases: [] });
-  // Lower levels neither measure nor limit the reads of an entry.
-  return machine.featureLevel >= featureLevels.counters && machine.replayBytes - before < cheapReplayBytes;
+  return machine.replayBytes - before < cheapReplayBytes;
 }
 
 export const firstSequence = (commands: readonly Command[]): number =>

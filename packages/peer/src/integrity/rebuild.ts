@@ -24,7 +24,6 @@ export interface RebuildHost {
   readonly directory: LinkDirectory;
   readonly clock: Clock;
   readonly electionTimeoutMs: number;
-  readonly supportedLevel: number;
   send(link: NodeId, message: ControlMessage): void;
   /** A snapshot was requested again. */
   asked(attempts: number): void;
@@ -254,11 +253,11 @@ export class Rebuild {
   /** Detects removal. As in `MembershipManager`, the sender must have applied all that is committed here. */
   #compare(answer: ControlMessageOf<'iam'>): void {
     const { uid, members, appliedIndex = 0 } = answer;
-    const { identity, supportedLevel } = this.#host;
+    const { identity } = this.#host;
     if (uid !== identity.uid || members === undefined || members.length === 0) return;
     if (appliedIndex < Math.max(identity.memberId!, this.#loaded?.hardState.commit ?? Infinity)) return;
     if (members.some(({ id }) => id === identity.memberId)) return;
-    const next = departure(identity, answer, supportedLevel, false);
+    const next = departure(identity, answer, false);
     if (next === undefined) return;
     if ('stop' in next) this.#host.removed(next.stop === 'permanently');
     else this.#settle?.resolve(next.rejoin);

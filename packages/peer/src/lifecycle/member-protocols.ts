@@ -31,7 +31,7 @@ export interface MemberProtocols {
 export function memberProtocols(
   host: StageHost,
   stage: object,
-  { node, log, identity, machine }: Replica,
+  { node, log, identity, machine, servedLevel }: Replica,
   maintenance: Maintenance,
   rejoin: (error: CoterieError) => void,
 ): MemberProtocols {
@@ -49,6 +49,7 @@ export function memberProtocols(
     electionTimeoutMs,
     heartbeatMs,
     supportedLevel: supportedLevel(parts),
+    servedLevel,
     now: () => clock.now(),
     status: () => node.status(),
     featureLevel: () => machine.featureLevel,
@@ -72,7 +73,6 @@ export function memberProtocols(
     change: (change, records) => node.changeMembership(change, records),
     checkAddress: (address) => transport.checkAddress(address),
     ping: (member) => membership.ping(member),
-    levelOf: (member) => membership.levels.levelOf(member),
     stored: () => host.identity(),
     saveUrl: (url) => host.saveIdentity({ ...host.identity(), url }),
     onReport: (report) => view.onReport(report),

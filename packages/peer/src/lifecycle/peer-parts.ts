@@ -55,6 +55,8 @@ export interface PeerParts {
   readonly featureLevel: number;
   /** The level that the cluster does not rise above while this member is in it. Default: `featureLevel`. */
   readonly featureLevelMax?: number;
+  /** The lowest level at which calls are served. Default 9. Only tests lower it, to write the logs of old releases. */
+  readonly servedLevel?: number;
   /** Without it, the member does not warn of a memory shortage. */
   readonly memory?: MemorySizes;
   readonly requestTimeoutMs: number;

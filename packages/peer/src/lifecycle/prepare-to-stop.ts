@@ -1,4 +1,3 @@
-import { featureLevels } from '@coterie/kv/commands';
 import { closeSession } from '@coterie/mvcc';
 import type { Clock } from '@coterie/raft';
 import type { Deadlines } from '@coterie/session';
@@ -51,7 +50,7 @@ export async function prepareToStop(
 ): Promise<void> {
   parts.storage.leaving();
   if (replica === undefined) return;
-  const { node, machine, proposer, queue } = replica;
+  const { node, proposer, queue } = replica;
   const { clock } = parts.ports;
   queue.flush(proposer);
   const begunMs = clock.now();
@@ -62,9 +61,6 @@ export async function prepareToStop(
       .until('the end of the session', {}, leftMs, pollMs, () => done() || node.leader === 0)
       .catch(() => undefined);
   };
-  // A new leader may still be raising the feature level to one at which its session can be ended.
-  const mayRise = (): boolean => node.isLeader && machine.featureLevel < featureLevels.endings && proposer.open > 0;
-  if (mayRise()) await waitFor(() => !mayRise());
   // The session's end would refuse the writes that still wait for capacity.
   if (queue.size > 0) await waitFor(() => queue.size === 0);
   let ended = (): boolean => false;

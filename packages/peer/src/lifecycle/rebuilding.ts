@@ -5,7 +5,6 @@ import type { Identity } from '../data-dir/identity.js';
 import { Rebuild } from '../integrity/rebuild.js';
 import type { ControlMessage } from '../network/control-message.js';
 import type { Replica } from '../replica/replica.js';
-import { supportedLevel } from './peer-parts.js';
 import type { StageHost } from './stage-host.js';
 
 /** Repeated damage has a cause that a rebuild cannot fix. The peer fails beyond this many rebuilds per period. */
@@ -87,7 +86,6 @@ export class Rebuilding {
       directory,
       clock: parts.ports.clock,
       electionTimeoutMs: parts.options.electionTimeoutMs,
-      supportedLevel: supportedLevel(parts),
       send: (link, message) => transport.sendControl(link, message),
       asked: (attempts) => {
         this.#attempts = attempts;

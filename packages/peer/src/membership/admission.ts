@@ -1,10 +1,9 @@
 import { checkName } from '@coterie/kv';
-import { featureLevels } from '@coterie/kv/commands';
 import type { TransportCaller } from '@coterie/raft';
 import type { Founder } from '../data-dir/identity.js';
 import type { ControlMessageOf } from '../network/control-message.js';
 import { founderLink, linkIdOf } from '../network/link-table.js';
-import { assignedBeforeDrop, intentLevel, intentOf, mayVote } from '../network/member-intent.js';
+import { assignedBeforeDrop, intentOf, mayVote } from '../network/member-intent.js';
 import type { Assignment } from '../network/removals.js';
 import { holderOfUrl, isUnnamed, whyNotAdd } from './change-plan.js';
 import type { ConfEdit } from './conf-edit.js';
@@ -23,13 +22,12 @@ export interface AdmissionContext {
   /** Whether the transport carries requests. Without them, its links alone decide who may join. */
   readonly hasRequests: boolean;
   readonly featureLevel: number;
+  readonly servedLevel: number;
   readonly electionTimeoutMs: number;
   readonly clientNames: readonly string[];
   /** The leader's name, if it needs `cluster.join` before another member may vote. */
   readonly soleFounder?: string | undefined;
   checkAddress(address: string): void;
-  /** The highest feature level that a member supports, if it has reported that lately. */
-  levelOf?(member: number): number | undefined;
 }
 
 /** How a join arrived: over a link, which the transport has authenticated, or as a request. */
@@ -49,7 +47,7 @@ const takeoverTimeouts = 3;
 
 /** Decides on a join. The sender repeats it until the edit is applied, and is then told its id. */
 export function admit(join: Join, route: JoinRoute, context: AdmissionContext): Admission {
-  const { members, founders, featureLevel } = context;
+  const { members, founders, featureLevel, servedLevel } = context;
   const { name, incarnation, supports = 1 } = join;
   const named = members.filter((member) => member.name === name);
   const position = founders.some(({ link }) => link !== undefined) ? undefined : founderLink(founders, name);
@@ -69,16 +67,11 @@ export function admit(join: Join, route: JoinRoute, context: AdmissionContext): 
     return { refusal: `the cluster is at feature level ${featureLevel}, your build knows ${supports}` };
   const present = named.find((member) => member.incarnation === incarnation);
   if (present !== undefined) return readmit(present, founders);
-  // A lost member holds the level, so its replacement cannot wait for it. All others must support unlisted members.
-  const levels = members.map((member) => (member.name === name ? supports : (context.levelOf?.(member.id) ?? 0)));
-  const mayReplace = named.length > 0 && Math.min(...levels) >= featureLevels.membership;
-  if (!listed && !mayReplace && featureLevel < featureLevels.membership) {
-    const refusal = `a join needs feature level ${featureLevels.membership}, and the cluster is at ${featureLevel}`;
+  if (featureLevel < servedLevel)
     return {
-      refusal: `${refusal}: upgrade all members, remove featureLevelMax, and remove lost members`,
+      refusal: `a join needs feature level ${servedLevel}, and the cluster is at ${featureLevel}`,
       remedy: 'wait',
     };
-  }
   return addLearner(join, route, listed ? position : undefined, [...unnamed, ...named], context);
 }
 
@@ -116,7 +109,7 @@ function addLearner(
   context: AdmissionContext,
 ): Admission {
   const { name, incarnation } = join;
-  const { electionTimeoutMs, featureLevel } = context;
+  const { electionTimeoutMs } = context;
   const last = previous.at(-1);
   const others = context.members.filter((member) => !previous.includes(member));
   const assigned = last === undefined ? assignedBeforeDrop(name, others) : intentOf(last).assigned;
@@ -136,9 +129,9 @@ function addLearner(
   if (context.soleFounder !== undefined && mayVote({ wanted }) && !previous.some(isUnnamed))
     return { refusal: needsJoin(context.soleFounder, url) };
   const inherited = last === undefined ? false : last.byOption;
-  const byOption = assigned?.wanted === undefined ? featureLevel >= intentLevel || undefined : inherited;
+  const byOption = assigned?.wanted === undefined ? true : inherited;
   const intent = { url, advertised: storableUrl(join.url), wanted, byOption };
-  const basic = position !== undefined && (featureLevel < featureLevels.membership || (wanted ?? zone) === undefined);
+  const basic = position !== undefined && (wanted ?? zone) === undefined;
   const listed = join.hasList !== false;
   const learner = { id: 0, name, incarnation, link, listed, zone, ...intent, joining: true as const, voter: false };
   // A peer that repeatedly loses its disk before it catches up must leave only one learner behind.

@@ -1,9 +1,7 @@
 import { CoterieError } from '@coterie/errors';
-import { featureLevels } from '@coterie/kv/commands';
 import type { ChangeResult, ConfChange, CoreStatus, NodeId } from '@coterie/raft';
 import { inMemorySuffix } from '../data-dir/identity.js';
 import type { ControlMessageOf, HealthReport } from '../network/control-message.js';
-import { isObject } from '../options/value-checks.js';
 import { admit, type Admission, type JoinRoute } from './admission.js';
 import { planChange, sparesFor } from './change-plan.js';
 import { encodeEdit, type ConfEdit } from './conf-edit.js';
@@ -25,8 +23,6 @@ export interface ChangeLeaderHost extends MemberContext {
   readonly policy?: MembershipPolicy | undefined;
   readonly clientNames?: readonly string[] | undefined;
   termAt(index: number): number | undefined;
-  /** The highest feature level that a member supports, if it has reported that lately. */
-  levelOf?(member: NodeId): number | undefined;
   change(change: ConfChange, records: readonly (Uint8Array | undefined)[]): ChangeResult;
   checkAddress(address: string): void;
   /** This member's address, if its record has another. */
@@ -69,9 +65,8 @@ export class ChangeLeader {
   tick(status: CoreStatus): void {
     const { electionTimeoutMs, policy = promoteAll, joinTimeoutMs = defaultJoinTimeoutMs } = this.#host;
     const members = this.#states(status);
-    if (!this.isSettled(status)) return;
-    const rules = this.#hasLevel ? { policy, joinTimeoutMs } : { policy: promoteAll, joinTimeoutMs: Infinity };
-    const edit = nextEdit(members, { ...rules, electionTimeoutMs }, this.#host.now());
+    if (!this.#mayChange(status)) return;
+    const edit = nextEdit(members, { policy, joinTimeoutMs, electionTimeoutMs }, this.#host.now());
     if (edit !== undefined) this.#propose(edit, status, members);
   }
 
@@ -114,8 +109,7 @@ export class ChangeLeader {
     const host = this.#host;
     const status = host.status();
     const current = message.term === status.term && (message.version ?? 0) === host.directory.version;
-    if (!current || !this.isSettled(status)) return undefined;
-    if (!this.#hasLevel && !this.#removesLostMember(message.change, status)) return undefined;
+    if (!current || !this.#mayChange(status)) return undefined;
     const request = this.#request(message.nonce);
     try {
       request.refusal ??= this.#decide(message, request, status);
@@ -153,23 +147,9 @@ export class ChangeLeader {
     return isAtRisk ? identity.name : undefined;
   }
 
-  get #hasLevel(): boolean {
-    return this.#host.featureLevel() >= featureLevels.membership;
-  }
-
-  /**
-   * A lost member never reports its build, so the feature level could not rise until it is removed. That one change is
-   * allowed below the level, if every member that responds supports it. Should another silent member return with an
-   * earlier build, it reads the new records and ignores their additional fields.
-   */
-  #removesLostMember(change: unknown, status: CoreStatus): boolean {
-    if (!isObject(change) || change['kind'] !== 'remove') return false;
-    const host = this.#host;
-    return this.#states(status).every(({ id, name, healthy, silentMs }) =>
-      name === change['name']
-        ? silentMs > host.electionTimeoutMs
-        : !healthy || (host.levelOf?.(id) ?? 0) >= featureLevels.membership,
-    );
+  /** No change has to precede the rise to the served level, which needs only the quorum that a leader has. */
+  #mayChange(status: CoreStatus): boolean {
+    return this.isSettled(status) && this.#host.featureLevel() >= this.#host.servedLevel;
   }
 
   /**
@@ -179,7 +159,7 @@ export class ChangeLeader {
   #decide(message: ControlMessageOf<'change'>, request: Request, status: CoreStatus): CoterieError | undefined {
     const host = this.#host;
     const change = checkedRequest(message.change, message.name, (address) => host.checkAddress(address));
-    if (isApplied(change, host.directory.members, status.conf, status.applied, host.featureLevel())) return undefined;
+    if (isApplied(change, host.directory.members, status.conf, status.applied)) return undefined;
     const members = this.#states(status).map((member) =>
       member.leader || request.answered.has(member.id) ? member : { ...member, healthy: false, caughtUp: false },
     );

@@ -35,7 +35,7 @@ export class ChangeRequests {
     const close = (): void => void this.#refusals.delete(nonce);
     const poll = (): boolean | CoterieError => {
       const { conf, term } = host.status();
-      if (isApplied(change, host.directory.members, conf, since, host.featureLevel())) return true;
+      if (isApplied(change, host.directory.members, conf, since)) return true;
       // With another leader or configuration it is a new request, for which the members' health is checked again.
       if (basis !== `${term} ${host.directory.version}`) {
         close();

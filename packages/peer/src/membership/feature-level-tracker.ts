@@ -3,7 +3,7 @@ import { type MemberContext } from './member-context.js';
 
 export interface FeatureLevelHost extends Pick<
   MemberContext,
-  'directory' | 'supportedLevel' | 'status' | 'now' | 'featureLevel'
+  'directory' | 'identity' | 'supportedLevel' | 'servedLevel' | 'status' | 'now' | 'featureLevel'
 > {
   /** The members whose join has stalled. They count only if they report a level. */
   absent?(status: CoreStatus): readonly NodeId[];
@@ -14,20 +14,30 @@ export interface FeatureLevelHost extends Pick<
 /** A reported level expires, because the member may restart with an older build. */
 const freshMs = 3000;
 
-/** Tracks the feature level that each member supports. On the leader, it raises the cluster to the lowest of them. */
+/** Below the served level, every member polls at this interval. A follower waits this long for its leader's raise. */
+const pollMs = 1000;
+
+/**
+ * Tracks the feature level that each member supports, and raises the cluster's level by two rules:
+ *
+ * 1. The leader raises it to the lowest level of all members, once each has reported one. A member that is down may
+ *    have to return with the previous release.
+ * 2. A cluster below the served level rises to that level once a quorum reports it, and no member reports less. Nothing
+ *    is served before, so a lost member must not hold it back. If one returns with a build that lacks the level, it
+ *    stops with ERR_FEATURE_LEVEL. A leader of 0.9.0 knows only the first rule, so followers apply this one too.
+ */
 export class FeatureLevelTracker {
   readonly #host: FeatureLevelHost;
   readonly #reports = new Map<NodeId, { readonly level: number; readonly atMs: number }>();
-  /** Asks all other members for their levels. The answers arrive through {@link record}. */
-  readonly poll: () => void;
+  readonly #poll: () => void;
+  /** Since when this member has had a leader, but not the served level. */
+  #unservedSinceMs = Infinity;
+  #polledMs = -Infinity;
 
-  readonly #assumed: (member: NodeId) => number;
-
-  /** @param assumed the level of a member without a fresh report; 0 if it is unknown */
-  constructor(host: FeatureLevelHost, poll: () => void, assumed: (member: NodeId) => number = () => 0) {
-    this.#assumed = assumed;
+  /** @param poll asks all other members for their levels. The answers arrive through {@link record} */
+  constructor(host: FeatureLevelHost, poll: () => void) {
     this.#host = host;
-    this.poll = poll;
+    this.#poll = poll;
   }
 
   /** A member that reports no level supports only the first. */
@@ -35,55 +45,70 @@ export class FeatureLevelTracker {
     this.#reports.set(member, { level, atMs: this.#host.now() });
   }
 
-  /** Raises the level if all members are known to support a higher one, and polls them otherwise. */
-  raise(): void {
-    if (this.#host.featureLevel() < this.#host.supportedLevel && !this.raiseIfAgreed()) this.poll();
+  /** Called on every heartbeat. Keeps the reports fresh while calls wait for the served level. */
+  tick({ leader }: CoreStatus): void {
+    const host = this.#host;
+    if (leader === 0 || host.featureLevel() >= host.servedLevel) {
+      this.#unservedSinceMs = Infinity;
+      return;
+    }
+    const nowMs = host.now();
+    this.#unservedSinceMs = Math.min(this.#unservedSinceMs, nowMs);
+    if (nowMs - this.#polledMs < pollMs) return;
+    this.#polledMs = nowMs;
+    this.#poll();
   }
 
-  /** @returns whether a higher level was proposed. That needs a fresh report from every voter and learner. */
-  raiseIfAgreed(): boolean {
+  /** Raises the level if the reports allow it, and polls the members unless that was the last step. */
+  raise(): void {
+    const { supportedLevel } = this.#host;
+    if (this.#host.featureLevel() < supportedLevel && this.raiseIfAgreed() !== supportedLevel) this.#poll();
+  }
+
+  /** @returns the level that was proposed, if any */
+  raiseIfAgreed(): number | undefined {
     const host = this.#host;
     const status = host.status();
-    if (status.role !== 'leader') return false;
-    this.record(status.id, host.supportedLevel);
+    const leads = status.role === 'leader';
+    if (!leads && host.now() - this.#unservedSinceMs < pollMs) return undefined;
     const members = membersOf(status);
     for (const known of this.#reports.keys()) if (!members.includes(known)) this.#reports.delete(known);
-    if (host.featureLevel() >= host.supportedLevel) return false;
-    const absent = host.absent?.(status) ?? [];
-    const level = Math.min(
-      ...members.map((id) => this.levelOf(id) ?? (absent.includes(id) ? Infinity : this.#assumed(id))),
-    );
-    if (members.length === 0 || level <= host.featureLevel()) return false;
+    if (members.length === 0 || host.featureLevel() >= host.supportedLevel) return undefined;
+    const level = Math.max(leads ? this.#levelOfAll(status) : 0, this.#hasQuorum(status) ? host.servedLevel : 0);
+    if (level <= host.featureLevel()) return undefined;
     host.raiseLevel(level, members);
-    return true;
+    return level;
   }
 
-  /** The names of the members, including this one, that recently reported a level below `level`. */
-  below(level: number): readonly string[] {
-    return this.#names((reported = level) => reported < level);
+  /** The names of the members that recently reported less than the served level. */
+  holders(): readonly string[] {
+    return this.#host.directory.members.filter(({ id }) => this.#holds(id)).map(({ name }) => name);
   }
 
-  /** The names of the members that have not reported a level recently. Call {@link poll} some time before. */
-  silent(): readonly string[] {
-    return this.#names((reported) => reported === undefined);
+  /** The first rule. 0 while a report is missing. */
+  #levelOfAll(status: CoreStatus): number {
+    const absent = this.#host.absent?.(status) ?? [];
+    return Math.min(...membersOf(status).map((id) => this.#levelOf(id) ?? (absent.includes(id) ? Infinity : 0)));
   }
 
-  /** Whether this member itself keeps the cluster below `level`. */
-  holdsBelow(level: number): boolean {
-    return this.#host.supportedLevel < level;
+  /** The second rule. The leader must be among those that have reported, because it is known to run. */
+  #hasQuorum(status: CoreStatus): boolean {
+    const { voters, votersOutgoing } = status.conf;
+    const hasReported = (id: NodeId): boolean => this.#levelOf(id) !== undefined;
+    const isMajority = (ids: readonly NodeId[]): boolean => 2 * ids.filter(hasReported).length > ids.length;
+    if (!hasReported(status.leader) || membersOf(status).some((id) => this.#holds(id))) return false;
+    return isMajority(voters) && (votersOutgoing.length === 0 || isMajority(votersOutgoing));
+  }
+
+  #holds(member: NodeId): boolean {
+    return (this.#levelOf(member) ?? Infinity) < this.#host.servedLevel;
   }
 
   /** The level that a member has reported recently. */
-  levelOf(member: NodeId): number | undefined {
+  #levelOf(member: NodeId): number | undefined {
+    if (member === this.#host.identity.memberId) return this.#host.supportedLevel;
     const report = this.#reports.get(member);
     return report !== undefined && this.#host.now() - report.atMs <= freshMs ? report.level : undefined;
-  }
-
-  #names(matches: (reported: number | undefined) => boolean): readonly string[] {
-    const status = this.#host.status();
-    this.record(status.id, this.#host.supportedLevel);
-    const ids = membersOf(status).filter((member) => matches(this.levelOf(member)));
-    return this.#host.directory.members.flatMap(({ id, name }) => (ids.includes(id) ? [name] : []));
   }
 }
 

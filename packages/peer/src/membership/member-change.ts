@@ -2,7 +2,7 @@ import { CoterieError, invalidWrite } from '@coterie/errors';
 import { checkName, shown } from '@coterie/kv';
 import type { ConfState } from '@coterie/raft';
 import type { MemberChange } from '@coterie/session';
-import { intentLevel, mayVote } from '../network/member-intent.js';
+import { mayVote } from '../network/member-intent.js';
 import { isListed, type Member } from '../network/member-record.js';
 import { removalsOf } from '../network/removals.js';
 import { isObject } from '../options/value-checks.js';
@@ -74,30 +74,23 @@ export function checkedRequest(given: unknown, sender: string, checkAddress: (ad
  * Whether a configuration already has the result of a change. This makes every change idempotent.
  *
  * @param since a removal up to this log index does not count: the name may have rejoined and been dropped after it
- * @param level the feature level. An older leader records no role that a member has anyway.
  */
-export function isApplied(
-  change: ChangeRequest,
-  members: readonly Member[],
-  conf: ConfState,
-  since: number,
-  level: number,
-): boolean {
+export function isApplied(change: ChangeRequest, members: readonly Member[], conf: ConfState, since: number): boolean {
   if (conf.votersOutgoing.length > 0) return false;
   const named = members.filter(({ name }) => name === change.name);
   const newest = named.at(-1);
   if (change.kind === 'remove')
     return newest === undefined && removalsOf(members).names.some(([name, at]) => name === change.name && at > since);
   if (newest === undefined) return false;
-  const [{ wanted, byOption }, isExact] = [newest, level >= intentLevel];
+  const { wanted, byOption } = newest;
   switch (change.kind) {
     case 'add':
-      if (isExact && change.learner === true && wanted === 'learner' && byOption !== false) return false;
+      if (change.learner === true && wanted === 'learner' && byOption !== false) return false;
       return isSameUrl(newest.url, change.url) && (change.learner !== true || wanted !== undefined);
     case 'promote':
-      return conf.voters.includes(newest.id) && (!isExact || wanted === 'voter');
+      return conf.voters.includes(newest.id) && wanted === 'voter';
     case 'demote':
-      if ((newest.leaving === true || (isExact && wanted === 'learner')) && !('leaving' in change)) return false;
+      if ((newest.leaving === true || wanted === 'learner') && !('leaving' in change)) return false;
       return !mayVote(newest) && named.every(({ id }) => !conf.voters.includes(id));
     case 'update':
       return newest.url === change.url;

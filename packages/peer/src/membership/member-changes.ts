@@ -1,10 +1,8 @@
 import { CoterieError, toPlainError } from '@coterie/errors';
-import { featureLevels } from '@coterie/kv/commands';
 import type { CoreStatus, NodeId } from '@coterie/raft';
 import type { Identity } from '../data-dir/identity.js';
 import { senderOf, type ControlMessage, type HealthReport, type Sender } from '../network/control-message.js';
 import { revOf } from '../network/link-table.js';
-import { intentLevel } from '../network/member-intent.js';
 import type { Member } from '../network/member-record.js';
 import { ChangeLeader, type ChangeLeaderHost } from './change-leader.js';
 import { ChangeRequests, type PendingChange } from './change-requests.js';
@@ -159,9 +157,7 @@ export class MemberChanges {
    * The new address, if the leader can record it. A static list may name its own peer by an address such as 0.0.0.0.
    */
   get #unrecordedUrl(): string | undefined {
-    const isStatic = this.#host.directory.version === 0;
-    if (this.#host.featureLevel() < (isStatic ? intentLevel : featureLevels.membership)) return undefined;
-    return isStatic ? storableUrl(this.#movedTo) : this.#movedTo;
+    return this.#host.directory.version === 0 ? storableUrl(this.#movedTo) : this.#movedTo;
   }
 
   /** Updates this member's record when it differs from this process's options, or shows a `leave()` that has ended. */
@@ -169,7 +165,7 @@ export class MemberChanges {
     const { directory } = this.#host;
     const own = directory.members.find(({ id }) => id === status.id);
     const current = directory.version === (directory.book?.version ?? 0) && status.applied === status.commit;
-    if (own === undefined || status.leader === 0 || this.#host.featureLevel() < featureLevels.membership) return;
+    if (own === undefined || status.leader === 0) return;
     const movedTo = this.#unrecordedUrl;
     // A description of an earlier record would undo the change that rewrote it.
     const isOutdated = this.#describing !== undefined && own.rev !== this.#describing.rev;
@@ -194,7 +190,7 @@ export class MemberChanges {
     const { directory, zone } = this.#host;
     const place = { kind: 'describe', name: own.name, url: movedTo ?? own.url, zone } as const;
     if (movedTo !== undefined || own.zone !== zone || directory.version === 0) return place;
-    const advertised = this.#host.featureLevel() < intentLevel ? undefined : storableUrl(directory.url);
+    const advertised = storableUrl(directory.url);
     return { ...place, advertised, listed: this.#host.hasList, staying: !this.#leaving };
   }
 

@@ -17,6 +17,8 @@ export interface MemberContext {
    * it, but the cluster may be higher already.
    */
   readonly supportedLevel: number;
+  /** The lowest level at which calls are served, and at which the configuration changes. */
+  readonly servedLevel: number;
   now(): number;
   status(): CoreStatus;
   /** The active level, as applied on this member. */

@@ -1,5 +1,4 @@
 import { CoterieError } from '@coterie/errors';
-import { featureLevels } from '@coterie/kv/commands';
 import type { CoreStatus, NodeId, TransportCaller } from '@coterie/raft';
 import { senderOf, type ControlMessage, type ControlMessageOf, type Sender } from '../network/control-message.js';
 import type { PeerProblems } from '../network/peer-problems.js';
@@ -17,7 +16,7 @@ import { SecondClusterCheck } from './sole-founder.js';
 export interface MembershipHost
   extends
     FeatureLevelHost,
-    Pick<MemberContext, 'identity' | 'send' | 'problem' | 'diverged'>,
+    Pick<MemberContext, 'send' | 'problem' | 'diverged'>,
     Pick<OtherClustersHost, 'noteIdentity'> {
   /** This member's id is no longer in the cluster's configuration. */
   removed(permanently: boolean): void;
@@ -40,8 +39,6 @@ type Answer = ControlMessageOf<'iam'>;
 
 /** The interval at which a member polls the others, in heartbeats. */
 const askEveryTicks = 10;
-/** A new leader waits this many heartbeats for a discovered founder to report its feature level. */
-const founderPatienceTicks = 30;
 
 /**
  * The membership protocol of a running member. It answers other peers' control messages, reports misconfigured peers,
@@ -64,11 +61,7 @@ export class MembershipManager {
 
   constructor(host: MembershipHost) {
     this.#host = host;
-    this.levels = new FeatureLevelTracker(
-      host,
-      () => this.#askAll(),
-      (member) => this.#assumedLevel(member),
-    );
+    this.levels = new FeatureLevelTracker(host, () => this.#askAll());
     this.#otherClusters = new OtherClusters({
       ...host,
       reached: (link) => this.#reached(link),
@@ -143,6 +136,7 @@ export class MembershipManager {
     this.#host.changes?.tick(status);
     this.#search(status);
     this.#askOutsiders(status);
+    this.levels.tick(status);
     if (status.role === 'leader') {
       // A new leader polls on every heartbeat at first, because some of its links may not be up yet.
       const ticks = this.#leaderTicks++;
@@ -154,15 +148,6 @@ export class MembershipManager {
   elected(): void {
     this.#leaderTicks = 0;
     this.levels.raise();
-  }
-
-  /**
-   * Only a build with run-time membership can bootstrap through discovery. If such a founder is lost before its first
-   * report, the level must still rise, because below it the founder can be neither replaced nor removed.
-   */
-  #assumedLevel(member: NodeId): number {
-    const discovered = this.#host.identity.founders?.[member - 1]?.link !== undefined;
-    return discovered && this.#leaderTicks > founderPatienceTicks ? featureLevels.membership : 0;
   }
 
   #me(): Sender {
@@ -330,9 +315,9 @@ export class MembershipManager {
    * rejoin.
    */
   #stopIfRemoved(): void {
-    const { rollback, identity, supportedLevel } = this.#host;
+    const { rollback, identity } = this.#host;
     if (this.#removalEvidence?.members === undefined || rollback?.comparing === true) return;
-    const next = departure(identity, this.#removalEvidence, supportedLevel, this.#hadLeader);
+    const next = departure(identity, this.#removalEvidence, this.#hadLeader);
     this.#removalEvidence = undefined;
     if (next === undefined) return;
     if ('stop' in next) this.#host.removed(next.stop === 'permanently');

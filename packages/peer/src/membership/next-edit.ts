@@ -10,7 +10,6 @@ import { whyNoQuorum } from './quorum-check.js';
 export interface UpkeepRules {
   readonly policy: MembershipPolicy;
   readonly electionTimeoutMs: number;
-  /** Infinity below the feature level at which a dropped member can rejoin. */
   readonly joinTimeoutMs: number;
 }
 
@@ -44,12 +43,11 @@ export function nextEdit(members: readonly TrackedMember[], rules: UpkeepRules, 
 function replacement(
   learner: TrackedMember,
   older: readonly TrackedMember[],
-  { electionTimeoutMs, joinTimeoutMs }: UpkeepRules,
+  { electionTimeoutMs }: UpkeepRules,
 ): ConfEdit | undefined {
   if (older.length === 0) return undefined;
-  const droppable = joinTimeoutMs < Infinity ? isJoining(learner) : learner.joining === true;
   // The previous member is back, so the learner is a duplicate.
-  if (older.some(({ healthy }) => healthy)) return droppable ? { remove: [learner.id] } : undefined;
+  if (older.some(({ healthy }) => healthy)) return isJoining(learner) ? { remove: [learner.id] } : undefined;
   // A member of another name may be moving, so it gets as much time as one at another address.
   const holds = (m: TrackedMember): boolean =>
     holdsName(m, m.name === learner.name ? learner.url : '', electionTimeoutMs);

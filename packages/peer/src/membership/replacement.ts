@@ -1,5 +1,4 @@
 import { CoterieError } from '@coterie/errors';
-import { featureLevels } from '@coterie/kv/commands';
 import type { Identity } from '../data-dir/identity.js';
 import type { ControlMessageOf, ReportedMember } from '../network/control-message.js';
 
@@ -15,12 +14,11 @@ export type Departure = { readonly stop: 'now' | 'permanently' } | { readonly re
 export function departure(
   identity: Identity,
   { members = [], version = 0, fate }: ControlMessageOf<'iam'>,
-  supportedLevel: number,
   hadLeader: boolean,
 ): Departure | undefined {
   if (version > 0 && fate?.[0] !== identity.memberId) return undefined;
   if (version > 0 && fate?.[1] === 'removed') return { stop: 'permanently' };
-  const replaced = replacement(identity, members, supportedLevel);
+  const replaced = replacement(identity, members);
   if (replaced !== undefined) return hadLeader ? { stop: 'now' } : { rejoin: replaced };
   if (version === 0) return { stop: 'now' };
   const message = 'the cluster dropped this member while it was unreachable; it rejoins as a new member';
@@ -36,13 +34,9 @@ export function departure(
  *
  * @param members from a member that has applied everything that this one knows to be committed
  */
-function replacement(
-  { name, memberId = 0 }: Identity,
-  members: readonly ReportedMember[],
-  supportedLevel: number,
-): CoterieError | undefined {
+function replacement({ name, memberId = 0 }: Identity, members: readonly ReportedMember[]): CoterieError | undefined {
   const successor = Math.max(0, ...members.filter((member) => member.name === name).map(({ id }) => id));
-  if (successor <= memberId || supportedLevel < featureLevels.endings) return undefined;
+  if (successor <= memberId) return undefined;
   const message =
     `the data directory of this peer belongs to member ${memberId}, but '${name}' has since become member ${successor}: was a ` +
     'snapshot or a copy restored? It is treated as empty, and the peer rejoins as a new member once no other process ' +

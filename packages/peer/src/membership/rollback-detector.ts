@@ -1,5 +1,4 @@
 import { CoterieError } from '@coterie/errors';
-import { featureLevels } from '@coterie/kv/commands';
 import type { CoreStatus, NodeId, RaftNode } from '@coterie/raft';
 import { isRolledBack } from '../network/ack-tracker.js';
 import { senderOf, type ControlMessage, type ControlMessageOf, type LogSample } from '../network/control-message.js';
@@ -20,8 +19,6 @@ export interface RollbackHost extends MemberContext {
 
 type LogReport = ControlMessageOf<'standing'>;
 
-/** The first feature level with `standing` messages. */
-const detectionLevel: number = featureLevels.endings;
 /** Unanswered requests and unchanged announcements are repeated at this interval, in heartbeats. */
 const againTicks = 10;
 /** An unreachable peer may be starting too. It is awaited for this fraction of an election timeout. */
@@ -42,7 +39,7 @@ const missedAfter = 5;
  */
 export class RollbackDetector {
   readonly #host: RollbackHost;
-  /** The links whose members support `standing` messages. */
+  /** The links to members of this cluster, with which `standing` messages are exchanged. */
   readonly #capable = new Set<NodeId>();
   readonly #answered = new Set<NodeId>();
   readonly #begunMs: number;
@@ -58,7 +55,6 @@ export class RollbackDetector {
     this.#host = host;
     this.#begunMs = this.#ledMs = host.now();
     this.#nonce = 1 + host.random.nextInt(2 ** 31);
-    if (host.supportedLevel < detectionLevel) host.transport.held = false;
   }
 
   /** Whether the startup check is still waiting for answers. */
@@ -68,8 +64,7 @@ export class RollbackDetector {
 
   /** Called on every heartbeat. */
   tick(status: CoreStatus, ask: (link: NodeId) => void): void {
-    const { transport, directory, supportedLevel } = this.#host;
-    if (supportedLevel < detectionLevel) return;
+    const { transport, directory } = this.#host;
     transport.acks.observeProgress(status);
     const again = this.#ticks++ % againTicks === 0;
     if (transport.held || again)
@@ -82,18 +77,18 @@ export class RollbackDetector {
 
   /** Handles a control message whose sender the transport has verified. */
   onControl(link: NodeId, message: ControlMessage): void {
-    const { identity, supportedLevel } = this.#host;
-    if (supportedLevel < detectionLevel || message.type === 'hashes' || message.type === 'rebuild') return;
+    const { identity } = this.#host;
+    if (message.type === 'hashes' || message.type === 'rebuild') return;
     const capable = message.state === 'member' && message.uid === identity.uid;
     if (message.type === 'standing') {
       if (capable) this.#onLogReport(link, message);
       return;
     }
-    if (capable && (message.supports ?? 1) >= detectionLevel) this.#capable.add(link);
+    if (capable) this.#capable.add(link);
     else this.#capable.delete(link);
     if (message.type !== 'iam' || this.#answered.has(link)) return;
     if (this.#capable.has(link)) this.#send(link, this.#host.node.status(), { asks: this.#nonce });
-    // The sender knows nothing about this disk, or cannot report it.
+    // The sender knows nothing about this disk.
     else this.#hasAnswered(link);
   }
 

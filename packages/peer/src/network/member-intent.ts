@@ -1,9 +1,5 @@
-import { featureLevels } from '@coterie/kv/commands';
 import type { Member } from './member-record.js';
 import { removalsOf, type Assignment } from './removals.js';
-
-/** From this level on, every leader keeps `byOption` and `advertised` when it rewrites a record. */
-export const intentLevel: number = featureLevels.jobRecords;
 
 /** What a member's record asks of the cluster. Only {@link intentOf} interprets the record's role. */
 export interface Intent {

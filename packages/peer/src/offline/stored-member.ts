@@ -1,5 +1,5 @@
 import { CoterieError, hasCode } from '@coterie/errors';
-import { featureLevels } from '@coterie/kv/commands';
+import { lowestServedLevel } from '@coterie/kv/commands';
 import { DataDir, diskPorts } from '@coterie/mvcc';
 import { foreignOwner } from '../data-dir/foreign-owner.js';
 import { parseIdentity, type Identity } from '../data-dir/identity.js';
@@ -84,9 +84,9 @@ async function replay(dir: PeerStorage, identity: Identity): Promise<Replicated 
   }
 }
 
-/** A cap never lowers the cluster's level. This is the lowest one with which a member detects a rolled-back disk. */
+/** The level is unknown, so this is the lowest that a member can be held at. A cap never lowers the cluster's level. */
 function withoutStore({ book }: Identity): Replicated {
-  return { members: book?.members ?? [], featureLevel: featureLevels.endings };
+  return { members: book?.members ?? [], featureLevel: lowestServedLevel };
 }
 
 function storedMemberOf(identity: Identity, { members, featureLevel }: Replicated): StoredMember {

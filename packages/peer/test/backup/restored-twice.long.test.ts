@@ -1,4 +1,3 @@
-import { newestFeatureLevel } from '@coterie/kv/commands';
 import { completeNodeOptions } from '@coterie/raft';
 import { systemRandom, systemWall } from '@coterie/system';
 import { Readable } from 'node:stream';
@@ -9,7 +8,7 @@ import { restoreBackupAt } from '../../src/offline/restore-backup.js';
 import { codeOf, Machine, SmallCluster, until } from '../integrity/small-cluster.js';
 
 function clusterOf(names: readonly string[]): SmallCluster {
-  const cluster = new SmallCluster(names, { featureLevel: newestFeatureLevel });
+  const cluster = new SmallCluster(names);
   onTestFinished(() => cluster.close());
   return cluster;
 }

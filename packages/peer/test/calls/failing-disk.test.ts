@@ -1,3 +1,4 @@
+import { newestFeatureLevel } from '@coterie/kv/commands';
 import { CoterieError } from '@coterie/errors';
 import { MemoryDisk } from '@coterie/mvcc/testing';
 import { completeNodeOptions, MemoryNetwork } from '@coterie/raft';
@@ -23,7 +24,7 @@ function newEngine(name: keyof typeof peers, network: MemoryNetwork, storage: Pe
     options: completeNodeOptions({}),
     limits: {},
     history: { revisions: 1000, ms: 1000, bytes: 1 << 20 },
-    featureLevel: 1,
+    featureLevel: newestFeatureLevel,
     requestTimeoutMs: 5000,
     closeTimeoutMs: 1000,
     logger: silent,

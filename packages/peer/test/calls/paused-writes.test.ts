@@ -7,6 +7,9 @@ test('if a member pauses writes, a write still waiting for its session is reject
   const cluster = new SmallCluster(['a'], { requestTimeoutMs: 20_000 });
   onTestFinished(() => cluster.close());
   await cluster.openAll();
+  // The first run has opened a session to raise the feature level.
+  await cluster.engine('a').close();
+  await cluster.openAll();
   const write = cluster.put('a', 'refused', 'v');
   const refusal = new CoterieError('ERR_CORRUPT', { message: 'the reason' });
   const paused = vi.spyOn(Running.prototype, 'divergence', 'get').mockReturnValue(refusal);

@@ -7,7 +7,7 @@ it('a stopping leader abandons a leadership transfer that hangs, even if a stall
   const time = new VirtualTime();
   const { clock } = new ProcessTime(time, () => false);
   const node = { leader: 1, isLeader: true, transferLeadership: () => true, status: () => ({ transferee: 2 }) };
-  const replica = { node, machine: { featureLevel: 1, logTimeMs: () => 0 }, logTimeMs: () => 0, proposer: { open: 0 } };
+  const replica = { node, machine: { logTimeMs: () => 0 }, logTimeMs: () => 0, proposer: { session: 0, open: 0 } };
   const parts = { storage: { leaving: () => undefined }, ports: { clock }, options: { electionTimeoutMs: 1_000 } };
   let stopped = false;
   // The first step is checked only after 5 ms.

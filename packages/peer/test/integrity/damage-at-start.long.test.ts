@@ -25,7 +25,7 @@ function voter(laterMs: number, bootId: string): Partial<PeerParts> {
 
 /** Leaves `a` stopped, with the key `token` in its checkpoint. The key has a TTL of an hour. */
 async function stopVoter(names: readonly string[]): Promise<void> {
-  cluster = new SmallCluster(names, { featureLevel: newestFeatureLevel });
+  cluster = new SmallCluster(names);
   const a = await cluster.open('a', voter(0, 'first'));
   await until('the newest feature level', () => a.replica?.machine.featureLevel === newestFeatureLevel);
   await a.write({ kind: 'put', key: 'token', value: Buffer.alloc(400), prev: false, ttlMs: hourMs }, {});

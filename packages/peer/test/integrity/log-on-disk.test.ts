@@ -1,4 +1,3 @@
-import { newestFeatureLevel } from '@coterie/kv/commands';
 import { completeNodeOptions } from '@coterie/raft';
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
@@ -14,7 +13,7 @@ afterEach(() => cluster.close());
 /** Members that keep no applied entries in memory, and write too little for a checkpoint. */
 async function start(names: readonly string[]): Promise<void> {
   const options = completeNodeOptions({ electionTimeoutMs: 1000, heartbeatMs: 25, logMemoryBytes: 0 });
-  cluster = new SmallCluster(names, { options, featureLevel: newestFeatureLevel });
+  cluster = new SmallCluster(names, { options });
   const storage = (name: string) => cluster.machines[name]!.storage({ checkpointBytes: 64 << 20 });
   const engines = await Promise.all(names.map((name) => cluster.open(name, { storage: storage(name) })));
   await Promise.all(engines.map((engine) => engine.ready(null, { timeoutMs: 20_000 })));

@@ -1,4 +1,5 @@
 import { CoterieError } from '@coterie/errors';
+import { newestFeatureLevel } from '@coterie/kv/commands';
 import type { DataDirPorts } from '@coterie/mvcc';
 import { MemoryDisk, ModelOrderedStores } from '@coterie/mvcc/testing';
 import { completeNodeOptions, MemoryNetwork } from '@coterie/raft';
@@ -74,7 +75,7 @@ export class SmallCluster {
       options: completeNodeOptions({ electionTimeoutMs: 250, heartbeatMs: 25, trailingEntries: 0 }),
       limits: {},
       history: { revisions: 1e6, ms: 1e9, bytes: 1e9 },
-      featureLevel: 1,
+      featureLevel: newestFeatureLevel,
       // A background scrub could find damage before the read that a test makes for it.
       integrity: { scrub: { periodMs: 0, bytesPerSecond: 1 } },
       requestTimeoutMs: 5000,

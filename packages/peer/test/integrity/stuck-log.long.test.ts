@@ -1,4 +1,3 @@
-import { newestFeatureLevel } from '@coterie/kv/commands';
 import { afterEach, expect, test } from 'vitest';
 import type { PeerStorage } from '../../src/data-dir/storage.js';
 import { codeOf, Machine, SmallCluster, until } from './small-cluster.js';
@@ -40,7 +39,7 @@ class StuckDisk {
 }
 
 async function begin(): Promise<string> {
-  cluster = new SmallCluster(['a', 'b', 'c'], { featureLevel: newestFeatureLevel, closeTimeoutMs: 800 });
+  cluster = new SmallCluster(['a', 'b', 'c'], { closeTimeoutMs: 800 });
   await cluster.openAll();
   return cluster.followers[0]!;
 }

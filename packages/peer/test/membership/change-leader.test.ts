@@ -1,4 +1,3 @@
-import { featureLevels } from '@coterie/kv/commands';
 import type { ConfChange } from '@coterie/raft';
 import { expect, test } from 'vitest';
 import { ChangeLeader } from '../../src/membership/change-leader.js';
@@ -30,7 +29,8 @@ function leaderOf(count: number, { learner, request, step }: Change): (up: numbe
     directory: { members, version: 20 },
     identity: {},
     electionTimeoutMs: 1000,
-    featureLevel: () => featureLevels.membership,
+    servedLevel: 9,
+    featureLevel: () => 9,
     status: () => status,
     termAt: () => 2,
     now: () => 0,

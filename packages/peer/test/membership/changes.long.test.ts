@@ -148,18 +148,4 @@ describe.concurrent('membership changes', { timeout: 90_000 }, () => {
     await cluster.open('b', { dataDir: cluster.dir('b'), cluster: { peers } }, 'fourth');
     await until('b is at its new address', isAt('b', peers.b));
   });
-
-  test('below feature level 5, add and leave are refused, and a join waits until the level rises', async () => {
-    await using cluster = new GrowingCluster();
-    const [a] = await cluster.found(['a'], ['a'], { featureLevelMax: 4 });
-    const refusal = { code: 'ERR_FEATURE_LEVEL', level: 5, outcome: 'not-applied' };
-    await expect(a!.members.add('b', await cluster.url('b'))).rejects.toMatchObject(refusal);
-    await expect(a!.leave()).rejects.toMatchObject(refusal);
-    const b = await cluster.start('b', ['a']);
-    await untilProblem(b, /feature level 5/);
-    await a!.close();
-    await cluster.join('a', ['b']);
-    await b.ready();
-    expect(roster(b)).toBe('a b');
-  });
 });

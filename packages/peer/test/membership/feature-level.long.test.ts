@@ -1,4 +1,3 @@
-import { prefixRange } from '@coterie/kv/commands';
 import { completeNodeOptions, MemoryNetwork } from '@coterie/raft';
 import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -62,45 +61,44 @@ async function upgrade(name: Name, featureLevel: number): Promise<PeerEngine> {
 }
 
 const levels = (): number[] => [...running.values()].map((engine) => engine.replica?.machine.featureLevel ?? 0);
-const quota = { kind: 'setQuota', prefix: 'a', bytes: 50, range: prefixRange('a') } as const;
+const restart = { kind: 'add', key: 'n', delta: 1, ttlMs: 60_000, restartTtl: true } as const;
 const put = (key: string) => ({ kind: 'put', key, value: new Uint8Array(50), prev: false }) as const;
 
 test('a rolling upgrade raises the feature level after the last member, and older builds then fail', async () => {
-  await Promise.all((['a', 'b', 'c'] as const).map((name) => start(name, 1)));
+  await Promise.all((['a', 'b', 'c'] as const).map((name) => start(name, 9)));
   await Promise.all([...running.values()].map((engine) => engine.ready(null, {})));
   for (const name of ['a', 'b'] as const) {
-    const engine = await upgrade(name, 2);
+    const engine = await upgrade(name, 10);
     // Builds of both levels work side by side, and each can lead. The new level is not active yet.
     await engine.write(put(name), {});
     await engine.transferLeadership({ to: name }, {});
-    const refused = { code: 'ERR_FEATURE_LEVEL', level: 2, supported: 1, outcome: 'not-applied' };
-    await expect(engine.write(quota, { timeoutMs: 1500 })).rejects.toMatchObject(refused);
-    expect(levels()).toEqual([1, 1, 1]);
+    const refused = { code: 'ERR_FEATURE_LEVEL', level: 10, supported: 9, outcome: 'not-applied' };
+    await expect(engine.write(restart, {})).rejects.toMatchObject(refused);
+    expect(levels()).toEqual([9, 9, 9]);
   }
-  const last = await upgrade('c', 2);
-  await vi.waitFor(() => expect(levels()).toEqual([2, 2, 2]), { timeout: 20_000 });
-  await last.write(quota, {});
-  await expect(last.write(put('ax'), {})).rejects.toMatchObject({ code: 'ERR_NO_SPACE' });
+  const last = await upgrade('c', 10);
+  await vi.waitFor(() => expect(levels()).toEqual([10, 10, 10]), { timeout: 20_000 });
+  await last.write(restart, {});
   // The status is refreshed only periodically.
-  await vi.waitFor(() => expect(last.status).toMatchObject({ featureLevel: 2 }), { timeout: 20_000 });
+  await vi.waitFor(() => expect(last.status).toMatchObject({ featureLevel: 10 }), { timeout: 20_000 });
 
   // The level of this one is in its checkpoint, that of the others in their logs.
   await last.write({ kind: 'compact', revision: 3, physical: true }, {});
 
   await stop('b');
-  const { reason, error } = await (await start('b', 1)).stopped(null, {});
+  const { reason, error } = await (await start('b', 9)).stopped(null, {});
   expect({ reason, code: error?.code }).toEqual({ reason: 'failed', code: 'ERR_FEATURE_LEVEL' });
-  await upgrade('b', 2);
+  await upgrade('b', 10);
 
   await stop('c');
-  await expect(start('c', 1)).rejects.toMatchObject({ code: 'ERR_FEATURE_LEVEL', level: 2, supported: 1 });
+  await expect(start('c', 9)).rejects.toMatchObject({ code: 'ERR_FEATURE_LEVEL', level: 10, supported: 9 });
 
   rmSync(join(directory, 'c'), { recursive: true });
-  const wiped = await start('c', 1);
+  const wiped = await start('c', 9);
   await expect(wiped.ready(null, { timeoutMs: 20_000 })).rejects.toMatchObject({
     code: 'ERR_FEATURE_LEVEL',
-    level: 2,
-    supported: 1,
+    level: 10,
+    supported: 9,
   });
-  expect((await upgrade('c', 2)).replica?.machine.featureLevel).toBe(2);
+  expect((await upgrade('c', 10)).replica?.machine.featureLevel).toBe(10);
 }, 120_000);

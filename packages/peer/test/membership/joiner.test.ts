@@ -112,6 +112,7 @@ class TestPeer {
       problem: () => undefined,
       now: () => 0,
       supportedLevel: 1,
+      servedLevel: 1,
       featureLevel: () => 1,
       raiseLevel: () => undefined,
     });

@@ -34,14 +34,15 @@ function admitted(
   route: JoinRoute = { credential: 'cluster' },
   more: Partial<AdmissionContext> = {},
 ): ReturnType<typeof admit> {
-  const request = { type: 'join', incarnation: 'new', state: 'empty', names: [join.name], supports: 5 } as const;
+  const request = { type: 'join', incarnation: 'new', state: 'empty', names: [join.name], supports: 9 } as const;
   return admit({ ...request, url: `m://${join.name}`, unlisted: true, ...join }, route, {
     members,
     founders,
     electionTimeoutMs,
     retired: [],
     clientNames: ['billing'],
-    featureLevel: 5,
+    featureLevel: 9,
+    servedLevel: 9,
     sameList: 'link' in route,
     hasRequests: true,
     checkAddress: () => undefined,
@@ -139,10 +140,9 @@ describe('the leader', () => {
     expect(nextEdit([...three, joiner(9, 'c')], rules, 0)).toEqual({ remove: [9] });
   });
 
-  test('drops a learner with a duplicate name, recorded at feature levels 1 to 4, once the level allows', () => {
+  test('drops a learner with a duplicate name, recorded at feature levels 1 to 4', () => {
     const members = [...three, voter(9, 'c', { voter: false, ...down(100) })];
     expect(nextEdit(members, rules, 0)).toEqual({ remove: [9] });
-    expect(nextEdit(members, { ...rules, joinTimeoutMs: Infinity }, 0)).toBeUndefined();
   });
 
   test('replaces a voter with a joiner of another name only if it is silent and has the same address', () => {

@@ -5,7 +5,6 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { openPeer, restoreBackup, type Peer, type PeerOptions } from '../../src/index.js';
-import { until } from '../integrity/small-cluster.js';
 import { roster, untilRoster, type More } from './growing-cluster.js';
 
 const deadAfterMs = 1500;
@@ -216,51 +215,4 @@ test('after 129 removals, members that autopilot dropped can rejoin, but a remov
   await untilRoster(a, 'a');
   await peers.ready('bc', through('a'));
   await expect(peers.ready('d', through('a'))).rejects.toMatchObject({ code: 'ERR_REMOVED' });
-});
-
-describe('below feature level 5', () => {
-  test('lost members can be removed permanently, and the level then rises', async () => {
-    await using peers = new Peers();
-    const held = await peers.ready('abcde', { ...listOf('abcde'), featureLevelMax: 4 });
-    await until('the level is 4', () => held.every((peer) => peer.status().featureLevel === 4));
-    await Promise.all(held.map((peer) => peer.close()));
-    const all = await peers.ready('abc', listOf('abcde'));
-    const follower = all.find((peer) => peer.status().role !== 'leader')!;
-    await expect(follower.members.add('f', 'memory://f', { timeoutMs: 2000 })).rejects.toMatchObject({
-      code: 'ERR_FEATURE_LEVEL',
-      message: expect.stringMatching(/'d', 'e'.*remove/),
-    });
-    await follower.members.remove('d');
-    expect(follower.status().featureLevel).toBe(4);
-    await follower.members.remove('e');
-    await until('the level rises', () => follower.status().featureLevel > 4);
-    await peers.ready('f', through('a'));
-    await expect(peers.ready('d', listOf('abcde'))).rejects.toMatchObject({ code: 'ERR_REMOVED' });
-  });
-
-  test('a lost member is replaced through cluster.join, once all others support the level', async () => {
-    await using peers = new Peers();
-    const held = await peers.ready('abcde', { ...listOf('abcde'), featureLevelMax: 4 });
-    await until('the level is 4', () => held.every((peer) => peer.status().featureLevel === 4));
-    await Promise.all(held.map((peer) => peer.close()));
-    const [a] = await peers.ready('abc', listOf('abcde'));
-    const e = await peers.open('e', { ...through('a'), dataDir: peers.dir('new'), advertise: 'memory://new' });
-    await until('the join waits', () =>
-      (e.status().problems ?? []).some(({ message }) => message.includes('feature level')),
-    );
-    await a!.members.remove('d');
-    await e.ready({ timeoutMs: 15_000 });
-    await untilRoster(a!, 'a b c e');
-    await until('the level rises', () => e.status().featureLevel > 4);
-  });
-
-  test("members.remove is refused while a running member's featureLevelMax caps the level", async () => {
-    await using peers = new Peers();
-    const held = peers.ready('de', { ...listOf('abcde'), featureLevelMax: 4 });
-    const [[a], [, e]] = await Promise.all([peers.ready('abc', listOf('abcde')), held]);
-    await peers.kill(e!);
-    const refusal = { code: 'ERR_FEATURE_LEVEL', outcome: 'not-applied' };
-    const removal = (name: string): Promise<void> => a!.members.remove(name, { timeoutMs: 5000 });
-    await Promise.all('bde'.split('').map((name) => expect(removal(name)).rejects.toMatchObject(refusal)));
-  });
 });

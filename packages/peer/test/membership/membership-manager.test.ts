@@ -27,7 +27,6 @@ const voter = (id: number, name: string) => ({ id, name, incarnation: `${name}1`
 function managerOf(
   status: object,
   members: readonly Member[] = [],
-  supportedLevel = 1,
 ): {
   readonly manager: MembershipManager;
   readonly removals: () => number;
@@ -48,8 +47,9 @@ function managerOf(
     replaced: ({ message }) => void replaced.push(message),
     problem: (_error, { name, reason }) => void problems.push(`${name} ${reason}`),
     now: () => 0,
-    supportedLevel,
-    featureLevel: () => 1,
+    supportedLevel: 9,
+    servedLevel: 9,
+    featureLevel: () => 9,
     raiseLevel: () => undefined,
   });
   return { manager, removals: () => removed, replaced, problems };
@@ -109,8 +109,8 @@ test('a learner treats itself as removed when another learner reports a newer me
 });
 
 test('a member whose name has a newer id rejoins, but stops if it was removed, or replaced while running', () => {
-  const told = (listed: readonly (readonly [number, string])[], leader = 0, level = 3): readonly [number, number] => {
-    const { manager, removals, replaced } = managerOf({ leader }, [], level);
+  const told = (listed: readonly (readonly [number, string])[], leader = 0): readonly [number, number] => {
+    const { manager, removals, replaced } = managerOf({ leader });
     manager.tick();
     const members = [voter(1, 'a'), voter(2, 'b'), ...listed.map(([id, name]) => voter(id, name))];
     manager.onControl(1, description({ members, appliedIndex: 90 }));
@@ -124,7 +124,6 @@ test('a member whose name has a newer id rejoins, but stops if it was removed, o
   expect(told([[3, 'c']])).toEqual([0, 1]);
   // Another process of its name took its place.
   expect(told([[80, 'c']], 1)).toEqual([0, 1]);
-  expect(told([[80, 'c']], 0, 2)).toEqual([0, 1]);
 });
 
 test('a new member is not treated as removed by a member that has not applied its join yet', () => {
@@ -132,33 +131,4 @@ test('a new member is not treated as removed by a member that has not applied it
   manager.tick();
   manager.onControl(1, description({ members: [voter(1, 'a'), voter(2, 'b'), voter(3, 'c')], appliedIndex: 50 }));
   expect(removals()).toBe(0);
-});
-
-test('a discovered founder that never answers does not keep the cluster below feature level 5', () => {
-  const raisedAfter = (heartbeats: number, link: object): number | undefined => {
-    const founders = ['a', 'b', 'c'].map((name) => ({ name, url: `m://${name}`, incarnation: `${name}1`, ...link }));
-    const conf = { ...nobody, voters: [1, 2, 3] };
-    let raised: number | undefined;
-    const manager = new MembershipManager({
-      diverged: () => expect.fail('the member was stopped'),
-      directory: directoryOf('c', []),
-      identity: { format: 1, clusterId: 'x', name: 'c', incarnation: 'c1', uid: 7, memberId: 3, founders },
-      status: () => ({ id: 3, role: 'leader', leader: 3, applied: 1, commit: 1, conf, progress: [] }) as never,
-      send: () => undefined,
-      removed: () => undefined,
-      replaced: () => undefined,
-      problem: () => undefined,
-      now: () => 0,
-      supportedLevel: 6,
-      featureLevel: () => 1,
-      raiseLevel: (level) => void (raised = level),
-    });
-    manager.levels.record(1, 6);
-    for (let i = 0; i < heartbeats; i++) manager.tick();
-    return raised;
-  };
-  expect(raisedAfter(10, { link: 2000 })).toBeUndefined();
-  expect(raisedAfter(50, { link: 2000 })).toBe(5);
-  // A listed founder may run an older build.
-  expect(raisedAfter(50, {})).toBeUndefined();
 });

@@ -1,4 +1,3 @@
-import { newestFeatureLevel } from '@coterie/kv/commands';
 import { completeNodeOptions } from '@coterie/raft';
 import { afterEach, expect, test } from 'vitest';
 import { codeOf, Machine, SmallCluster, until } from '../integrity/small-cluster.js';
@@ -7,7 +6,7 @@ let cluster: SmallCluster;
 afterEach(() => cluster.close());
 
 async function three(): Promise<SmallCluster> {
-  cluster = new SmallCluster(['a', 'b', 'c'], { featureLevel: newestFeatureLevel });
+  cluster = new SmallCluster(['a', 'b', 'c']);
   await cluster.openAll();
   return cluster;
 }
@@ -207,7 +206,7 @@ test.each([
   'a returning member with a diverged log fails with ERR_CORRUPT if %s has the deciding entry only on disk',
   async (_, { lost, since }) => {
     const options = completeNodeOptions({ electionTimeoutMs: 1000, heartbeatMs: 50, logMemoryBytes: 0 });
-    cluster = new SmallCluster(['a', 'b', 'c'], { featureLevel: newestFeatureLevel, options });
+    cluster = new SmallCluster(['a', 'b', 'c'], { options });
     await cluster.openAll();
     await cluster.put('a', 'k', 'old');
     for (const name of ['b', 'c']) await read(name, 'k');

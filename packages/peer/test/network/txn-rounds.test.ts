@@ -56,7 +56,7 @@ test('a gateway limits an account to four concurrent range deletes, but does not
     return finished;
   };
   const rights = new Rights('one', { roles: { '': 'write' } });
-  const user = new GatewayUser({ write } as unknown as GatewayEngine, {} as never, rights);
+  const user = new GatewayUser({ write } as unknown as GatewayEngine, rights);
   const writes = Array.from({ length: 10 }, () => [
     user.write({ kind: 'delete', range: { start: 'a', end: 'b' }, prev: false }),
     user.write({ kind: 'put', key: 'k', value: new Uint8Array(0), prev: false }),
@@ -81,17 +81,13 @@ test('a round submits eight times as many batches only if the previous one succe
 });
 
 test.each([
-  [7, 1000, true],
-  [7, 4 << 20, false],
-  [6, 0, false],
-])(
-  'a round counts as cheap only from feature level 7 and if it reads little (level %i, %i bytes: %s)',
-  async (featureLevel, bytes, cheap) => {
-    const machine = { featureLevel, replayBytes: 1 << 30 };
-    const queue = { write: () => nextTurn().then(() => (machine.replayBytes += bytes)) };
-    expect(await endOfRound({ machine, queue } as never)).toBe(cheap);
-  },
-);
+  [1000, true],
+  [4 << 20, false],
+])('a round counts as cheap if it reads little (%i bytes: %s)', async (bytes, cheap) => {
+  const machine = { replayBytes: 1 << 30 };
+  const queue = { write: () => nextTurn().then(() => (machine.replayBytes += bytes)) };
+  expect(await endOfRound({ machine, queue } as never)).toBe(cheap);
+});
 
 const puts = (prev: boolean) => {
   const put = { kind: 'put', key: 'k', value: new Uint8Array(0), prev } as const;
@@ -108,7 +104,7 @@ test("a gateway's queued read-heavy write fails at its deadline or abort; plain 
   const write = (_: unknown, { timeoutMs }: { timeoutMs?: number }) =>
     new Promise<void>((end) => open.push({ timeoutMs, end }));
   const rights = new Rights('one', { roles: { '': 'admin' } });
-  const user = new GatewayUser({ write } as unknown as GatewayEngine, {} as never, rights, {}, 50);
+  const user = new GatewayUser({ write } as unknown as GatewayEngine, rights, {}, 50);
   const abort = new AbortController();
   for (const prev of [true, false, false]) void user.write(puts(prev));
   const aborted = user.write(puts(true), { signal: abort.signal, timeoutMs: 0 });

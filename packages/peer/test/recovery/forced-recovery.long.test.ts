@@ -10,11 +10,6 @@ const written = 300;
 
 afterEach(async () => expect(await endProcesses()).toEqual([]));
 
-/** From feature level 3 on. */
-async function raisesRevisions(cluster: PeerCluster): Promise<void> {
-  await until('level 3', async () => ((await cluster.status('c')).featureLevel >= 3 ? true : undefined));
-}
-
 test('a forced recovery makes the survivor of a lost quorum a new cluster, which wiped peers join', async () => {
   await using cluster = await (await PeerCluster.of(names)).startReady();
   await cluster.at('a').call('putMany', 'k', written, 50);
@@ -56,7 +51,6 @@ test('a forced recovery makes the survivor of a lost quorum a new cluster, which
 test('bumpRevisions puts new revisions above those that the survivor never received', async () => {
   await using cluster = await (await PeerCluster.of(names)).startReady();
   await cluster.at('a').call('putMany', 'k', 20, 10);
-  await raisesRevisions(cluster);
   await cluster.kill('c');
   const lost = await cluster.at('a').call<{ revision: number }>('put', 'lock', 'taken, and never known to c');
   for (const name of ['a', 'b']) {
@@ -99,7 +93,6 @@ test('a member of the old cluster is told to empty its directory, and does not d
 test('a recovered member can be recovered again', async () => {
   await using cluster = await (await PeerCluster.of(names)).startReady();
   await cluster.at('a').call('putMany', 'k', 20, 10);
-  await raisesRevisions(cluster);
   // The survivor must have them too, although the two others were enough to acknowledge them.
   expect(await cluster.at('c').call<unknown[]>('entries', 'k')).toHaveLength(20);
   for (const name of names) await cluster.kill(name);

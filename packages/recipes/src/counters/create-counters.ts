@@ -8,7 +8,7 @@ export interface CounterBounds {
   min?: number | undefined;
   max?: number | undefined;
   /**
-   * If this addition creates the counter, it returns to 0 after this time. Needs feature level 7. From level 10, the
+   * If this addition creates the counter, it returns to 0 after this time. From feature level 10, the
    * same applies to a counter that has no TTL and is at or below 0.
    */
   ttlMs?: number | undefined;

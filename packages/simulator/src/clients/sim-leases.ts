@@ -1,5 +1,6 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import { createKv, KvLifecycle, type Kv, type Lease } from '@coterie/kv';
+import { featureLevels } from '@coterie/kv/commands';
 import { SeededRandom } from '@coterie/raft/testing';
 import type { ClientHost } from './client-host.js';
 import type { SimWorld } from '../sim-world.js';
@@ -191,7 +192,12 @@ class LeaseClient {
     const kind = this.#shared.variesAdds ? addKinds[this.#adds++ % addKinds.length] : 'hit';
     const key = `leased/${kind === 'refunded' ? kind : 'counter'}/${ttlMs}`;
     if (kind === 'refunded') await kv.add(key, -1, { timeoutMs });
+    // A cluster stays at level 9 until every member has reported, and there a refunded counter stays permanent.
+    const renewsRefunded = this.#shared.world.alive.some(
+      ({ engine }) => (engine.replica?.machine.featureLevel ?? 0) >= featureLevels.counterTtls,
+    );
     const { value, remainingMs } = await kv.add(key, 1, { ttlMs, restartTtl: kind === 'restart', timeoutMs });
+    if (kind === 'refunded' && !renewsRefunded && remainingMs === undefined) return;
     const isNewTtl = kind === 'restart' || (kind === 'hit' && value === 1);
     if (remainingMs === undefined || remainingMs > ttlMs || (isNewTtl && remainingMs < ttlMs))
       this.#shared.world.report(`lease: the counter ${key} is at ${value}, and has ${remainingMs} ms left`);

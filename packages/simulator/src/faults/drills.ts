@@ -312,9 +312,7 @@ const drills: Record<DrillName, Drill> = {
     const { leader } = world;
     const [away, back] = followers(context);
     if (leader === undefined || away === undefined || back === undefined || world.alive.length > 3) return t / 4;
-    // A member that holds the feature level back takes no part in rollback detection.
-    const detectable = world.time.now >= world.parameters.heldMs && !world.alive.some((member) => member.holdsLevel);
-    if (!detectable || back.machine.setBack !== undefined || !world.atlas.mayLose(back)) return t / 4;
+    if (back.machine.setBack !== undefined || !world.atlas.mayLose(back)) return t / 4;
     const copy = back.machine.copyDisks();
     const { id } = nodeOf(back)!.status();
     isolate(context, away, 0);

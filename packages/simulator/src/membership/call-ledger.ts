@@ -39,7 +39,6 @@ export class CallLedger {
       ...kinds.map((kind) => `${kind} acknowledged`),
       'call refused',
       'call refused with ERR_CONFLICT',
-      'call refused with ERR_FEATURE_LEVEL',
       'call with unknown outcome',
       'bad URL refused',
     ]);
@@ -132,8 +131,7 @@ export class CallLedger {
     }
     call.outcome = 'refused';
     world.counts.add('call refused');
-    if (error.code === 'ERR_CONFLICT' || error.code === 'ERR_FEATURE_LEVEL')
-      world.counts.add(`call refused with ${error.code}`);
+    if (error.code === 'ERR_CONFLICT') world.counts.add('call refused with ERR_CONFLICT');
     if ('url' in request && !isDialable(request.url)) world.counts.add('bad URL refused');
   }
 

@@ -1,4 +1,4 @@
-import { featureLevels } from '@coterie/kv/commands';
+import { lowestServedLevel } from '@coterie/kv/commands';
 import type { SeededRandom } from '@coterie/raft/testing';
 import { shuffled } from '../faults/fault-family.js';
 import { bootstrapsAlone, type Host } from './host.js';
@@ -16,7 +16,7 @@ export class Hosting {
   constructor(world: MembershipWorld, random: SeededRandom) {
     this.#world = world;
     this.#random = random;
-    world.counts.declare(['member lost below level 5']);
+    world.counts.declare(['member lost below level 9']);
   }
 
   /** Creates a host without starting it. Some get the address of a machine that is gone. */
@@ -57,8 +57,8 @@ export class Hosting {
   destroy(host: Host): boolean {
     const world = this.#world;
     if (!this.#mayTake(host)) return false;
-    if (world.recordOf(host) !== undefined && world.featureLevel < featureLevels.membership)
-      world.counts.add('member lost below level 5');
+    if (world.recordOf(host) !== undefined && world.featureLevel < lowestServedLevel)
+      world.counts.add('member lost below level 9');
     world.destroy(host);
     return true;
   }

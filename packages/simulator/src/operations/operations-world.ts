@@ -1,3 +1,4 @@
+import { firstFeatureLevel, lowestServedLevel } from '@coterie/kv/commands';
 import { CoterieError } from '@coterie/errors';
 import type { PeerParts } from '@coterie/peer/parts';
 import type { NodeId } from '@coterie/raft';
@@ -16,7 +17,6 @@ export interface Settings {
   readonly join: readonly string[] | undefined;
   /** The highest feature level of the installed build. */
   readonly featureLevel: number;
-  readonly featureLevelMax?: number;
 }
 
 /** Large values have keys from here on, which the checks do not read. */
@@ -81,7 +81,10 @@ export class OperationsWorld extends SimWorld {
   }
 
   protected optionsOf(name: string): Partial<PeerParts> {
-    const { listed, join, ...build } = this.settings.get(name)!;
+    const { listed, join, featureLevel } = this.settings.get(name)!;
+    // Releases up to 0.9.0 serve at any level.
+    const build =
+      featureLevel > lowestServedLevel ? { featureLevel } : { featureLevel, servedLevel: firstFeatureLevel };
     return { ...build, peers: this.urlsOf(listed), join: join && (() => Object.values(this.urlsOf(join))) };
   }
 

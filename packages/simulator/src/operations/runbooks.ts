@@ -1,5 +1,5 @@
 import type { Consistency } from '@coterie/kv';
-import { newestFeatureLevel } from '@coterie/kv/commands';
+import { lowestServedLevel, newestFeatureLevel } from '@coterie/kv/commands';
 import type { DataDirReport } from '@coterie/peer';
 import type { SeededRandom } from '@coterie/raft/testing';
 import { shuffled } from '../faults/fault-family.js';
@@ -50,9 +50,9 @@ export class Runbooks implements Record<RunbookName, () => Promise<void>> {
     const steps = this.#steps;
     const { names, operations, settings } = this.#world;
     const listed = names.slice(0, operations.founders);
-    for (const name of names) settings.set(name, { listed, join: undefined, featureLevel: newestFeatureLevel });
+    for (const name of names) settings.set(name, { listed, join: undefined, featureLevel: operations.firstLevel });
     steps.setMembers(listed);
-    for (const name of listed) steps.start(name, { featureLevel: operations.firstLevel });
+    for (const name of listed) steps.start(name);
     for (const name of listed) await steps.ready(name);
     while (steps.members.length < 3) await steps.add();
   }
@@ -138,15 +138,34 @@ export class Runbooks implements Record<RunbookName, () => Promise<void>> {
     return this.#restartEach({});
   }
 
-  /** Installs the newest build with the level held, then releases the level. */
+  /** Takes one of the two ways from an old release: a roll through 0.9.0, or a stop of all members. */
   async upgrade(): Promise<void> {
-    const world = this.#world;
+    const steps = this.#steps;
+    const { operations, settings } = this.#world;
     await this.backup();
-    await this.#restartEach({ featureLevel: newestFeatureLevel, featureLevelMax: world.operations.firstLevel });
-    await this.#restartEach({ featureLevelMax: newestFeatureLevel });
-    this.#steps.pending = 'the feature level to rise';
-    await world.until(() => world.leader?.engine.status.featureLevel === newestFeatureLevel);
-    world.counts.add('cluster upgraded');
+    if (this.#random.chance(0.5)) {
+      await this.#restartEach({ featureLevel: lowestServedLevel });
+      await this.#awaitLevel(lowestServedLevel);
+      await this.#restartEach({ featureLevel: newestFeatureLevel });
+    } else {
+      for (const name of steps.members) await steps.stop(name);
+      // A quorum must serve without the last member. With autopilot, that member may have kept the only vote.
+      const [late, ...others] = shuffled(this.#random, steps.members) as [string, ...string[]];
+      for (const name of others) steps.start(name, { featureLevel: newestFeatureLevel });
+      if (!operations.autopilot) for (const name of others) await steps.ready(name);
+      steps.start(late, { featureLevel: newestFeatureLevel });
+      for (const name of steps.members) await steps.ready(name);
+    }
+    // The spare machines get the new build too.
+    for (const [name, each] of settings) settings.set(name, { ...each, featureLevel: newestFeatureLevel });
+    await this.#awaitLevel(newestFeatureLevel);
+    this.#world.counts.add('cluster upgraded');
+  }
+
+  async #awaitLevel(level: number): Promise<void> {
+    const world = this.#world;
+    this.#steps.pending = `feature level ${level}`;
+    await world.until(() => (world.leader?.engine.status.featureLevel ?? 0) >= level);
   }
 
   async replaceDisks(): Promise<void> {
