@@ -33,7 +33,7 @@ const all = ['{packages,examples,benchmarks}/**/test/**/*.test.ts', 'scripts/tes
 const long = '**/*.long.test.ts';
 const released = [
   'packages/coterie/test/released/{data,features,group-data,paged,queues,state-machine,stopped-by-apply}.long.test.ts',
-  'packages/coterie/test/released/{programs,upgrade,{queue,topic,session,expire}-upgrade}.long.test.ts',
+  'packages/coterie/test/released/{old-levels,programs,upgrade,{queue,topic,session,expire}-upgrade}.long.test.ts',
   'packages/coterie/test/compare/releases.long.test.ts',
   'packages/raft/test/core/released-core.long.test.ts',
   'scripts/test/exports.long.test.ts',
