@@ -79,7 +79,7 @@ test('a member of the old cluster is told to empty its directory, and does not d
   await cluster.at('a').call('put', 'new', 'era');
   await cluster.start('c');
   await expect(cluster.at('c').call('ready', { timeoutMs: 4000 })).rejects.toThrow(
-    /another cluster.*Empty the data directory/,
+    /another cluster.*move its data directory aside/,
   );
   expect((await cluster.status('a')).role).toBe('leader');
   // With an empty directory, it can join.
