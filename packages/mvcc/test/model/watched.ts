@@ -119,9 +119,9 @@ export class Watched {
     const told = initial.flatMap(({ events }) => events);
     const expected = shownEvents(this.#model.initialEvents(this.#request, revision));
     expect(plain(told)).toEqual(plain(synced < 0 ? expected.slice(0, told.length) : expected));
-    for (const each of [...initial, ...this.#got.slice(synced, synced + 1)]) {
-      if (synced >= 0) expect(each.revision).toBe(revision);
-    }
+    // Only the whole state has a revision from which a watch may resume.
+    for (const each of initial) expect(each.revision).toBe(0);
+    if (synced >= 0) expect(this.#got[synced]!.revision).toBe(revision);
     this.#counts.add('a watch was given an initial state', told.length > 0);
   }
 
