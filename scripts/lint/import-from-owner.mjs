@@ -2,8 +2,6 @@ import fs from 'node:fs';
 import ts from 'typescript';
 
 const mvcc = '@coterie/mvcc';
-/** The one package that mvcc re-exports as a whole: it owns every name that the entry file does not list. */
-const wholesale = '@coterie/kv';
 
 /** Maps each name that mvcc's entry file lists to the package entry that defines it. */
 function readOwners() {
@@ -22,7 +20,7 @@ function readOwners() {
 const owners = readOwners();
 
 /**
- * `@coterie/mvcc` re-exports names of the packages below it, because released programs import them from there. Inside
+ * `@coterie/mvcc` re-exports names of the packages below it, because users install only that package. Inside
  * the project, such imports hide which package a file depends on.
  *
  * @type {import('eslint').Rule.RuleModule}
@@ -32,7 +30,7 @@ export const importFromOwner = {
   create(context) {
     /** @param {any} node @param {string} name */
     const check = (node, name) => {
-      const owner = owners.get(name) ?? wholesale;
+      const owner = owners.get(name) ?? mvcc;
       if (owner !== mvcc) context.report({ node, messageId: 'owner', data: { name, owner } });
     };
     return {

@@ -7,33 +7,13 @@ import { publicNames } from '../released/public-names.mjs';
 import { checkout, installRelease, lastRelease } from '../../packages/coterie/test/released/released-build.mjs';
 
 /**
- * The public names that the next release adds, as `import path: name`. Add only what users or other packages need.
- * Empty the list when that release is stored.
+ * The public names that the next release adds, as `import path: name`. Add only what the manual shows, and the
+ * types that this needs. Empty the list when that release is stored.
  */
-const additions: string[] = Object.entries({
-  mvcc: [
-    ...[
-      'Jsonified',
-      'LeaseExpiry',
-      'MachineClocks',
-      'TimeAnchor',
-      'chargeRestored',
-      'expiryCommands',
-      'sparingCommands',
-    ],
-    ...['checkBump', 'checkDirectory', 'checkDirectoryOrMemory', 'inMemory', 'pacingRetries'],
-  ],
-  raft: ['OutagePort'],
-  'transport-ws': ['checkTlsOptions'],
-}).flatMap(([entry, names]) => names.flatMap((name) => [`@coterie/${entry}: ${name}`, `coterie/${entry}: ${name}`]));
-additions.push(
-  'coterie: Jsonified',
-  // For the console and the command line.
-  ...[
-    ...['NamespaceDraft', 'QueuePlace', 'cancelJob', 'decodeJob', 'failedStatus', 'getStoredJob'],
-    ...['impliedType', 'jsonTypeOf', 'listStoredJobs', 'queuePlaceOf'],
-  ].map((name) => `@coterie/recipes/layout: ${name}`),
-);
+const additions: string[] = [
+  ...['coterie', 'coterie/mvcc', '@coterie/mvcc'].map((entry) => `${entry}: Jsonified`),
+  ...['coterie/raft', '@coterie/raft'].map((entry) => `${entry}: OutagePort`),
+];
 
 function namesOf(release: string): ExportedNames {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-exports-'));

@@ -142,11 +142,11 @@ describe('imports through mvcc', () => {
     ['Kv from @coterie/kv', peer, `import type { Kv } from '@coterie/mvcc'; export type K = Kv;`],
     ['Kv from @coterie/kv', peer, `export type K = import('@coterie/mvcc').Kv;`],
     ['Wal from @coterie/wal', peer, `import { openStore, Wal as Log } from '@coterie/mvcc'; openStore(Log);`],
-    ['Proposer from @coterie/session', peer, `export { Proposer } from '@coterie/mvcc';`],
+    ['CoterieError from @coterie/errors', peer, `export { CoterieError } from '@coterie/mvcc';`],
     [
-      'levelOf from @coterie/kv/commands',
+      'KeyRange from @coterie/kv/commands',
       'packages/peer/test/sample.test.ts',
-      `export { levelOf } from '@coterie/mvcc';`,
+      `export type { KeyRange } from '@coterie/mvcc';`,
     ],
     [
       'openLevelStore from @coterie/store',

@@ -1,7 +1,8 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { Socket } from 'node:net';
 import { encodeWrite, type Operation } from '@coterie/kv/commands';
-import { MemberDialler, type ClientPort } from '@coterie/transport-ws';
+import { MemberDialler } from '@coterie/transport-ws/parts';
+import type { ClientPort } from '@coterie/transport-ws';
 import { cmp, op, type AnyOp, type TxnSpec } from 'coterie';
 import { times, type Attempt, type Input } from './input.js';
 import { clusterId, secretOf } from './served-cluster.js';

@@ -1,4 +1,5 @@
-import { readBackup, type BackupHeader } from '@coterie/mvcc';
+import { readBackup } from '@coterie/mvcc/parts';
+import type { BackupHeader } from '@coterie/mvcc';
 import type { Peer } from '@coterie/peer';
 import type { BackupStatus } from '@coterie/peer/parts';
 import { addAbortSignal, PassThrough, Readable } from 'node:stream';

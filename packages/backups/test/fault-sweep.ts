@@ -4,7 +4,8 @@
 // runs must succeed and clear all leftovers.
 import { Decrypter, generateIdentity, identityToRecipient } from 'age-encryption';
 import { CoterieError, openSharedPeer, type SharedPeer } from 'coterie';
-import { openStore, readBackup, restoreStore } from 'coterie/mvcc';
+import { openStore, restoreStore } from 'coterie/mvcc';
+import { readBackup } from '@coterie/mvcc/parts';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import fs from 'node:fs';

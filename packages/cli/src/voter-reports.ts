@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import type { MemberInfo, PeerStatus } from '@coterie/peer';
 import { parseUrl } from '@coterie/system';
-import { isLoopback } from '@coterie/transport-ws';
+import { isLoopback } from '@coterie/transport-ws/parts';
 import { connectWith } from './connection.js';
 import type { Options } from './options.js';
 import { environment } from './system-process.js';

@@ -1,7 +1,7 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import { loggerFor, type KvLimits, type Logger } from '@coterie/kv';
 import { monotonicNow, parseUrl, pause, timerMsMax } from '@coterie/system';
-import { lastingFault, MemberDialler, type MemberDiallerOptions } from '@coterie/transport-ws';
+import { lastingFault, MemberDialler, type MemberDiallerOptions } from '@coterie/transport-ws/parts';
 import { LocalDialler, readEndpoint, type ExpectedPeer } from '@coterie/transport-ws/local';
 import { openClient, type Client, type Dialler } from './connect.js';
 import { FollowPolicy } from './follow-policy.js';

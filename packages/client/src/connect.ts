@@ -23,7 +23,7 @@ import {
   type Members,
 } from '@coterie/session';
 import { clearInterval, setInterval, SystemClock, systemRandom, timerMsMax } from '@coterie/system';
-import { lastingFault, MemberDialler } from '@coterie/transport-ws';
+import { lastingFault, MemberDialler } from '@coterie/transport-ws/parts';
 import { FollowPolicy } from './follow-policy.js';
 import type { PoolOptions } from './member-pool.js';
 import { checkClientOptions, type ClientOptions } from './options.js';

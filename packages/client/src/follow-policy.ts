@@ -1,4 +1,4 @@
-import { isLoopback, parsePeerAddress } from '@coterie/transport-ws';
+import { isLoopback, parsePeerAddress } from '@coterie/transport-ws/parts';
 
 /**
  * Decides which advertised addresses a client may dial. Its credentials and data never travel less safely than on the

@@ -1,6 +1,7 @@
 import { invalid } from '@coterie/errors';
 import { checkMethods, checkName, checkOptionNames, type Logger } from '@coterie/kv';
-import { checkSecretText, checkTlsOptions, type CertificateFiles, type Streams } from '@coterie/transport-ws';
+import { checkSecretText, checkTlsOptions } from '@coterie/transport-ws/parts';
+import type { CertificateFiles, Streams } from '@coterie/transport-ws';
 import type { SecureContextOptions } from 'node:tls';
 
 /** Options of {@link connect}. `undefined` selects the default. */

@@ -2,7 +2,7 @@ import { freePort } from '@coterie/examples/free-ports';
 import { loggerFor } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
 import { openPeer, type Peer } from '@coterie/peer';
-import { MemberDialler } from '@coterie/transport-ws';
+import { MemberDialler } from '@coterie/transport-ws/parts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { openClient } from '../src/connect.js';
 import { connect, type Client } from '../src/index.js';

@@ -3,7 +3,7 @@ import { encodeOpenSession, encodeWrite } from '@coterie/kv/commands';
 import { openPeer, openPeerEngine, type Peer } from '@coterie/peer';
 import { ClientHandler } from '@coterie/peer/parts';
 import { memberSurface } from '@coterie/session';
-import { MemberDialler } from '@coterie/transport-ws';
+import { MemberDialler } from '@coterie/transport-ws/parts';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

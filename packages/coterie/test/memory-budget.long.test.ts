@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { DataDir } from '@coterie/mvcc';
+import { DataDir } from '@coterie/mvcc/parts';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { openPeer, openSharedPeer, type Kv, type Peer } from '../src/index.js';
 import { openStore } from '../src/mvcc.js';

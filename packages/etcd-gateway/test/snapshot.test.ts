@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { request, type IncomingMessage } from 'node:http';
 import { Readable } from 'node:stream';
-import { readBackup } from '@coterie/mvcc';
+import { readBackup } from '@coterie/mvcc/parts';
 import { expect, it, onTestFinished } from 'vitest';
 import { etcdStatus, EtcdClient, serve } from './gateway.js';
 

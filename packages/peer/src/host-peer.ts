@@ -1,7 +1,7 @@
 import fs from 'node:fs';
 import { hasCode, invalid } from '@coterie/errors';
 import { checkDirectory, placeOf, recipeMeterOf } from '@coterie/kv';
-import { directoryError, diskPorts, type DataDirLock } from '@coterie/mvcc';
+import { directoryError, diskPorts, type DataDirLock } from '@coterie/mvcc/parts';
 import { preloadLevel } from '@coterie/store';
 import { ensureWorkingDirectory } from '@coterie/system';
 import type { Peer } from './api/peer.js';

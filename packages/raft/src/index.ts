@@ -23,16 +23,46 @@
 export { decodeConfChange, encodeConfChange } from './core/conf-change.js';
 export { defaultCoreConfig, validateCoreConfig } from './core/config.js';
 export { RaftCore } from './core/core.js';
-export type * from './core/messages.js';
-export type * from './core/ready.js';
+export type { NodeId, Term, Index, Entry, ConfState, SnapshotMeta, Message } from './core/messages.js';
+export type {
+  Role,
+  HardState,
+  AppendBatch,
+  ReadState,
+  Ready,
+  ConfChangeStep,
+  ConfChange,
+  RefusalReason,
+  ProposeResult,
+  ProgressStatus,
+  CoreStatus,
+  Random,
+  CoreConfig,
+  CoreInit,
+} from './core/ready.js';
 export type { Trace, TraceConfChange, TraceEvent, TraceMessage, TraceName } from './core/trace-event.js';
-export type * from './ports/clock.js';
-export type * from './ports/command-filter.js';
-export type * from './ports/log-storage.js';
-export type * from './ports/observer.js';
-export type * from './ports/snapshot-store.js';
-export type * from './ports/state-machine.js';
-export type * from './ports/transport.js';
+export type { Clock, TurnScheduler, WallClock } from './ports/clock.js';
+export type { CommandFilter } from './ports/command-filter.js';
+export type { LoadedLog, LogStorage } from './ports/log-storage.js';
+export type { RaftEvent, Observer, RaftNotice } from './ports/observer.js';
+export type { SnapshotSource, SnapshotSink, SnapshotStore } from './ports/snapshot-store.js';
+export type {
+  CommittedEntry,
+  MemberRecord,
+  ClusterState,
+  StateMachineHost,
+  StateMachine,
+} from './ports/state-machine.js';
+export type {
+  TransportPeer,
+  UnreachableReason,
+  LinkFaultReason,
+  LinkFault,
+  RequestTarget,
+  TransportCaller,
+  TransportHandler,
+  Transport,
+} from './ports/transport.js';
 export { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
 export { MemoryLogStorage, type MemoryLogStorageOptions } from './memory/memory-log-storage.js';
 export { MemoryNetwork, type MemoryNetworkOptions } from './memory/memory-network.js';
@@ -44,12 +74,10 @@ export {
 export { MemoryStateMachine, type MemoryStateMachineOptions } from './memory/memory-state-machine.js';
 export type { NetworkCounters, NetworkFaults } from './memory/network-faults.js';
 export { foundingBatch } from './node/bootstrap.js';
-export { decodeEntryBatch, type EntryBatch } from './node/entry-batch.js';
 export { clusterAtEnd, everybodyIn, forcedBatch } from './node/forced-recovery.js';
-export { completeNodeOptions, defaultNodeOptions, type NodeOptions } from './node/options.js';
+export { completeNodeOptions, type NodeOptions } from './node/options.js';
 export type { OutagePort } from './ports/outage.js';
 export type { NodeParts } from './node/node-parts.js';
 export { RaftNode, type ChangeResult } from './node/raft-node.js';
-export { SnapshotReception } from './node/snapshot-reception.js';
 export type { SubmitRefusal, SubmitResult } from './node/command-intake.js';
 export type { ReadPolicy, ReadWaiter } from './node/reads.js';

@@ -1,4 +1,4 @@
-import type { DataDirPorts } from '@coterie/mvcc';
+import type { DataDirPorts } from '@coterie/mvcc/parts';
 import { through } from './through.js';
 
 type Files = DataDirPorts['files'];

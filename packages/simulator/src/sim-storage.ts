@@ -1,5 +1,5 @@
 import { CoterieError, hasCode, InvariantError } from '@coterie/errors';
-import type { Condemned, DataDirPorts, MachineClocks } from '@coterie/mvcc';
+import type { Condemned, DataDirPorts, MachineClocks } from '@coterie/mvcc/parts';
 import type { Store } from '@coterie/store';
 import { InlineWalRunner, type WalRunner } from '@coterie/wal';
 import { ModelOrderedStores, MemoryDisk, SimulatedStop } from '@coterie/mvcc/testing';

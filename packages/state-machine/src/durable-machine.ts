@@ -1,5 +1,5 @@
 import { describeThrown, invalid, invalidWrite } from '@coterie/errors';
-import type { DataDirPorts } from '@coterie/mvcc';
+import type { DataDirPorts } from '@coterie/mvcc/parts';
 import { MemoryStateMachine, type CommittedEntry, type NodeParts } from '@coterie/raft';
 import { types } from 'node:util';
 import type { StateMachineOptions } from './api.js';

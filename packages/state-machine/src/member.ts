@@ -1,7 +1,15 @@
 import { CoterieError, hasCode } from '@coterie/errors';
-import { directoryError, type DataDirPorts } from '@coterie/mvcc';
-import { encodeConfChange, RaftNode, type Entry, type LoadedLog, type NodeParts } from '@coterie/raft';
-import type { CommittedEntry, SnapshotMeta, SnapshotSink } from '@coterie/raft';
+import { directoryError, type DataDirPorts } from '@coterie/mvcc/parts';
+import {
+  encodeConfChange,
+  RaftNode,
+  type Entry,
+  type LoadedLog,
+  type NodeParts,
+  type CommittedEntry,
+  type SnapshotMeta,
+  type SnapshotSink,
+} from '@coterie/raft';
 import { describeLag, lacksDescriptor } from '@coterie/system';
 import type { Logger } from '@coterie/transport-ws';
 import { storageError, Wal } from '@coterie/wal';

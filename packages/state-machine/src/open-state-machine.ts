@@ -1,6 +1,6 @@
 import { invalid } from '@coterie/errors';
 import { checkDirectory, checkName, checkOptionNames, loggerFor } from '@coterie/kv';
-import { diskPorts } from '@coterie/mvcc';
+import { diskPorts } from '@coterie/mvcc/parts';
 import { completeNodeOptions } from '@coterie/raft';
 import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
 import { WsTransport } from '@coterie/transport-ws';

@@ -1,5 +1,5 @@
 import { CoterieError } from '@coterie/errors';
-import type { DataDirPorts } from '@coterie/mvcc';
+import type { DataDirPorts } from '@coterie/mvcc/parts';
 import type { Random, TransportPeer } from '@coterie/raft';
 import type { StateMachineOptions } from './api.js';
 import { format, readChecked, writeChecked } from './checked-file.js';

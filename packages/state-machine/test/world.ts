@@ -1,6 +1,6 @@
 import type { CoterieError } from '@coterie/errors';
 import { loggerFor } from '@coterie/kv';
-import { memoryPorts } from '@coterie/mvcc';
+import { memoryPorts } from '@coterie/mvcc/parts';
 import { completeNodeOptions, MemoryNetwork, type Transport } from '@coterie/raft';
 import { SeededRandom, VirtualTime } from '@coterie/raft/testing';
 import { InlineWalRunner } from '@coterie/wal';

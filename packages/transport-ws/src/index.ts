@@ -28,12 +28,9 @@
  * await Promise.all([a.close(), b.close()]);
  * ```
  */
-export { isLoopback, parsePeerAddress } from './address.js';
 export type { ClientService, RemoteClient } from './clients/client-gate.js';
-export { lastingFault, MemberDialler, type MemberDiallerOptions } from './clients/member-dialler.js';
 export type { ClientPort } from './clients/client-port.js';
-export { trustedCertificateOf } from './auth/certificate-check.js';
-export { Credentials, type CertificateFiles } from './auth/credentials.js';
+export type { CertificateFiles } from './auth/credentials.js';
 export { decodeMessages, encodeMessages } from './wire/frame.js';
 export type { Logger } from './logger.js';
 export type {
@@ -42,11 +39,10 @@ export type {
   TlsListenOptions,
   WsTransportLimits,
   WsTransportOptions,
+  ListenOnStreams,
+  StreamListener,
+  Streams,
 } from './options.js';
-export { checkStreams, completeLimits, type ListenOnStreams, type StreamListener, type Streams } from './options.js';
 export type { LinkState } from './links/peer-link.js';
 export type { LinkStatus } from './links/peer-links.js';
-export { checkSecretText, normalizeSecret } from './auth/secret-text.js';
-export { checkSecretTls } from './auth/secret-tls.js';
-export { checkTlsOptions } from './auth/tls-options.js';
 export { WsTransport, type ConnectionStatistics } from './ws-transport.js';

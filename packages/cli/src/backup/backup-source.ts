@@ -1,6 +1,6 @@
 import { decrypterOf, type Cipher } from '@coterie/backups/parts';
 import { CoterieError, invalid } from '@coterie/errors';
-import { readAll } from '@coterie/mvcc';
+import { readAll } from '@coterie/mvcc/parts';
 import { open, readFile } from 'node:fs/promises';
 import type { Request } from '../command.js';
 import { exitCodes, printError } from '../errors.js';

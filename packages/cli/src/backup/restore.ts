@@ -1,4 +1,5 @@
-import { readBackup, type BackupHeader } from '@coterie/mvcc';
+import { readBackup } from '@coterie/mvcc/parts';
+import type { BackupHeader } from '@coterie/mvcc';
 import { restoreBackup } from '@coterie/peer';
 import { Readable } from 'node:stream';
 import type { Command } from '../command.js';

@@ -1,4 +1,5 @@
-import { readBackup, type BackupHeader } from '@coterie/mvcc';
+import { readBackup } from '@coterie/mvcc/parts';
+import type { BackupHeader } from '@coterie/mvcc';
 import type { Command } from '../command.js';
 import { escapeControls } from '../text-encoding.js';
 import { withBackup } from './backup-source.js';

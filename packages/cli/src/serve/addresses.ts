@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { isLoopback } from '@coterie/transport-ws';
+import { isLoopback } from '@coterie/transport-ws/parts';
 import dns from 'node:dns/promises';
 import { isIPv6 } from 'node:net';
 import os from 'node:os';

@@ -1,7 +1,7 @@
 import { hasCode, invalid } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import type { Peer, PeerOptions } from '@coterie/peer';
-import { isLoopback } from '@coterie/transport-ws';
+import { isLoopback } from '@coterie/transport-ws/parts';
 import type { EtcdGateway, EtcdOptions } from '@coterie/etcd-gateway';
 import { hostAndPort, parseEndpoint, type Endpoint } from './addresses.js';
 import { isEtcdCommand } from './etcd-tuning.js';

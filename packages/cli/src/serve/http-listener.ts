@@ -1,7 +1,8 @@
 import { CoterieError } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import { answerAfterHalfClose, clearInterval, limitPipelining, paceRequests, setInterval } from '@coterie/system';
-import { Credentials, type CertificateFiles } from '@coterie/transport-ws';
+import { Credentials } from '@coterie/transport-ws/parts';
+import type { CertificateFiles } from '@coterie/transport-ws';
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createHttpsServer } from 'node:https';

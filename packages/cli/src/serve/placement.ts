@@ -1,5 +1,6 @@
 import { invalid } from '@coterie/errors';
-import { isLoopback, type CertificateFiles } from '@coterie/transport-ws';
+import { isLoopback } from '@coterie/transport-ws/parts';
+import type { CertificateFiles } from '@coterie/transport-ws';
 import {
   allInterfaces,
   hostAndPort,

@@ -1,6 +1,6 @@
 import type { IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
-import { isLoopback } from '@coterie/transport-ws';
+import { isLoopback } from '@coterie/transport-ws/parts';
 import { parseUrl } from '@coterie/system';
 import { HttpError } from '../http/http-error.js';
 import { hostnameOf, type Settings } from '../options.js';

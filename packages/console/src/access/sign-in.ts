@@ -3,7 +3,7 @@ import type { IncomingMessage } from 'node:http';
 import { invalid } from '@coterie/errors';
 import type { GatewayHost } from '@coterie/peer/gateway';
 import { wallNow } from '@coterie/system';
-import { normalizeSecret } from '@coterie/transport-ws';
+import { normalizeSecret } from '@coterie/transport-ws/parts';
 import { HttpError } from '../http/http-error.js';
 import { limits } from '../limits.js';
 import { AttemptLimiter } from './attempt-limiter.js';

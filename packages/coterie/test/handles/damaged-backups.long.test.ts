@@ -7,7 +7,7 @@ import { buffer } from 'node:stream/consumers';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { streamBackup } from '@coterie/client';
 import type { Consistency } from '@coterie/kv';
-import { readBackup } from '@coterie/mvcc';
+import { readBackup } from '@coterie/mvcc/parts';
 import { MemoryNetwork } from '@coterie/raft';
 import { ClassicLevel } from 'classic-level';
 import { describe, expect, onTestFinished, test } from 'vitest';

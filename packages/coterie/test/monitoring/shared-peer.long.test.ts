@@ -3,11 +3,20 @@ import { once } from 'node:events';
 import { freePort } from '@coterie/examples/free-ports';
 import { guardedLogger } from '@coterie/kv';
 import { SeededRandom } from '@coterie/raft/testing';
-import { MemberDialler } from '@coterie/transport-ws';
+import { MemberDialler } from '@coterie/transport-ws/parts';
 import { Registry } from 'prom-client';
 import { expect, onTestFinished, test } from 'vitest';
-import { createCron, createLocks, createMetricProducer, createQueue, openSharedPeer } from '../../src/index.js';
-import { registerPromClient, type Kv, type SharedPeer, type SharedPeerOptions } from '../../src/index.js';
+import {
+  createCron,
+  createLocks,
+  createMetricProducer,
+  createQueue,
+  openSharedPeer,
+  registerPromClient,
+  type Kv,
+  type SharedPeer,
+  type SharedPeerOptions,
+} from '../../src/index.js';
 import { solo, temporaryFolder } from '../thread/threaded.js';
 import { patiently, read } from './readings.js';
 

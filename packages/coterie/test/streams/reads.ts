@@ -1,5 +1,5 @@
 import { Readable, Writable } from 'node:stream';
-import { readBackup } from '@coterie/mvcc';
+import { readBackup } from '@coterie/mvcc/parts';
 import type { Kv, Peer } from '../../src/index.js';
 import type { ReadName } from './cells.js';
 import { hotKey, label, rowRange, type Model } from './model.js';

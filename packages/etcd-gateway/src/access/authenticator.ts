@@ -3,7 +3,7 @@ import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import { invalid } from '@coterie/errors';
 import { GatewayUser as User, Rights, type GatewayHost } from '@coterie/peer/gateway';
 import { wallNow } from '@coterie/system';
-import { isLoopback, normalizeSecret } from '@coterie/transport-ws';
+import { isLoopback, normalizeSecret } from '@coterie/transport-ws/parts';
 import type { Settings } from '../options.js';
 import { etcdError, gatewayError } from '../wire/status.js';
 

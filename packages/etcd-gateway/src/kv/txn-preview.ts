@@ -1,6 +1,12 @@
-import { keyAlone, type Comparison, type Operation, type RawEntry, type TxnOperation } from '@coterie/kv/commands';
-import type { PutOperation } from '@coterie/kv/commands';
-import { recordHolds } from '@coterie/mvcc';
+import {
+  keyAlone,
+  type Comparison,
+  type Operation,
+  type RawEntry,
+  type TxnOperation,
+  type PutOperation,
+} from '@coterie/kv/commands';
+import { recordHolds } from '@coterie/mvcc/parts';
 import { hasCode } from '@coterie/errors';
 import { defaultControl, type Call } from '../call.js';
 import { etcdError } from '../wire/status.js';

@@ -3,7 +3,7 @@ import { createServer as createTlsServer, type TlsOptions } from 'node:tls';
 import { CoterieError } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
 import { clearInterval, clearTimeout, setInterval, setTimeout } from '@coterie/system';
-import { Credentials, trustedCertificateOf } from '@coterie/transport-ws';
+import { Credentials, trustedCertificateOf } from '@coterie/transport-ws/parts';
 import type { Connection } from '../call.js';
 import type { EtcdTlsOptions, Settings } from '../options.js';
 import { sniff } from './sniff.js';

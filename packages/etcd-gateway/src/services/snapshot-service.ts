@@ -1,5 +1,5 @@
 import { Writable } from 'node:stream';
-import { SnapshotTrailer } from '@coterie/mvcc';
+import { SnapshotTrailer } from '@coterie/mvcc/parts';
 import { hasCode } from '@coterie/errors';
 import type { Consistency } from '@coterie/kv';
 import type { Call, MessageStream, User } from '../call.js';

@@ -3,7 +3,8 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { SeededRandom } from '@coterie/raft/testing';
 import { expect, it } from 'vitest';
-import { openStore, readBackup, type KvStore } from '../../src/index.js';
+import { openStore, type KvStore } from '../../src/index.js';
+import { readBackup } from '../../src/backup/read-backup.js';
 import { everSplit } from '../../../store/test/ever-split.js';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';
 

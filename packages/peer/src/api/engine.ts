@@ -7,7 +7,8 @@ import {
   type Surface,
   type TracedCommit,
 } from '@coterie/kv';
-import type { BackupChunk, BackupRequest } from '@coterie/mvcc';
+import type { BackupChunk } from '@coterie/mvcc';
+import type { BackupRequest } from '@coterie/mvcc/parts';
 import type { LinkFaultReason } from '@coterie/raft';
 import type { StoreStatistics } from '@coterie/store';
 import type { PeerMetrics } from './metrics.js';

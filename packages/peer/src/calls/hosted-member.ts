@@ -1,8 +1,21 @@
 import { CoterieError, hasCode } from '@coterie/errors';
-import { callControl, connectEngine, onceAborted, options, ProcessHold, signalOf } from '@coterie/kv';
-import type { CallControl, CallOptions, EndlessOptions, EngineConnection, EngineStream, Surface } from '@coterie/kv';
-import type { RecipeMeter } from '@coterie/kv';
-import { backUp, type BackupOptions, type BackupReport, type ByteSink } from '@coterie/mvcc';
+import {
+  callControl,
+  connectEngine,
+  onceAborted,
+  options,
+  ProcessHold,
+  signalOf,
+  type CallControl,
+  type CallOptions,
+  type EndlessOptions,
+  type EngineConnection,
+  type EngineStream,
+  type Surface,
+  type RecipeMeter,
+} from '@coterie/kv';
+import { backUp } from '@coterie/mvcc/parts';
+import type { BackupOptions, BackupReport, ByteSink } from '@coterie/mvcc';
 import { Deadlines, memberSurface, remaining, withOutcome, type MemberEngine } from '@coterie/session';
 import { clearTimeout, monotonicNow, pause, setTimeout, SystemClock, systemRandom, timerMsMax } from '@coterie/system';
 import { LocalDialler, type ExpectedPeer } from '@coterie/transport-ws/local';

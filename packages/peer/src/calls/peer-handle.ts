@@ -14,7 +14,8 @@ import {
   type EndlessOptions,
   type KvLimits,
 } from '@coterie/kv';
-import { backUp, type BackupOptions, type BackupReport, type ByteSink } from '@coterie/mvcc';
+import { backUp } from '@coterie/mvcc/parts';
+import type { BackupOptions, BackupReport, ByteSink } from '@coterie/mvcc';
 import { memberCalls, transferRequest } from '@coterie/session';
 import type { Engine, PeerDiagnostics, PeerStatus } from '../api/engine.js';
 import type { Members, Peer, PeerClosed, Quotas } from '../api/peer.js';

@@ -1,6 +1,6 @@
 import type { CallControl } from '@coterie/kv';
 import type { WriteRequest, WriteResult } from '@coterie/kv/commands';
-import { awaitPhysicalCompaction } from '@coterie/mvcc';
+import { awaitPhysicalCompaction } from '@coterie/mvcc/parts';
 import type { Deadlines } from '@coterie/session';
 import type { PeerLifecycle } from '../lifecycle/peer-lifecycle.js';
 import type { PeerParts } from '../lifecycle/peer-parts.js';

@@ -20,7 +20,7 @@ import {
   type RawChannelCount,
   type SubscribersRequest,
 } from '@coterie/kv/parts';
-import { failIfCutShort } from '@coterie/mvcc';
+import { failIfCutShort } from '@coterie/mvcc/parts';
 import type {
   CallControl,
   EngineStream,

@@ -1,4 +1,4 @@
-import { isLoopback } from '@coterie/transport-ws';
+import { isLoopback } from '@coterie/transport-ws/parts';
 import { parseUrl } from '@coterie/system';
 import { parseDnsName, type DnsName } from '../options/dns-name.js';
 import type { DiscoverySource, Listing } from './source.js';

@@ -1,7 +1,7 @@
 import os from 'node:os';
 import { invalid } from '@coterie/errors';
 import { inMemory } from '@coterie/kv';
-import { DataDir, diskPorts } from '@coterie/mvcc';
+import { DataDir, diskPorts } from '@coterie/mvcc/parts';
 import { systemRandom } from '@coterie/system';
 import { checkPeerOptions } from '../options/check-options.js';
 import { defaultName, defaultUrl, isWildcard, type Endpoint, type HostFacts } from '../options/host-defaults.js';

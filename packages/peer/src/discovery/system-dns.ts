@@ -2,7 +2,7 @@ import type { LookupAddress } from 'node:dns';
 import type { Resolver } from 'node:dns/promises';
 import type { LookupFunction } from 'node:net';
 import { clearInterval, setInterval, setTimeout } from '@coterie/system';
-import { isLoopback } from '@coterie/transport-ws';
+import { isLoopback } from '@coterie/transport-ws/parts';
 import type { DnsResolver } from './dns-source.js';
 
 /**

@@ -1,13 +1,7 @@
 import { CoterieError, hasCode, invariant } from '@coterie/errors';
-import { verifyStore } from '@coterie/mvcc';
-import {
-  SnapshotReception,
-  type Clock,
-  type LoadedLog,
-  type NodeId,
-  type SnapshotMeta,
-  type SnapshotSink,
-} from '@coterie/raft';
+import { verifyStore } from '@coterie/mvcc/parts';
+import { SnapshotReception } from '@coterie/raft/parts';
+import type { Clock, LoadedLog, NodeId, SnapshotMeta, SnapshotSink } from '@coterie/raft';
 import type { Store } from '@coterie/store';
 import { backoffDelay } from '@coterie/system';
 import type { Identity } from '../data-dir/identity.js';

@@ -1,5 +1,5 @@
 import type { CoterieError } from '@coterie/errors';
-import type { Maintenance } from '@coterie/mvcc';
+import type { Maintenance } from '@coterie/mvcc/parts';
 import { isRestoredUid } from '@coterie/session';
 import { Autopilot } from '../autopilot/autopilot.js';
 import { Retirement } from '../autopilot/retirement.js';

@@ -1,6 +1,6 @@
 import type { Logger } from '@coterie/kv';
 import type { MvccLimits } from '@coterie/kv/commands';
-import type { HistoryLimits } from '@coterie/mvcc';
+import type { HistoryLimits } from '@coterie/mvcc/parts';
 import type { CoreConfig, NodeOptions, Observer, RaftNotice, Transport } from '@coterie/raft';
 import type { MemorySizes } from '@coterie/store';
 import type { PeerStorage } from '../data-dir/storage.js';

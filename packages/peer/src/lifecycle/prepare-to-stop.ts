@@ -1,4 +1,4 @@
-import { closeSession } from '@coterie/mvcc';
+import { closeSession } from '@coterie/mvcc/parts';
 import type { Clock } from '@coterie/raft';
 import type { Deadlines } from '@coterie/session';
 import type { Retirement } from '../autopilot/retirement.js';

@@ -1,5 +1,5 @@
 import type { CoterieError } from '@coterie/errors';
-import { Maintenance, whyNoSpace } from '@coterie/mvcc';
+import { Maintenance, whyNoSpace } from '@coterie/mvcc/parts';
 import type { NodeId, RaftEvent, RaftNotice, SnapshotMeta, SnapshotSink, TransportCaller } from '@coterie/raft';
 import type { Retirement } from '../autopilot/retirement.js';
 import type { Identity } from '../data-dir/identity.js';

@@ -1,5 +1,6 @@
 import { toPlainError } from '@coterie/errors';
-import { whyNoSpace, type QuotaUse } from '@coterie/mvcc';
+import { whyNoSpace } from '@coterie/mvcc/parts';
+import type { QuotaUse } from '@coterie/mvcc';
 import type { MemberInfo, PeerDiagnostics, PeerRole, PeerStatus, QuotaInfo } from '../api/engine.js';
 import type { ClusterView } from '../network/cluster-view.js';
 import { catchingUp } from '../replica/catching-up.js';

@@ -1,5 +1,5 @@
 import type { LinkFault, LinkFaultReason, TransportPeer } from '@coterie/raft';
-import { isLoopback } from '@coterie/transport-ws';
+import { isLoopback } from '@coterie/transport-ws/parts';
 import { parseUrl } from '@coterie/system';
 import { peersMax } from '../options/check-options.js';
 import type { LinkDirectory } from './link-directory.js';

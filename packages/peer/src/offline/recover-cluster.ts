@@ -1,6 +1,6 @@
 import { invalid } from '@coterie/errors';
 import { checkDirectory, checkOptionNames } from '@coterie/kv';
-import { checkBump } from '@coterie/mvcc';
+import { checkBump } from '@coterie/mvcc/parts';
 import { diskStorage } from '../data-dir/port-storage.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 import type { SystemPorts } from '../replica/replica.js';

@@ -1,6 +1,6 @@
 import { CoterieError, hasCode } from '@coterie/errors';
 import { lowestServedLevel } from '@coterie/kv/commands';
-import { DataDir, diskPorts } from '@coterie/mvcc';
+import { DataDir, diskPorts } from '@coterie/mvcc/parts';
 import { foreignOwner } from '../data-dir/foreign-owner.js';
 import { parseIdentity, type Identity } from '../data-dir/identity.js';
 import { requireLog, withLog } from '../data-dir/member-log.js';

@@ -2,7 +2,7 @@ import { invalid } from '@coterie/errors';
 import { checkDirectoryOrMemory, checkMethods, checkName, checkOptionNames, loggerFor, shown } from '@coterie/kv';
 import { heldLevel } from '@coterie/kv/commands';
 import type { Transport } from '@coterie/raft';
-import { checkStreams, completeLimits, isLoopback } from '@coterie/transport-ws';
+import { checkStreams, completeLimits, isLoopback } from '@coterie/transport-ws/parts';
 import { parseUrl } from '@coterie/system';
 import { checkClients } from './client-accounts.js';
 import { checkDiscoveryOptions } from './discovery-options.js';

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { invalid } from '@coterie/errors';
 import { kindOf, nearestName } from '@coterie/kv';
 import { replicatedLimits } from '@coterie/kv/commands';
-import { normalizeSecret } from '@coterie/transport-ws';
+import { normalizeSecret } from '@coterie/transport-ws/parts';
 import { checkedSecrets, isObject } from './value-checks.js';
 
 /** A client's permission on keys. Each role includes the preceding ones. `admin` can also compact. */

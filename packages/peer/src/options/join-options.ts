@@ -1,6 +1,6 @@
 import { invalid } from '@coterie/errors';
 import { shown } from '@coterie/kv';
-import { isLoopback } from '@coterie/transport-ws';
+import { isLoopback } from '@coterie/transport-ws/parts';
 import { type PeerOptions } from './peer-options.js';
 import { checkBoolean } from './value-checks.js';
 

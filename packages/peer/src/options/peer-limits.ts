@@ -1,6 +1,6 @@
 import { CoterieError, invalid } from '@coterie/errors';
 import { defaultKvLimits, resolveKvLimits, type KvLimits } from '@coterie/kv';
-import { historyLimitsOf, type HistoryLimits } from '@coterie/mvcc';
+import { historyLimitsOf, type HistoryLimits } from '@coterie/mvcc/parts';
 import { completeNodeOptions, type CoreConfig, type NodeOptions } from '@coterie/raft';
 import { memoryShares, type MemorySizes, resolveMemory } from '@coterie/store';
 import { memoryLimitBytes } from '@coterie/system';

@@ -1,5 +1,5 @@
 import { invalid } from '@coterie/errors';
-import { checkSecretTls, checkTlsOptions } from '@coterie/transport-ws';
+import { checkSecretTls, checkTlsOptions } from '@coterie/transport-ws/parts';
 import { type PeerOptions } from './peer-options.js';
 import { isObject } from './value-checks.js';
 

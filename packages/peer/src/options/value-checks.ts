@@ -1,6 +1,6 @@
 import { invalid } from '@coterie/errors';
 import { shown } from '@coterie/kv';
-import { checkSecretText } from '@coterie/transport-ws';
+import { checkSecretText } from '@coterie/transport-ws/parts';
 
 /** Checks one secret or a pair for rotation. The error never contains a secret. */
 export function checkedSecrets(argument: string, given: unknown): readonly string[] {

@@ -1,5 +1,7 @@
-import { chargeRestored, type MvccStateMachine, type TimeAnchor } from '@coterie/mvcc';
-import { clusterAtEnd, decodeEntryBatch, type ClusterState, type LoadedLog } from '@coterie/raft';
+import { chargeRestored, type TimeAnchor } from '@coterie/mvcc/parts';
+import type { MvccStateMachine } from '@coterie/mvcc';
+import { clusterAtEnd, type ClusterState, type LoadedLog } from '@coterie/raft';
+import { decodeEntryBatch } from '@coterie/raft/parts';
 import type { Identity } from '../data-dir/identity.js';
 import type { PeerStorage } from '../data-dir/storage.js';
 

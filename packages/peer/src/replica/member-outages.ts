@@ -1,4 +1,5 @@
-import { expiryCommands, sparingCommands, type MvccStateMachine, type TimeAnchor } from '@coterie/mvcc';
+import { expiryCommands, sparingCommands, type TimeAnchor } from '@coterie/mvcc/parts';
+import type { MvccStateMachine } from '@coterie/mvcc';
 import type { Clock, LoadedLog, OutagePort, WallClock } from '@coterie/raft';
 
 /** A stamp is recent if the leader's wall clock in its entry is this close to the member's. */

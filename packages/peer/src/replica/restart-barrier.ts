@@ -1,5 +1,6 @@
 import { mayChangeKeys } from '@coterie/kv/commands';
-import { decodeEntryBatch, type Entry, type Index, type LoadedLog } from '@coterie/raft';
+import { decodeEntryBatch } from '@coterie/raft/parts';
+import type { Entry, Index, LoadedLog } from '@coterie/raft';
 
 /**
  * The log position that the previous process may have served to readers.

@@ -3,7 +3,7 @@ import { CoterieError, fromPlainError, toPlainErrorWithCause } from '@coterie/er
 import { resolveKvLimits, systemClock, type CallControl, type EngineStream, type KvLimits } from '@coterie/kv';
 import { isUrgent } from '@coterie/kv/commands';
 import { channelSourceSymbol, portSource } from '@coterie/kv/parts';
-import type { DataDirPorts } from '@coterie/mvcc';
+import type { DataDirPorts } from '@coterie/mvcc/parts';
 import { refuseLater } from '@coterie/session';
 import { clearTimeout, setTimeout, systemTurns, timeoutSignal } from '@coterie/system';
 import { engineSurface, type Engine, type PeerStatus, type StopReason } from '../api/engine.js';

@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { inMemory, type CallControl } from '@coterie/kv';
-import { directoryError, diskPorts, type DataDirLock, type DataDirPorts } from '@coterie/mvcc';
+import { directoryError, diskPorts, type DataDirLock, type DataDirPorts } from '@coterie/mvcc/parts';
 import { messageOf } from '../discovery/source-poller.js';
 import type { DiscoverySource, Listing } from '../discovery/source.js';
 import type { WorkerHost } from './protocol.js';

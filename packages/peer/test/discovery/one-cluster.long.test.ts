@@ -7,7 +7,7 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Dnsmasq, hasDnsmasq } from '@coterie/examples/dnsmasq';
 import { freePort, freePorts } from '@coterie/examples/free-ports';
-import { DataDir, diskPorts } from '@coterie/mvcc';
+import { DataDir, diskPorts } from '@coterie/mvcc/parts';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { lacks } from '@coterie/test-support/requirements';
 import { openPeer, type MemberInfo } from '../../src/index.js';

@@ -1,5 +1,5 @@
 import { newestFeatureLevel } from '@coterie/kv/commands';
-import { diskPorts } from '@coterie/mvcc';
+import { diskPorts } from '@coterie/mvcc/parts';
 import { SystemClock, systemRandom, systemTurns, systemWall } from '@coterie/system';
 import { afterEach, describe, expect, test } from 'vitest';
 import { PortStorage } from '../../src/data-dir/port-storage.js';

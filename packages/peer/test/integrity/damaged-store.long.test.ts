@@ -3,7 +3,7 @@ import fs from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { diskPorts, type DataDirPorts } from '@coterie/mvcc';
+import { diskPorts, type DataDirPorts } from '@coterie/mvcc/parts';
 import type { SnapshotMeta } from '@coterie/raft';
 import { SystemClock } from '@coterie/system';
 import { temporaryPaths } from '@coterie/test-support/temporary-paths';

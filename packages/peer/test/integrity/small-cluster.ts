@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import { newestFeatureLevel } from '@coterie/kv/commands';
-import type { DataDirPorts } from '@coterie/mvcc';
+import type { DataDirPorts } from '@coterie/mvcc/parts';
 import { MemoryDisk, ModelOrderedStores } from '@coterie/mvcc/testing';
 import { completeNodeOptions, MemoryNetwork } from '@coterie/raft';
 import { SeededRandom } from '@coterie/raft/testing';

@@ -1,5 +1,5 @@
 import { encodeOpenSession, encodeWrite, type WriteRequest } from '@coterie/kv/commands';
-import { DataDir, diskPorts } from '@coterie/mvcc';
+import { DataDir, diskPorts } from '@coterie/mvcc/parts';
 import type { Entry } from '@coterie/raft';
 import { encodeLocalEntry, localLogOwner } from '../../../mvcc/test/local/log-format.js';
 import { encodeEntryBatch } from '../../../raft/test/node/entry-data.js';

@@ -1,5 +1,6 @@
 import { encodeOpenSession, encodeWrite, newestFeatureLevel, type WriteRequest } from '@coterie/kv/commands';
-import { MvccStateMachine, type DataDirPorts } from '@coterie/mvcc';
+import { MvccStateMachine } from '@coterie/mvcc';
+import type { DataDirPorts } from '@coterie/mvcc/parts';
 import { MemoryDisk, ModelOrderedStores } from '@coterie/mvcc/testing';
 import { foundingBatch, type Entry } from '@coterie/raft';
 import { SeededRandom, VirtualTime } from '@coterie/raft/testing';

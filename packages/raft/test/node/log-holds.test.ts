@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { defaultNodeOptions, RaftCore, type Clock, type NodeOptions } from '../../src/index.js';
+import { defaultNodeOptions } from '../../src/node/options.js';
+import { RaftCore, type Clock, type NodeOptions } from '../../src/index.js';
 import { LogRelease } from '../../src/node/log-release.js';
 import { SnapshotHolds } from '../../src/node/snapshot-holds.js';
 import { confOf, initOf } from '../core/scripted-cluster.js';

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { completeNodeOptions, defaultCoreConfig, defaultNodeOptions, validateCoreConfig } from '../../src/index.js';
+import { completeNodeOptions, defaultCoreConfig, validateCoreConfig } from '../../src/index.js';
+import { defaultNodeOptions } from '../../src/node/options.js';
 
 it('omitted and undefined options get their defaults', () => {
   expect(completeNodeOptions()).toEqual(defaultNodeOptions);

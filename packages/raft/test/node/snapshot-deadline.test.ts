@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { defaultNodeOptions, type SnapshotSource } from '../../src/index.js';
+import { defaultNodeOptions } from '../../src/node/options.js';
+import type { SnapshotSource } from '../../src/index.js';
 import { SnapshotHolds } from '../../src/node/snapshot-holds.js';
 import { SnapshotTransfers } from '../../src/node/snapshot-transfers.js';
 

@@ -1,7 +1,7 @@
 import { RemoteEngine, type ClientPorts, type MemberLink } from '@coterie/client';
 import { createKv, guardedLogger, type Kv, type KvEngine } from '@coterie/kv';
 import { newestFeatureLevel } from '@coterie/kv/commands';
-import { defaultHistoryLimits } from '@coterie/mvcc';
+import { defaultHistoryLimits } from '@coterie/mvcc/parts';
 import { PeerEngine, PortStorage } from '@coterie/peer/parts';
 import { completeNodeOptions, type RaftEvent } from '@coterie/raft';
 import { SeededRandom, VirtualTime } from '@coterie/raft/testing';

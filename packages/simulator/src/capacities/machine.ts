@@ -1,4 +1,4 @@
-import type { DataDirPorts } from '@coterie/mvcc';
+import type { DataDirPorts } from '@coterie/mvcc/parts';
 import { ModelOrderedStores } from '@coterie/mvcc/testing';
 import type { VirtualTime } from '@coterie/raft/testing';
 import type { OrderedStore } from '@coterie/store';

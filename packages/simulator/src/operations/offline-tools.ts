@@ -1,4 +1,4 @@
-import type { DataDirPorts } from '@coterie/mvcc';
+import type { DataDirPorts } from '@coterie/mvcc/parts';
 import type { DataDirReport } from '@coterie/peer';
 import { inspectStorage, PortStorage, recoverClusterAt, restoreBackupAt, type SystemPorts } from '@coterie/peer/parts';
 import type { SeededRandom } from '@coterie/raft/testing';

@@ -1,4 +1,4 @@
-import { DataDir, diskPorts } from '@coterie/mvcc';
+import { DataDir, diskPorts } from '@coterie/mvcc/parts';
 import { parseIdentity, type Identity } from '../../../src/data-dir/identity.js';
 import type { PeerCluster } from './peer-cluster.js';
 
