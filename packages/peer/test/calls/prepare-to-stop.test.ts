@@ -11,9 +11,12 @@ it('a stopping leader abandons a leadership transfer that hangs, even if a stall
   const parts = { storage: { leaving: () => undefined }, ports: { clock }, options: { electionTimeoutMs: 1_000 } };
   let stopped = false;
   // The first step is checked only after 5 ms.
-  void prepareToStop({ ...replica, queue: { size: 0 } } as never, parts, new Deadlines(clock), 5).then(
-    () => (stopped = true),
-  );
+  void prepareToStop(
+    { ...replica, queue: { size: 0, flush: () => undefined } } as never,
+    parts,
+    new Deadlines(clock),
+    5,
+  ).then(() => (stopped = true));
   do await new Promise((resolve) => setImmediate(resolve));
   while (time.step(100));
   expect(stopped).toBe(true);
