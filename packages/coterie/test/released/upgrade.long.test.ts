@@ -1,3 +1,4 @@
+import type { memberMetrics } from '@coterie/client';
 import { newestFeatureLevel } from '@coterie/kv/commands';
 import { freePorts } from '@coterie/examples/free-ports';
 import type { Entry, PeerDiagnostics } from 'coterie';
@@ -6,12 +7,13 @@ import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { clientOf, gatedMember } from '../../../client/test/proxied-cluster.js';
 import { PeerCluster, type Build } from '../../../peer/test/e2e/processes/peer-cluster.js';
 import { childFile, endProcesses, ProcessEnded, RemoteError } from '../../../peer/test/e2e/processes/peer-process.js';
 import { until } from '@coterie/test-support/until';
 import { WriteLedger, type Shown } from '../../../peer/test/e2e/processes/write-ledger.js';
 import * as current from '../../src/index.js';
-import { importRelease } from './import-release.js';
+import { importInstalled, importRelease } from './import-release.js';
 import { fixture, installRelease, lastRelease, releasesWithBuilds } from './released-build.mjs';
 
 /** Written between two restarts at least. */
@@ -209,6 +211,19 @@ test('clients and workers of the last release lose no write in a rolling upgrade
   await Promise.all(stops.map((stop) => stop()));
   for (const kv of [client, ...workers.values()]) expect((await kv.get('n'))?.value).toBe(String(acknowledged));
 }, 240_000);
+
+test('a client of the last release makes the calls for which it checks the capabilities of its member', async () => {
+  const folder = path.join(root, 'capabilities');
+  const released = await importRelease(lastRelease, folder);
+  const old = await importInstalled<{ memberMetrics: typeof memberMetrics }>(folder, '@coterie/client');
+  const client = await clientOf([await gatedMember()], released.connect);
+  await client.put('k', 'v');
+  const versions: unknown[] = [];
+  for await (const { entry } of client.history('k')) versions.push(entry);
+  expect(versions).toMatchObject([{ value: 'v' }]);
+  expect(await old.memberMetrics(client)).toHaveProperty('metrics.coterie_feature_level');
+  expect(await client.subscribers('c')).toEqual([]);
+});
 
 test('a rolling upgrade loses no write, and channels reach the members of both builds', async () => {
   const folder = path.join(root, 'channels');
