@@ -112,6 +112,13 @@ describe('express-rate-limit', () => {
     expect([await store.get('a'), (await other.get('a'))?.totalHits]).toEqual([undefined, 1]);
   });
 
+  test('stores a hashed key where release 0.9.0 has stored it', async () => {
+    const [kv] = twoViews();
+    await storeOn(kv!).increment('::1/56');
+    const { entries } = await kv!.range({ prefix: 'rate-limit/' }, { keysOnly: true });
+    expect(entries).toMatchObject([{ key: 'rate-limit/express/60000-/#nECfwH7ZeV6ElBfrbWw3meqt8vDwRdipwjZ4aiPB0R8' }]);
+  });
+
   test('works with fake timers', async () => {
     vi.useFakeTimers({ toFake: ['queueMicrotask', 'setTimeout', 'setImmediate'] });
     onTestFinished(() => void vi.useRealTimers());

@@ -264,6 +264,12 @@ it('accepts keys of any shape, and leaves nothing behind', async () => {
   expect([await world.keys(), a.clock.timers.size]).toEqual([[], 0]);
 });
 
+it('stores a hashed key where release 0.9.0 has stored it', async () => {
+  const { world, a } = threeProcesses();
+  await limiterIn(a).take('#ü');
+  expect(await world.keys()).toEqual(['~recipes/limiter/api/keys/#Z8PJCFB_-wZYHuK4WaIN77F0QKBQjmM8kSVC6Na9tUE']);
+});
+
 it('refuses bad input and a closed store', async () => {
   const { world, a } = threeProcesses();
   const numbers = [{ rate: 0 }, { rate: '5' }, { perMs: NaN }, { burst: 0.5 }, { blockSize: 2 }];
