@@ -8,10 +8,18 @@ interface Cluster {
   readonly voters?: readonly number[];
   readonly votersOutgoing?: readonly number[];
   readonly learners?: readonly number[];
+  readonly absent?: readonly number[];
 }
 
 /** The tracker of member 1, which supports level 10. */
-function trackerOf({ level = 4, leader = 1, voters = [1, 2, 3], votersOutgoing = [], learners = [] }: Cluster) {
+function trackerOf({
+  level = 4,
+  leader = 1,
+  voters = [1, 2, 3],
+  votersOutgoing = [],
+  learners = [],
+  absent = [],
+}: Cluster) {
   const conf = { voters, votersOutgoing, learners, learnersNext: [] };
   const status = { id: 1, role: leader === 1 ? 'leader' : 'follower', leader, conf } as unknown as CoreStatus;
   const time = { nowMs: 0 };
@@ -21,6 +29,7 @@ function trackerOf({ level = 4, leader = 1, voters = [1, 2, 3], votersOutgoing =
     supportedLevel: 10,
     servedLevel: 9,
     status: () => status,
+    absent: () => absent,
     now: () => time.nowMs,
     featureLevel: () => level,
     raiseLevel: () => undefined,
@@ -38,6 +47,11 @@ test.each<[string, Cluster, Record<number, number>, number | undefined]>([
   ['a learner reports less', { learners: [4] }, { 2: 10, 3: 10, 4: 4 }, undefined],
   ['only a learner reports', { learners: [4] }, { 4: 10 }, undefined],
   ['half of a joint configuration has no quorum', { votersOutgoing: [1, 4, 5] }, { 2: 10 }, undefined],
+  ['the other half has none', { votersOutgoing: [1, 4, 5] }, { 4: 10 }, undefined],
+  ['both halves have one', { votersOutgoing: [1, 4, 5] }, { 2: 10, 4: 10 }, 9],
+  ['two of four report', { voters: [1, 2, 3, 4] }, { 2: 10 }, undefined],
+  ['a stalled join is silent', { level: 9, learners: [4], absent: [4] }, { 2: 10, 3: 10 }, 10],
+  ['a stalled join runs 0.9.0', { level: 9, learners: [4], absent: [4] }, { 2: 10, 3: 10, 4: 9 }, undefined],
 ])('the level that a leader proposes if %s', (_, cluster, reports, expected) => {
   const { tracker } = trackerOf(cluster);
   for (const [id, level] of Object.entries(reports)) tracker.record(Number(id), level);
