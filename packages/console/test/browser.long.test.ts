@@ -335,7 +335,7 @@ describe.skipIf(lacks({ chromium: chromiumPath !== undefined }))(
       }
       await tab.button('Export').click();
       const [download] = await Promise.all([tab.page.waitForEvent('download'), tab.confirm('Download')]);
-      expect(download.suggestedFilename()).toBe('files-v4.yaml');
+      expect(download.suggestedFilename()).toBe('files-v5.yaml');
       expect(fs.readFileSync(await download.path(), 'utf8')).toBe('c: "é"\n');
     });
 
