@@ -137,6 +137,8 @@ export class Running {
         every(integrityMs, () => integrity.tick()),
       ],
     };
+    // Otherwise the status would show an old level to the calls that have waited for the new one.
+    replica.onLevel(() => host.runIfCurrent(this, () => host.changed()));
     if (replica.node.isLeader) this.#member.membership.elected();
   }
 

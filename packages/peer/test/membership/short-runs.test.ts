@@ -33,7 +33,7 @@ test('the feature level rises even if the last member to be upgraded runs only f
   await c.ready(null, {});
   await c.close();
   await a.write(put, {});
-  expect(a.replica!.machine.featureLevel).toBe(9);
+  expect(a.status.featureLevel).toBe(9);
   const upgraded = await cluster.open('c');
   await upgraded.write(put, {});
   await upgraded.close();
