@@ -383,7 +383,9 @@ it.each([
     await a.peer.close();
     fs.cpSync(a.dataDir, copy, { recursive: true });
     await a.reopen();
-    const seen = collect(client.watch('k'));
+    const watch = client.watch('k');
+    const seen = collect(watch);
+    await watch.ready;
     for (let n = 0; n < 10; n++) await (others > 0 ? client : a.peer).put('k', 'lost');
     await eventually(() => expect(seen).toHaveLength(10));
     for (const gate of [a.advertised, a.front]) gate.cut();
