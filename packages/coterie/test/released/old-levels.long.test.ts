@@ -121,3 +121,24 @@ test('a follower raises the level if its leader runs the last release, which wai
   await goOn(follower, 'today/');
   expect(await read(leader)).toEqual(await read(follower));
 });
+
+test('an old backup that was restored on two members serves reads, and writes name the remedy', async () => {
+  const [backup, ports] = [newPath(), await freePorts(2)];
+  const solo = { id: 'old', solo: true } as const;
+  await using old = await released.openPeer({ name: 'a', dataDir: newPath(), cluster: solo, featureLevelMax: 8 });
+  await old.put('from', 'level 8');
+  await old.backup(fs.createWriteStream(backup));
+  const cluster = { id: 'old', peers: { a: `ws://127.0.0.1:${ports[0]}`, b: `ws://127.0.0.1:${ports[1]}` } };
+  const places = ['a', 'b'].map((name) => ({ name, dataDir: newPath(), cluster }));
+  for (const place of places) await current.restoreBackup(fs.createReadStream(backup), place);
+  const rivals = await Promise.all(
+    places.map((place, at) => current.openPeer({ ...place, listen: { port: ports[at]! }, logger: false })),
+  );
+  onTestFinished(async () => void (await Promise.all(rivals.map((peer) => peer.close()))));
+  for (const peer of rivals) {
+    await peer.ready({ timeoutMs: 10_000 });
+    expect((await peer.get('from'))?.value).toBe('level 8');
+    await expect.poll(() => peer.status().doubt, polling).toBeDefined();
+    await expect(peer.put('k', 'v')).rejects.toMatchObject({ code: 'ERR_CORRUPT', outcome: 'not-applied' });
+  }
+});

@@ -73,11 +73,10 @@ test.each([
 );
 
 test.each([
-  ['for about 3 s in a new cluster', 1, false, []],
-  ['for about 3 s in a new cluster that has risen halfway', 9, true, []],
-  ['for at most 300 ms in an existing cluster', 9, false, ['later']],
-])('a write that waits for feature level 10 blocks later writes %s', async (_, level, isNewCluster, taken) => {
-  const { write, pass, names } = setUp({ featureLevel: () => level, isNewCluster });
+  ['for about 3 s in a new cluster', 1, []],
+  ['for at most 300 ms in an existing cluster', 9, ['later']],
+])('a write that waits for feature level 10 blocks later writes %s', async (_, level, taken) => {
+  const { write, pass, names } = setUp({ featureLevel: () => level });
   write({ kind: 'add', key: 'n', delta: 1, ttlMs: 1_000, restartTtl: true });
   write(put('later'));
   await pass(0);

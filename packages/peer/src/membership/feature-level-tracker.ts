@@ -14,7 +14,10 @@ export interface FeatureLevelHost extends Pick<
 /** A reported level expires, because the member may restart with an older build. */
 const freshMs = 3000;
 
-/** Below the served level, every member polls at this interval. A follower waits this long for its leader's raise. */
+/**
+ * Below the served level, every member polls at this interval. The second rule waits this long for the first, so that a
+ * healthy new cluster rises in one step.
+ */
 const pollMs = 1000;
 
 /**
@@ -70,11 +73,13 @@ export class FeatureLevelTracker {
     const host = this.#host;
     const status = host.status();
     const leads = status.role === 'leader';
-    if (!leads && host.now() - this.#unservedSinceMs < pollMs) return undefined;
+    const hasWaited = host.now() - this.#unservedSinceMs >= pollMs;
+    if (!leads && !hasWaited) return undefined;
     const members = membersOf(status);
     for (const known of this.#reports.keys()) if (!members.includes(known)) this.#reports.delete(known);
     if (members.length === 0 || host.featureLevel() >= host.supportedLevel) return undefined;
-    const level = Math.max(leads ? this.#levelOfAll(status) : 0, this.#hasQuorum(status) ? host.servedLevel : 0);
+    const levelOfQuorum = hasWaited && this.#hasQuorum(status) ? host.servedLevel : 0;
+    const level = Math.max(leads ? this.#levelOfAll(status) : 0, levelOfQuorum);
     if (level <= host.featureLevel()) return undefined;
     host.raiseLevel(level, members);
     return level;

@@ -53,13 +53,25 @@ test.each<[string, Cluster, Record<number, number>, number | undefined]>([
   ['a stalled join is silent', { level: 9, learners: [4], absent: [4] }, { 2: 10, 3: 10 }, 10],
   ['a stalled join runs 0.9.0', { level: 9, learners: [4], absent: [4] }, { 2: 10, 3: 10, 4: 9 }, undefined],
 ])('the level that a leader proposes if %s', (_, cluster, reports, expected) => {
-  const { tracker } = trackerOf(cluster);
+  const { tracker, status, time } = trackerOf(cluster);
+  tracker.tick(status);
+  time.nowMs += 1000;
   for (const [id, level] of Object.entries(reports)) tracker.record(Number(id), level);
   expect(tracker.raiseIfAgreed()).toBe(expected);
 });
 
+test('a new cluster rises in one step if its last report comes within a second', () => {
+  const { tracker, status } = trackerOf({ level: 1 });
+  tracker.tick(status);
+  tracker.record(2, 10);
+  expect(tracker.raiseIfAgreed()).toBeUndefined();
+  tracker.record(3, 10);
+  expect(tracker.raiseIfAgreed()).toBe(10);
+});
+
 test('a member holds the level only while its report is fresh', () => {
-  const { tracker, time } = trackerOf({});
+  const { tracker, status, time } = trackerOf({});
+  tracker.tick(status);
   tracker.record(3, 4);
   expect(tracker.holders()).toEqual(['n3']);
   time.nowMs += 4000;
