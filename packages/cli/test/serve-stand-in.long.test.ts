@@ -1,3 +1,4 @@
+import { lowestServedLevel } from '@coterie/kv/commands';
 import { freePorts } from '@coterie/examples/free-ports';
 import { unpack } from '@coterie/test-support/archive';
 import { lacks } from '@coterie/test-support/requirements';
@@ -263,7 +264,10 @@ describe.skipIf(lacks('signals'))('serve --data-dir', () => {
     unpack(fixture(release, 'data.br'), folder);
     const dataDir = path.join(folder, 'killed');
     const before = await storedIn(dataDir);
-    expect(await useAndStop(dataDir, [serve(`--data-dir ${dataDir}`)], 'v')).toBe(newestFeatureLevel);
+    const served = serve(`--data-dir ${dataDir}`);
+    if (newestFeatureLevel < lowestServedLevel)
+      expect(await served.ended).toMatchObject({ code: 4, err: expect.stringContaining('ERR_FEATURE_LEVEL') });
+    else expect(await useAndStop(dataDir, [served], 'v')).toBe(newestFeatureLevel);
     expect(await storedIn(dataDir)).toEqual(before);
   });
 

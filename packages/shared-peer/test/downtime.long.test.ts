@@ -146,14 +146,17 @@ describe.each(Object.entries(ways))('the downtime of %s', (opener, way) => {
     expect(await mutex.run(() => 'ran')).toBe('ran');
   });
 
-  it('counts a reboot for leases only if no other machine can hold them', async () => {
+  it('counts a reboot for short leases only if no other machine can hold them', async () => {
     const dir = await prepared();
     {
       await using kv = await way.open(dir);
-      await kv.put('held', 'v', { lease: await kv.lease({ ttlMs: 5 * hourMs, keepAlive: false }) });
+      await kv.put('long', 'v', { lease: await kv.lease({ ttlMs: 5 * hourMs, keepAlive: false }) });
+      await kv.put('short', 'v', { lease: await kv.lease({ ttlMs: hourMs, keepAlive: false }) });
     }
     reboot(3);
-    expect([await hoursLeft(dir), await hoursLeft(dir, 'held')]).toEqual([7, opener === 'openStore' ? 2 : 5]);
+    expect([await hoursLeft(dir), await hoursLeft(dir, 'long')]).toEqual([7, 2]);
+    await using kv = await way.open(dir);
+    expect((await kv.get('short'))?.value).toBe(opener === 'openStore' ? undefined : 'v');
   });
 
   it.each([

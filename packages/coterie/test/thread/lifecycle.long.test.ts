@@ -35,7 +35,8 @@ it('timeouts and signals end calls while the worker hangs, and it serves again a
   const endless = peer.ready();
   const signal = AbortSignal.timeout(50);
   const brief = { timeoutMs: 50 };
-  const calls = [peer.put('k', 'w', brief), peer.get('k', brief), peer.iterate({ all: true }).next(), peer.get('k')];
+  // Reads of `k` would wait for its put, and not for the worker.
+  const calls = [peer.put('k', 'w', brief), peer.get('j', brief), peer.iterate({ lt: 'k' }).next(), peer.get('j')];
   const aborted = [peer.put('k', 'x', { signal }), peer.ready({ signal })];
   expect(await Promise.all([...calls, ...aborted].map(failure))).toMatchObject([
     { code: 'ERR_TIMEOUT', outcome: 'unknown' },
