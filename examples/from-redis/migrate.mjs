@@ -2,7 +2,7 @@
 // and start the new one only afterwards.
 // It is safe to interrupt, and to run again: REDIS_URL=redis://127.0.0.1:6379 node migrate.mjs [QUEUE...]
 /** @import { Job } from 'bullmq' */
-/** @import { AnyOp, Queue, QueueJobOptions } from 'coterie' */
+/** @import { AnyOp, Queue as NewQueue, QueueJobOptions } from 'coterie' */
 import { Queue } from 'bullmq';
 import { cmp, CoterieError, createQueue, op, openSharedPeer } from 'coterie';
 import { Redis } from 'ioredis';
@@ -24,20 +24,20 @@ const once = (name, write) => kv.txn(unlessExists(prefix.markers + name, op.put(
 /**
  * BullMQ keeps deduplication ids apart from job ids, and has no limit on their length.
  *
- * @param {string} id @param {Queue} from @param {Queue<unknown>} to
+ * @param {string} id @param {Queue} from @param {NewQueue<unknown>} to
  */
 async function canBeJobId(id, from, to) {
   if (Buffer.byteLength(id) > idBytesMax || (await isUnfinished(id, to))) return false;
   return (await redis.type(from.toKey(id))) !== 'hash' || !(await from.getJob(id))?.opts.jobId;
 }
 
-/** @param {string} id @param {Queue<unknown>} to */
+/** @param {string} id @param {NewQueue<unknown>} to */
 const isUnfinished = async (id, to) => ['waiting', 'delayed', 'active'].includes((await to.get(id))?.state ?? '');
 
 /**
  * The id under which your application would add this job again.
  *
- * @param {Job} job @param {Queue} from @param {Queue<unknown>} to
+ * @param {Job} job @param {Queue} from @param {NewQueue<unknown>} to
  */
 async function idOf(job, from, to) {
   const deduplicationId = await redis.hget(from.toKey(String(job.id)), 'deid');
@@ -55,7 +55,7 @@ async function idOf(job, from, to) {
   return `bullmq-${job.id}`;
 }
 
-/** @param {Job} job @param {Queue} from @param {Queue<unknown>} to @returns why the job stays, if it does */
+/** @param {Job} job @param {Queue} from @param {NewQueue<unknown>} to @returns why the job stays, if it does */
 async function moveJob(job, from, to) {
   if (job.repeatJobKey) return 'it is repeatable';
   if (job.parentKey || Object.values(await job.getDependenciesCount()).some(Boolean)) return 'it is part of a flow';

@@ -73,7 +73,7 @@ export class Setup {
       cluster: { ...cluster, peers },
       ...(variant === 'thread' ? { thread: true } : {}),
     });
-    const started = await this.start(names.map((name, i) => ({ open, options: optionsOf(name, i) }) as Opening));
+    const started = await this.start(names.map((name, i) => ({ open, options: optionsOf(name, i) })));
     const leads = await askAll<boolean>(started, { type: 'leads' } satisfies Order);
     const members = [...started.filter((_, i) => !leads[i]), ...started.filter((_, i) => leads[i])];
     return { members, urls, cluster };

@@ -69,7 +69,7 @@ type Right = 'read' | 'write';
 /** Every kind of request that touches keys, with the role that it takes. */
 const requests: Readonly<Record<string, readonly [Right, (kv: Kv, prefix: string) => Promise<unknown>]>> = {
   get: ['read', (kv, p) => kv.get(`${p}k`)],
-  history: ['read', (kv, p) => first((kv as Kv).history(`${p}k`))],
+  history: ['read', (kv, p) => first(kv.history(`${p}k`))],
   'get, serializable': ['read', (kv, p) => kv.get(`${p}k`, { consistency: 'serializable' })],
   range: ['read', (kv, p) => kv.range({ prefix: p }, { limit: 3 })],
   'a count': ['read', (kv, p) => kv.range({ prefix: p }, { countOnly: true })],

@@ -75,7 +75,7 @@ export { MemoryStateMachine, type MemoryStateMachineOptions } from './memory/mem
 export type { NetworkCounters, NetworkFaults } from './memory/network-faults.js';
 export { foundingBatch } from './node/bootstrap.js';
 export { clusterAtEnd, everybodyIn, forcedBatch } from './node/forced-recovery.js';
-export { completeNodeOptions, type NodeOptions } from './node/options.js';
+export { completeNodeOptions, defaultNodeOptions, type NodeOptions } from './node/options.js';
 export type { OutagePort } from './ports/outage.js';
 export type { NodeParts } from './node/node-parts.js';
 export { RaftNode, type ChangeResult } from './node/raft-node.js';

@@ -4,5 +4,4 @@
  * @packageDocumentation
  */
 export { decodeEntryBatch } from './node/entry-batch.js';
-export { defaultNodeOptions } from './node/options.js';
 export { SnapshotReception } from './node/snapshot-reception.js';

@@ -3,8 +3,7 @@ import { guardedLogger, type CallControl, type EngineStream, type HeldLeases } f
 import { newestFeatureLevel } from '@coterie/kv/commands';
 import { defaultHistoryLimits, memoryPorts, type DataDirPorts } from '@coterie/mvcc/parts';
 import { PeerEngine, PeerHandle, PortStorage } from '@coterie/peer/parts';
-import { defaultNodeOptions } from '@coterie/raft/parts';
-import type { Random, Transport } from '@coterie/raft';
+import { defaultNodeOptions, type Random, type Transport } from '@coterie/raft';
 import type { TestTime } from './test-time.js';
 
 /** A call moves time for at most this long beyond its timeout. */

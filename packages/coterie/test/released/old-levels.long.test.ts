@@ -134,7 +134,7 @@ test('an old backup that was restored on two members serves reads, and writes na
   const rivals = await Promise.all(
     places.map((place, at) => current.openPeer({ ...place, listen: { port: ports[at]! }, logger: false })),
   );
-  onTestFinished(async () => void (await Promise.all(rivals.map((peer) => peer.close()))));
+  for (const peer of rivals) onTestFinished(() => peer.close());
   for (const peer of rivals) {
     await peer.ready({ timeoutMs: 10_000 });
     expect((await peer.get('from'))?.value).toBe('level 8');

@@ -33,7 +33,7 @@ interface Cell {
 const views: Record<string, (kv: Peer) => Promise<Kv>> = {
   root: (kv) => Promise.resolve(kv),
   namespace: (kv) => Promise.resolve(kv.namespace('tenant/')),
-  lock: async (kv) => (await createLocks(kv.namespace('fenced/'), lasting).mutex('fence').acquire()).kv as Kv,
+  lock: async (kv) => (await createLocks(kv.namespace('fenced/'), lasting).mutex('fence').acquire()).kv,
 };
 
 function callsOn<S>(subjects: S, table: Record<string, Row<S>>, view: string): Call[] {

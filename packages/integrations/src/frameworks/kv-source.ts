@@ -42,7 +42,7 @@ export async function openKv(
   checkOptionNames('', source, { sharedPeer: true, client: true, kv: true, ...others });
   if (kv !== undefined) {
     checkMethods('kv', kv, ['get', 'put', 'withEncoding']);
-    return { kv, close: () => Promise.resolve() };
+    return { kv: kv as Kv, close: () => Promise.resolve() };
   }
   const options = (sharedPeer ?? client) as { logger?: Logger };
   if (!isPlainObject(sharedPeer ?? client))

@@ -121,5 +121,5 @@ interface Found {
   readonly declared: Declared;
   readonly expression: string;
   readonly options: JobOptions;
-  readonly run: (run: CronRun<Kv>) => unknown;
+  readonly run: (run: CronRun) => unknown;
 }

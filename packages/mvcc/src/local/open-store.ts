@@ -83,7 +83,7 @@ const known: Readonly<Record<keyof OpenStoreOptions, true>> = {
  *   for a peer's directory, before anything is written; ERR_CORRUPT, ERR_STORAGE
  */
 export async function openStore(options: OpenStoreOptions): Promise<KvStore> {
-  const open = await inRootContext(() => openStoreEngine(options as OpenStoreOptions));
+  const open = await inRootContext(() => openStoreEngine(options));
   return new LocalStore({ ...open, closeTimeoutMs: options.closeTimeoutMs ?? 5000 });
 }
 

@@ -94,7 +94,7 @@ async function listNamespaces(kv: Kv, clock: RecipeClock, opts: CallOptions | un
  * @throws CoterieError ERR_INVALID_ARGUMENT
  * @example
  * ```ts
- * import { createConfig } from 'coterie';
+ * import { createConfig, type Kv } from 'coterie';
  *
  * export async function raiseTimeout(kv: Kv): Promise<number> {
  *   const namespace = createConfig(kv).namespace<{ timeoutMs: number }>('pay/prod');

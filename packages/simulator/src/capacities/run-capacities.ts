@@ -213,7 +213,7 @@ class CapacitiesRun {
   /** @returns its size */
   async #backup(member: number): Promise<number> {
     const link = await this.world.dial(this.world.drawn.members.length, member);
-    const stream = link.engine.backup!({ consistency: 'linearizable' });
+    const stream = link.engine.backup({ consistency: 'linearizable' });
     let bytes = 0;
     for (let pieces = await stream.next(); pieces !== undefined; pieces = await stream.next())
       for (const piece of pieces) bytes += piece.length;
