@@ -10,10 +10,7 @@ import { checkout, installRelease, lastRelease } from '../../packages/coterie/te
  * The public names that the next release adds, as `import path: name`. Add only what the manual shows, and the
  * types that this needs. Empty the list when that release is stored.
  */
-const additions: string[] = [
-  ...['coterie', 'coterie/mvcc', '@coterie/mvcc'].map((entry) => `${entry}: Jsonified`),
-  ...['coterie/raft', '@coterie/raft'].map((entry) => `${entry}: OutagePort`),
-];
+const additions: string[] = ['coterie: Jsonified', 'coterie/raft: OutagePort', '@coterie/raft: OutagePort'];
 
 function namesOf(release: string): ExportedNames {
   const folder = fs.mkdtempSync(path.join(os.tmpdir(), 'coterie-exports-'));

@@ -9,6 +9,8 @@ import { checkout, fixture, installRelease, releasesWithBuilds } from './release
 
 const today = path.join(checkout, 'node_modules');
 
+const twinMethods = ['getMany', 'ttl', 'expire', 'history', 'publish', 'subscribe', 'subscribers'];
+
 /** The upgrade steps of the changelog, as edits of a release's declarations. A program that has taken them compiles. */
 const upgradeSteps = [
   // The directory is required.
@@ -17,12 +19,11 @@ const upgradeSteps = [
   [/(function openStore\w*\(options)\?/g, '$1'],
   // So is the prefix of an Express rate-limit store.
   [/(class CoterieRateLimitStore [^]*?constructor\(kv: \w+, options)\?: (\w+)/g, '$1: $2 & { prefix: string }'],
-  // `Kv` is what `CoterieKv` was.
-  [
-    /\binterface Kv<K = string, V = string>/g,
-    'type Kv<K = string, V = string> = CoterieKv<K, V>;\ninterface BasicKv<K, V>',
-  ],
-  [/(\binterface ExtendedKv<.*> extends )Kv</g, '$1BasicKv<'],
+  // A `Kv` has the methods that only its twins had.
+  [/\binterface Kv<K = string, V = string> \{/g, `$& ${twinMethods.map((name) => `${name}: any;`).join(' ')}`],
+  [/(interface ClusterClient extends) Client, CoterieKv/g, '$1 CoterieKv, Client'],
+  // Only Coterie creates a `KvLifecycle`, and it has always had its optional members.
+  [/(\bclass KvLifecycle [^]*?\bclosing)\?([^]*?\bposition)\?([^]*?\benlist)\?/g, '$1$2$3'],
 ] as const;
 
 function takeUpgradeSteps(modules: string): void {
@@ -49,9 +50,9 @@ describe.each(releasesWithBuilds)('programs written for %s', (release) => {
   let was: ExportedNames;
   beforeAll(() => {
     installRelease(release, folder);
-    takeUpgradeSteps(released);
     fs.symlinkSync(path.join(today, '@types'), path.join(released, '@types'), 'junction');
     was = documented(release, exportedNames(released));
+    takeUpgradeSteps(released);
   });
   afterAll(() => fs.rmSync(folder, { recursive: true, force: true }));
 
