@@ -88,7 +88,7 @@ export const channelMutants = [
     place: ['kv/api/channels/subscribers', 'Subscribers.disconnected'],
     broken: () => () => undefined,
     why: 'a client silently misses what was published while it reconnected',
-    seed: 780,
+    seed: 12346,
     world: under('connection reset', 'kill'),
   },
   {

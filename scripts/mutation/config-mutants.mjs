@@ -57,7 +57,7 @@ export const configMutants = [
     place: ['recipes/config/release', 'checkCurrent'],
     broken: () => () => Promise.resolve(),
     why: 'a draft is published over a release that its editor has not seen',
-    seed: 1,
+    seed: 12345,
     world,
   },
   {

@@ -91,7 +91,7 @@ export const membershipMutants = [
         members.map((member) => ({ ...member, healthy: true })),
       ),
     why: 'a healthy voter is demoted or removed on request while others are down',
-    seed: 3,
+    seed: 12345,
     world: changing(
       { actions: ['demote', 'promote', 'promote'], faults: ['crash'], faultEveryMs: 2000 },
       { simulatedMs: 20_000 },

@@ -269,7 +269,7 @@ const recipes = [
         return !this.lease.signal.aborted;
       },
     why: 'a lock is held until a timer says otherwise, which a blocked event loop fires late (bull issue 412)',
-    seed: 524744325,
+    seed: 12347,
     world: contended(['mutex', 'election']),
   },
   {
@@ -356,7 +356,6 @@ const clients = [
   {
     name: 'watch-ends-without-leader',
     ...watchWith((host) => ({
-      now: () => ({ ...host.now(), knowsHistory: false }),
       again: (/** @type {any} */ error, /** @type {unknown[]} */ ...rest) =>
         error.code === 'ERR_NO_LEADER' ? Promise.reject(error) : host.again(error, ...rest),
     })),
@@ -364,10 +363,11 @@ const clients = [
       place: ['peer/calls/peer-engine', 'PeerEngine.fresh'],
       broken: (fresh) =>
         function (what, request, control, next) {
-          return fresh.call(this, what, request, what === 'a watch' ? { signal: control.signal } : control, next);
+          if (what !== 'a watch') return fresh.call(this, what, request, control, next);
+          return fresh.call(this, what, { consistency: 'linearizable' }, { signal: control.signal }, next);
         },
     },
-    why: 'a watch on a member that is behind waits for a leader only until the request timeout, and then ends',
+    why: 'a watch that moves to another member waits for a leader until the request timeout, and then ends',
     seed: 8,
     world: { ...stranded, simulatedMs: 30_000 },
   },

@@ -99,7 +99,7 @@ export const operationsMutants = [
         ),
     },
     why: 'a directory brings the log time of its old cluster into a restored one, where leases expire (release 0.3.0)',
-    seed: 693_868_633,
+    seed: 12345,
     world: operating({ runbooks: ['restoreDuringRejoin'], autopilot: true, ttlMs: 2000 }),
   },
   {
@@ -111,7 +111,7 @@ export const operationsMutants = [
         return follow.call(this, proposer);
       },
     why: 'resends wait for a send window that their lost originals fill, so the client never writes again (release 0.3.0)',
-    seed: 777,
+    seed: 12347,
     world: operating({ runbooks: ['backup'], burst: true }),
   },
 ];
