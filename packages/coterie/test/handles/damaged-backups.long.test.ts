@@ -292,7 +292,8 @@ test.each([false, true])('an only shared peer stays stopped until its host ends,
   const reloaded = await asAnotherProcess();
   for (const kv of [host, worker, reloaded]) {
     await expect(kv.get(hidden)).rejects.toMatchObject(refusal);
-    await expect(kv.put(hidden, 'new', { timeoutMs: 1_000 })).rejects.toMatchObject(refusal);
+    // The refusal comes with the next dial, which can back off for 2 s.
+    await expect(kv.put(hidden, 'new', { timeoutMs: 3_000 })).rejects.toMatchObject(refusal);
     await expect(kv.ready()).rejects.toMatchObject(refusal);
   }
   await worker.close();
