@@ -51,8 +51,8 @@ async function callsOf({ kv, dir }: Scene, isPeer: boolean, effect: Stop['effect
   const ofViews = used.map(async ([name, viewOf]) => {
     fs.mkdirSync(`${dir}/${name}`);
     const view = await viewOf(kv);
-    // A lock's view lacks some methods.
-    const rows = Object.entries(calls).filter(([call]) => !call.startsWith('kv.') || call.slice('kv.'.length) in view);
+    // A lock's view always refuses to publish.
+    const rows = Object.entries(calls).filter(([call]) => name !== 'lock' || call !== 'kv.publish');
     return callsOn(await subjectsOn(view, `${dir}/${name}`), Object.fromEntries(rows), name);
   });
   return [...(await Promise.all(ofViews)).flat(), ...(isPeer ? callsOn(kv, peerCalls, 'peer') : [])];

@@ -47,7 +47,7 @@ async function starving(
   const found: string[] = [];
   for (const [name, row] of Object.entries(calls)) {
     if (await starves(row, subjects)) found.push(name);
-    const isFenced = name.startsWith('kv.') && name.slice('kv.'.length) in fenced;
+    const isFenced = name.startsWith('kv.');
     if (isFenced && (await starves(row, { ...subjects, kv: fenced }))) found.push(`${name} of a lock`);
   }
   for (const [name, row] of Object.entries(peerCalls)) {
