@@ -2,7 +2,7 @@ import { isBusy } from '@coterie/system';
 import { systemErrorCode } from './storage-error.js';
 
 /**
- * An open file. Belongs to the {@link FileSystem} or {@link BackgroundFiles} that opened it; with `node:fs` a
+ * An open file. Belongs to the {@link FileSystem} or `BackgroundFiles` that opened it; with `node:fs` a
  * descriptor that both share.
  */
 export type FileHandle = number;
@@ -14,7 +14,7 @@ export type OpenMode = 'read' | 'write' | 'create';
 
 /**
  * The synchronous file operations that durable storage needs. Use them on threads that may block: the log's own, and
- * any thread at startup. On a running event loop, use {@link BackgroundFiles}.
+ * any thread at startup. On a running event loop, use `BackgroundFiles`.
  *
  * Failures are system errors as `node:fs` throws them, with a `code` such as `ENOENT`, `EIO` or `ENOSPC`. A call may
  * wait briefly for a file that another program has open, and then fails with `EBUSY`. With `whenBusy: 'fail'`, it does

@@ -27,7 +27,7 @@ export interface WalOptions {
   /** A directory for the log alone. */
   readonly dir: string;
   readonly fs: FileSystem;
-  /** A {@link ThreadWalRunner} or an {@link InlineWalRunner}, which must not be shared with another log. */
+  /** A {@link ThreadWalRunner} or an `InlineWalRunner`, which must not be shared with another log. */
   readonly runner: WalRunner;
   /** Who owns this log; opaque, at most 64 KiB. A log of another owner is refused. */
   readonly metadata: Uint8Array;
