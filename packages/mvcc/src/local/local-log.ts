@@ -260,6 +260,9 @@ const replayGroup = { entries: 64, bytes: 64 << 10 };
 /**
  * After this many bytes of entries, a replay writes a checkpoint and clears the caches. It must need far less memory
  * than the writes did, because the last process may have run out of it with these very changes.
+ *
+ * The usual thresholds would be faster, but nothing shows when they are safe: memtables and caches are outside the
+ * heap, and other stores and processes share the container.
  */
 const replayCheckpointBytes = 2 << 20;
 
