@@ -37,6 +37,7 @@ export interface ListenOnPort {
 /**
  * A network of ordered, reliable byte streams, used instead of TCP. TLS, authentication and the limits run over it.
  * Coterie handles the errors of each stream that it receives, and destroys it. See `docs/guides/implementing-ports.md`.
+ * To let the process exit, it may call `unref()` on a stream or the listener, if they have that method.
  */
 export interface Streams {
   /**
