@@ -1,5 +1,5 @@
 // Moves BullMQ's jobs and copies connect-redis's sessions to Coterie. Stop the application on Redis first,
-// and start the new one only afterwards.
+// and send requests to the new one only afterwards.
 // It is safe to interrupt, and to run again: REDIS_URL=redis://127.0.0.1:6379 node migrate.mjs [QUEUE...]
 /** @import { Job } from 'bullmq' */
 /** @import { AnyOp, Queue as NewQueue, QueueJobOptions } from 'coterie' */

@@ -9,7 +9,7 @@ import type { InvalidationLog, Stamp } from './invalidation-log.js';
 
 interface StoredEntry extends Stamp {
   readonly text: string;
-  /** Wall-clock time. */
+  /** Wall-clock time, so a difference between the machines' clocks shifts the expiry. Invalidation uses no clock. */
   readonly freshUntilMs: number;
 }
 

@@ -32,6 +32,8 @@ const yieldMsMax = 200;
  * - the level in the record;
  * - this process's previous level, refilled by its monotonic clock, minus the permits that others took meanwhile;
  * - the level in the record, refilled for the record's age in log time.
+ *
+ * Log time follows the leader's clock. If that runs 1 % fast, the limiter allows 1 % more.
  */
 export class SharedBucket extends Bucket {
   /** When the record was last read or written. */

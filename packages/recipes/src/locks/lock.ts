@@ -30,7 +30,12 @@ export interface Held<T extends AnyKv> extends Closable {
    * @throws CoterieError ERR_LOCK_LOST
    */
   assertHeld(): void;
-  /** Returns a compare that passes while this is held, for fencing your own transactions. */
+  /**
+   * Returns a compare that passes while this is held, for fencing your own transactions. For a lock of `all()`, it
+   * checks only the first mutex, whereas `kv` checks all.
+   *
+   * @throws CoterieError ERR_DEGRADED if the lock is degraded
+   */
   cmp(): Compare<any, any>; // eslint-disable-line @typescript-eslint/no-explicit-any -- goes with every view
 }
 
