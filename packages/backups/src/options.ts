@@ -12,7 +12,7 @@ import { encrypterOf, type Cipher } from './encryption.js';
 export interface ScheduleBackupsOptions {
   /** `s3://BUCKET/FOLDER`, which needs `@aws-sdk/client-s3`; a directory that all hosts share; or your own storage. */
   readonly to: string | BackupDestination;
-  /** A cron expression, in the process's time zone. Default: `0 * * * *`, every hour. */
+  /** A cron expression, in the time zone of a cron job without `tz`. Default: `0 * * * *`, every hour. */
   readonly schedule?: string | undefined;
   /**
    * Keeps the `last` newest backups, and the newest one of each of the last `daily` UTC days that have any. If only one
