@@ -45,6 +45,7 @@ export const platforms = {
     return { command: [process.execPath], folder };
   },
 
+  // Tested with Wine 8. It cannot test a power loss, a `%` in an argument, or the killing of child processes.
   wine(installed, cleanUps) {
     need('wine', 'apt-get install --no-install-recommends wine64 wine');
     const node = process.env['COTERIE_WINDOWS_NODE'];

@@ -19,7 +19,8 @@ const alwaysSet = ['CD', 'CMDCMDLINE', 'COTERIE_COMMAND', 'DATE', 'ERRORLEVEL', 
  * Prepares a command for Windows, where only cmd.exe can run a batch file, such as `npm.cmd`.
  *
  * The line travels in a variable. cmd.exe expands variables only once, so a `%` in an argument stays text. Quotes
- * protect all other special characters, also when the batch file passes its arguments on with `%*`.
+ * protect all other special characters, also when the batch file passes its arguments on with `%*`. With `call` or
+ * `%~1` in the batch file, `%`, `^` and a trailing backslash can change.
  *
  * @throws Error for arguments that would not arrive unchanged
  */
