@@ -7,7 +7,7 @@ import { Program, until } from '@coterie/test-support/programs';
 import { has, lacks } from '@coterie/test-support/requirements';
 import type { AppRow } from '../src/app/app-row.js';
 import { appSuite } from '../src/app/app-suite.js';
-import { redis } from '../src/systems/redis.js';
+import { redis, redisVersion } from '../src/systems/redis.js';
 
 const main = fileURLToPath(new URL('../dist/main.js', import.meta.url));
 const needsRedis = { 'redis-server': redis.unavailable() === undefined };
@@ -48,12 +48,13 @@ describe('the app suite', { timeout: 300_000 }, () => {
   });
 
   it.skipIf(lacks(needsRedis))('compares like options in both layouts', async () => {
-    const { rows, stdout } = await measure(['--systems', appSuite.systems.join()]);
+    const { rows, stdout } = await measure([]);
     expect(rows.map((row) => [row.case, row.system])).toEqual(
       appSuite.cases.flatMap((layout) => appSuite.systems.map((system) => [layout, system])),
     );
-    expect(stdout).toMatch(/^coterie +[\d,]+ +[\d.]+ of redis unresolved/m);
-    expect(stdout).toMatch(/^coterie-recommended +[\d,]+ +[\d.]+ of redis-recommended unresolved/m);
+    expect(stdout).toContain(`Redis ${redisVersion()!}\n`);
+    expect(stdout).toMatch(/^coterie +[\d,]+ +[\d.]+ of redis-always unresolved, [\d.]+ of redis unresolved/m);
+    expect(stdout).toMatch(/^coterie-recommended .* of redis-always-recommended .* of redis-recommended /m);
   });
 
   it.skipIf(lacks(needsRedis, 'linux'))('leaves no process or file behind when it is interrupted', async () => {

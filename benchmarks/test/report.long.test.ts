@@ -3,8 +3,11 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { AppRow } from '../src/app/app-row.js';
+import { appSuite } from '../src/app/app-suite.js';
+import { channelsSuite } from '../src/channels/channels-suite.js';
 import { cells as clusterCells, networkCells, supports } from '../src/cluster/cases.js';
 import { describeMachine } from '../src/machine.js';
+import { comparedWith } from '../src/method/stability.js';
 import { htmlReport } from '../src/report/html.js';
 import { publish } from '../src/report/publish.js';
 import type { Run } from '../src/report/run.js';
@@ -91,8 +94,8 @@ describe('the benchmark report', () => {
     );
     const report = read('benchmarks/results/cluster.html');
     for (const cell of cells) expect(report.split(`<td>${labelOf(cell)}</td>`)).toHaveLength(2);
-    expect(read('docs/operations/performance.md')).toContain(
-      'in-process 0.75×<br>shared: host 0.50×<br>shared: worker 0.25×',
+    expect(read('docs/operations/performance.md')).toMatch(
+      /30,000 \(0\.75×\) \| +20,000 \(0\.50×\) \| +10,000 \(0\.25×\) \| +40,000 \|/,
     );
     expect(read('docs/charts/put-throughput.svg')).toContain('>30,000<');
     expect(read('docs/charts/put-latency.svg')).toContain('p99');
@@ -109,9 +112,22 @@ describe('the benchmark report', () => {
     expect(read('README.md')).toMatch(/range of 100, 1,000,000 keys, 64 clients +\| +30,000/);
     expect(read('docs/operations/performance.md').match(/^\| (Put|.*[Rr]ange).*1,000,000 keys/gm)).toHaveLength(3);
     expect(read('README.md')).toMatch(/Cold put, 1 client +\| +30,000/);
-    expect(read('docs/operations/performance.md')).toContain('in-process 3.0× ±25% unresolved<br>connect() 1.5× |');
+    expect(read('docs/operations/performance.md')).toMatch(/30,000 \(3\.0× unresolved\) \| +15,000 \(1\.5×\)/);
     expect(read('docs/operations/performance.md').match(/A figure is unresolved if/g)).toHaveLength(1);
     for (const page of pages) expect(read(page)).not.toContain('These figures predate');
+  });
+
+  it("takes the README's table from a run of only its cases, while that is the later one", async () => {
+    const own = rows.filter((row) => ['cold-put', 'put', 'get', 'range-large'].includes(row.case));
+    store({});
+    store({ at: '2026-01-03', rows: own.map((row) => ({ ...row, opsPerSec: 7_777 })) }, 'readme');
+    await publish(root);
+    expect(pages.map((page) => read(page).includes('7,777'))).toEqual([true, false]);
+    store({ at: '2026-01-04' });
+    await publish(root);
+    expect(read('README.md')).not.toContain('7,777');
+    store({ at: '2026-01-05', rows: own.slice(1) }, 'readme');
+    await expect(publish(root)).rejects.toThrow('readme.json lacks "Cold put, 1 client" of coterie');
   });
 
   it('says that a run predates the method, and requires cold rows only of later runs', async () => {
@@ -139,44 +155,87 @@ describe('the benchmark report', () => {
   });
 });
 
-describe("the performance page's table of the app suite", () => {
-  const appRows = ['one-host', 'three-members'].flatMap((layout) =>
-    ['redis', 'coterie', 'redis-recommended', 'coterie-recommended'].map((system): AppRow => {
-      const isCoterie = system.startsWith('coterie');
-      return {
+/** A page without the padding of its tables. */
+const compact = (page: string): string => read(page).replace(/ +/g, ' ');
+
+describe('the tables of the app suite', () => {
+  const rateOf = (system: string): number => (/coterie/.test(system) ? 1_200 : /always/.test(system) ? 1_500 : 2_000);
+  const rowsWith = (systems: readonly string[]): AppRow[] =>
+    appSuite.cases.flatMap((layout) =>
+      systems.map((system) => ({
         case: layout,
         system,
-        opsPerSec: isCoterie ? 1_200 : 1_500,
+        opsPerSec: rateOf(system),
         usPerOp: 0,
         turns: 6,
-        ...(isCoterie ? { ratios: [{ against: system.replace('coterie', 'redis'), value: 0.8 }] } : {}),
+        ratios: comparedWith(system, systems).map((against) => ({ against, value: rateOf(system) / rateOf(against) })),
         saturated: { requests: 1 },
-        scheduled: { requests: 1, p50Ms: 3, p99Ms: 9, commitsPerRequest: isCoterie ? 0.4 : undefined },
+        scheduled: { requests: 1, p50Ms: rateOf(system) / 1_000, p99Ms: 9 },
         errors: 0,
         errorCodes: {},
-      };
-    }),
-  );
+      })),
+    );
+  const appRows = rowsWith(appSuite.systems);
+  const unsynced = rowsWith(appSuite.systems.filter((system) => !system.includes('always')));
 
   beforeEach(() => store({}));
 
-  it('has a line for each system and layout', async () => {
-    store({ rows: appRows }, 'app');
+  it('have synced Redis first, and name its version', async () => {
+    store({ rows: appRows, redis: '8.1.2' }, 'app');
     await publish(root);
-    expect(read('docs/operations/performance.md').match(/^\| (One host|Three members): /gm)).toHaveLength(8);
-    expect(read('docs/operations/performance.md')).toMatch(/One host: Redis +\| +1,500 \| +3\.0 \| +9\.0 \| +- \|/);
-    expect(read('docs/operations/performance.md')).toMatch(
-      /members: Coterie, recommended +\| +1,200 \(0\.80×\) \|.* 0\.40 \|/,
-    );
+    for (const page of pages.map(compact)) {
+      expect(page).toContain('8.1.2');
+      expect(page).toContain('| Coterie | Synced Redis | Ratio | Unsynced Redis | Ratio |');
+      for (const title of ['One host', 'One host, tuned', 'Three members', 'Three members, tuned']) {
+        expect(page).toContain(`| ${title} | 1,200 | 1,500 | 0.80× | 2,000 | 0.60× |`);
+      }
+    }
+    expect(compact('docs/operations/performance.md')).toContain('| One host | 1.2 / 9.0 | 1.5 / 9.0 | 2.0 / 9.0 |');
+  });
+
+  it('have only unsynced Redis for a run of 0.9.0', async () => {
+    store({ rows: unsynced }, 'app');
+    await publish(root);
+    for (const page of pages.map(compact)) {
+      expect(page).toContain('| One host | 1,200 | 2,000 | 0.60× |');
+      expect(page).not.toContain('Synced Redis');
+    }
   });
 
   it.each([
     [{ quick: true }, 'is a quick run'],
     [{ seconds: 0.5 }, 'is a quick run'],
-    [{ rows: appRows.slice(1) }, 'lacks "one-host" of redis'],
+    [{ rows: unsynced }, 'lacks "one-host" of redis-always'],
     [{ rows: appRows.map((row) => ({ ...row, errorCodes: { 'job never ran': 1 } })) }, 'has failures'],
-  ])('is refused for an unusable run (%#)', async (changes, why) => {
-    store({ rows: appRows, ...changes }, 'app');
+  ])('are refused for an unusable run (%#)', async (changes, why) => {
+    store({ rows: appRows, redis: '8.1.2', ...changes }, 'app');
     await expect(publish(root)).rejects.toThrow(`app.json ${why}`);
+  });
+});
+
+describe('the tables of the channels suite', () => {
+  const ratios = [{ against: 'redis', value: 1.5, unresolved: true }];
+  const channelRows = channelsSuite.cases.flatMap((name) =>
+    channelsSuite.systems.map((system) => ({
+      case: name,
+      system,
+      usPerOp: 0,
+      ...(system === 'redis' ? { opsPerSec: 200 } : { opsPerSec: 300, ratios }),
+    })),
+  );
+
+  beforeEach(() => store({}));
+
+  it('are filled from a run, even if it missed a requirement', async () => {
+    store({ rows: channelRows, redis: '8.1.2', failures: ['too slow'] }, 'channels');
+    await publish(root);
+    expect(compact('README.md')).toContain('| Coterie | Redis 8.1.2 |');
+    expect(compact('README.md')).toContain('| 1 MiB | 300 (1.50× unresolved) | 200 |');
+    expect(compact('docs/operations/performance.md')).toContain('| `createAdapter` | 300 (1.50× unresolved) |');
+  });
+
+  it('are refused for a partial run', async () => {
+    store({ rows: channelRows.filter((row) => row.case !== 'large') }, 'channels');
+    await expect(publish(root)).rejects.toThrow('channels.json lacks "large" of redis');
   });
 });

@@ -67,6 +67,15 @@ describe('the stability rule', () => {
     expect(isStable(roundOf({ urls: swinging(6) }))).toBe(false);
   });
 
+  it('compares the shop with synced Redis first, and no Redis with another', () => {
+    const usual = ['redis-always', 'redis', 'coterie'];
+    const present = [...usual, ...usual.map((name) => `${name}-recommended`)];
+    expect(present.map((name) => comparedWith(name, present).join())).toEqual([
+      ...['', '', 'redis-always,redis'],
+      ...['', '', 'redis-always-recommended,redis-recommended'],
+    ]);
+  });
+
   it('compares setups of the same size', () => {
     const present = ['coterie', 'other', 'redis', 'coterie-solo', 'other-solo', 'redis-solo'];
     expect(present.map((name) => comparedWith(name, present).join())).toEqual([

@@ -1,7 +1,7 @@
 import { commitId } from '../commit-id.js';
 import { measureDiskSync } from '../disk-sync.js';
 import type { Suite, SuiteOptions } from '../suite.js';
-import { redis } from '../systems/redis.js';
+import { redis, redisVersion } from '../systems/redis.js';
 import { appTables, failuresOf } from './app-report.js';
 import { appRow, type AppRow } from './app-row.js';
 import { measureRound, type ShopRound } from './measure-round.js';
@@ -14,13 +14,15 @@ export const appSuite: Suite = {
   systems: setups.map(({ name }) => name),
   async run(options) {
     const { systems, cases, repeat, seconds, print } = options;
-    const named = setups.filter(({ name, syncsAlways }) => systems?.has(name) ?? !syncsAlways);
+    const named = setups.filter(({ name }) => systems?.has(name) ?? true);
     const missing = named.some(({ store }) => store === 'redis') ? redis.unavailable() : undefined;
     const skipped = missing === undefined ? [] : [`redis is skipped: ${missing}`];
     for (const note of skipped) print(note);
     const chosen = named.filter(({ store }) => store !== 'redis' || missing === undefined);
     if (chosen.length === 0) throw new Error('nothing to measure: none of these systems is available');
-    const about = { commit: commitId(), disk: measureDiskSync(options.folder, 500), skipped };
+    const version = chosen.some(({ store }) => store === 'redis') ? redisVersion() : undefined;
+    if (version !== undefined) print(`Redis ${version}`);
+    const about = { commit: commitId(), redis: version, disk: measureDiskSync(options.folder, 500), skipped };
     const rows: AppRow[] = [];
     try {
       for (const layout of layouts.filter(({ name }) => cases?.has(name) ?? true)) {

@@ -1,21 +1,21 @@
 /** What the shop keeps its shared state in, and with which options. */
 export interface Setup {
   readonly name: string;
-  readonly title: string;
   readonly store: 'redis' | 'coterie';
   /** Whether the session store and the rate limit have the options that the manual recommends. */
   readonly recommended: boolean;
-  /** Redis syncs every write. This setup runs only if `--systems` names it. */
-  readonly syncsAlways?: true;
+  /** Whether a write is on disk before it is acknowledged. */
+  readonly synced: boolean;
 }
 
-/** The systems of the suite. */
+/** The systems of the suite, in the order of the tables. */
 export const setups: readonly Setup[] = [
-  { name: 'redis', title: 'Redis', store: 'redis', recommended: false },
-  { name: 'redis-always', title: 'Redis, `appendfsync always`', store: 'redis', recommended: false, syncsAlways: true },
-  { name: 'coterie', title: 'Coterie', store: 'coterie', recommended: false },
-  { name: 'redis-recommended', title: 'Redis, recommended', store: 'redis', recommended: true },
-  { name: 'coterie-recommended', title: 'Coterie, recommended', store: 'coterie', recommended: true },
+  { name: 'redis-always', store: 'redis', recommended: false, synced: true },
+  { name: 'redis', store: 'redis', recommended: false, synced: false },
+  { name: 'coterie', store: 'coterie', recommended: false, synced: true },
+  { name: 'redis-always-recommended', store: 'redis', recommended: true, synced: true },
+  { name: 'redis-recommended', store: 'redis', recommended: true, synced: false },
+  { name: 'coterie-recommended', store: 'coterie', recommended: true, synced: true },
 ];
 
 /** The processes of a system. */

@@ -60,7 +60,7 @@ export class ShopServers {
 
   async #startRedis(setup: Setup, ports: readonly number[], folder: string, signal: AbortSignal): Promise<void> {
     const [primary = 0, ...replicas] = ports;
-    const persistence = setup.syncsAlways ? syncEveryWrite : [];
+    const persistence = setup.synced ? syncEveryWrite : [];
     // By default, the first synchronization of a replica waits for five seconds.
     this.#servers.push(spawnRedis(folder, primary, [...persistence, '--repl-diskless-sync-delay', '0']));
     await answers(primary, signal);

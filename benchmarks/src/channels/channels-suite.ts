@@ -1,5 +1,6 @@
 import fs from 'node:fs';
 import path from 'node:path';
+import { commitId } from '../commit-id.js';
 import type { Worker } from '../load/worker.js';
 import { alternate, naming, type Contender } from '../method/alternation.js';
 import { planOf, type Plan } from '../method/plan.js';
@@ -7,7 +8,7 @@ import type { Round } from '../method/stability.js';
 import type { TurnResult } from '../method/turn-limit.js';
 import { marginLegend } from '../report/tables.js';
 import { inFolder, type Suite, type SuiteOptions } from '../suite.js';
-import { redis } from '../systems/redis.js';
+import { redis, redisVersion } from '../systems/redis.js';
 import { broadcastCases, callCases, messageCases, type ChannelCase } from './cases.js';
 import type { Order } from './channel-process.js';
 import { channelTable, missedRequirements, rowsOf, type ChannelRow } from './channels-report.js';
@@ -84,6 +85,8 @@ async function measure(parts: readonly Part[], options: SuiteOptions) {
   const wanted = new Set(options.systems ?? namesOf(parts).systems);
   const missing = redis.unavailable();
   if (missing !== undefined && wanted.delete('redis')) print(`redis is skipped: ${missing}`);
+  const about = { commit: commitId(), redis: wanted.has('redis') ? redisVersion() : undefined };
+  if (about.redis !== undefined) print(`Redis ${about.redis}`);
   const rows: ChannelRow[] = [];
   for (const part of parts) {
     const cases = Object.entries(part.cases).filter(([name]) => options.cases?.has(name) ?? true);
@@ -101,7 +104,7 @@ async function measure(parts: readonly Part[], options: SuiteOptions) {
   const failures = quick ? [] : missedRequirements(rows);
   for (const line of failures) print(line);
   if (quick) print('A quick run is too short to fail on a requirement.');
-  return { method: 'turns', repeat, rows, failures };
+  return { ...about, method: 'turns', repeat, rows, failures };
 }
 
 const namesOf = (parts: readonly Part[]): Pick<Suite, 'cases' | 'systems'> => ({

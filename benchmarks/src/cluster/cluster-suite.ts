@@ -9,6 +9,7 @@ import { coterie, coterieBudget, coterieGo, coterieRemote, coterieWorkers, onOth
 import { etcdGo, etcdVersion } from '../systems/etcd.js';
 import { floor } from '../systems/floor.js';
 import { oneRedis, sharedPeerSystem } from '../systems/one-host.js';
+import { redisVersion } from '../systems/redis.js';
 import { withRunningCluster } from '../systems/running-cluster.js';
 import type { System } from '../systems/system.js';
 import { cells, groupsOf, networkCells, supports, withClients, type ClusterCell } from './cases.js';
@@ -86,7 +87,8 @@ function suiteOf(
       if (delays !== undefined) print(describeDelays(delays));
       for (const note of skipped) print(note);
       const etcd = available.includes(etcdGo) ? etcdVersion() : undefined;
-      const about = { commit: commitId(), etcd, disk: measureDiskSync(options.folder, 500), delays, skipped };
+      const redis = available.includes(oneRedis) ? redisVersion() : undefined;
+      const about = { commit: commitId(), etcd, redis, disk: measureDiskSync(options.folder, 500), delays, skipped };
       if (against === undefined) return { ...about, ...(await run.measure(available, chosen)) };
       print(`The other build is ${against}.`);
       const build = await installOtherBuild(against, options.folder);

@@ -42,7 +42,8 @@ export interface Verdict extends Margin {
 /** The systems by which the throughput of `system` is divided: etcd or Redis, and the same setup of another build. */
 export function comparedWith(system: string, present: readonly string[]): string[] {
   const variant = /-(solo|recommended)$/.exec(system)?.[0] ?? '';
-  const baselines = ['etcd-go', 'redis', 'bullmq'].map((name) => name + variant);
+  const baselines = ['etcd-go', 'redis-always', 'redis', 'bullmq'].map((name) => name + variant);
+  if (baselines.includes(system)) return [];
   return [...baselines, otherName(system)].filter((name) => name !== system && present.includes(name));
 }
 

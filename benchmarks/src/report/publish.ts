@@ -1,12 +1,15 @@
 import fs from 'node:fs';
 import path from 'node:path';
 import { format, resolveConfig } from 'prettier';
-import { appSummary, whyUnpublishable } from '../app/app-report.js';
+import { appBlocks, whyAppIsUnpublishable } from '../app/app-blocks.js';
+import { channelBlocks, whyChannelsAreUnpublishable } from '../channels/channels-blocks.js';
 import { cells, networkCells, supports, type ClusterCell } from '../cluster/cases.js';
 import { describeDelays } from '../delays/delays.js';
+import { isRough } from '../method/plan.js';
 import type { Row } from '../row.js';
 import { sectionChart } from './charts.js';
 import { htmlReport } from './html.js';
+import { markdownTable, withBlocks, type PageBlocks } from './markdown.js';
 import { describeRun, type Run } from './run.js';
 import {
   baselineRatioOf,
@@ -16,6 +19,7 @@ import {
   notesOf,
   ratioAt,
   rowAt,
+  rowsOf,
   sections,
   sectionTable,
   systemsOf,
@@ -23,6 +27,10 @@ import {
 } from './tables.js';
 
 const storedOf = (suite: string): string => `benchmarks/results/${suite}.json`;
+const pages = [
+  ['docs/operations/performance.md', 'performance'],
+  ['README.md', 'readme'],
+] as const;
 const compared = ['coterie', 'coterie-remote', 'etcd-go'];
 const alsoRequired = ['coterie-budget', 'coterie-host', 'coterie-worker', 'redis'];
 /** The sections that the performance page shows. The HTML report has all of them. */
@@ -34,6 +42,8 @@ const readmeLabels = [
   'Random range of 100, 1,000,000 keys, 64 clients',
   'Cold put, 1 client',
 ];
+/** The cases of these rows, and those whose writes and reads prepare the large store for its ranges. */
+const readmeCases = ['cold-put', 'put', 'get', 'put-large', 'get-large', 'range-large'];
 /** By section: the path below `docs`, and the alternative text. */
 const charts: Readonly<Record<string, { readonly file: string; readonly alt: string }>> = {
   puts: { file: 'charts/put-throughput.svg', alt: 'Puts per second of Coterie and etcd, by number of clients' },
@@ -47,27 +57,29 @@ const charts: Readonly<Record<string, { readonly file: string; readonly alt: str
  * @throws Error before anything is written, if a run is incomplete or a page lacks a block
  */
 export async function publish(root: string): Promise<string[]> {
-  const run = readRun(root, 'cluster', [...compared, ...alsoRequired], cells);
-  const network = readRun(root, 'network', ['coterie', 'coterie-worker', 'etcd-go'], networkCells);
+  const run = readRun(root, 'cluster', requiring([...compared, ...alsoRequired], cells));
+  const network = readRun(root, 'network', requiring(['coterie', 'coterie-worker', 'etcd-go'], networkCells));
   const rows = run.rows as readonly Row[];
   const files = new Map([['benchmarks/results/cluster.html', htmlReport(run)]]);
   const blocks: Record<string, string> = {
     run: `${describeRun(run)}${methodOf(run)} ${marginLegend}`,
     network: networkBlock(network),
-    ...appBlocks(root),
   };
   for (const section of sections.filter((each) => each !== networkSection)) {
     const chart = charts[section.id];
     if (chart !== undefined) files.set(`docs/${chart.file}`, `${sectionChart(rows, section)}\n`);
     if (!shownSections.includes(section.id)) continue;
     const image = chart === undefined ? '' : `![${chart.alt}](../${chart.file})\n\n`;
-    const lines = sectionTable(rows, section);
-    blocks[section.id] = lines.length === 0 ? 'This run has no such rows.' : image + markdownTable(lines);
+    const own = rowsOf(rows, section);
+    blocks[section.id] = own.length === 0 ? 'This run has no such rows.' : image + rateTable(own);
   }
-  const pages = { 'docs/operations/performance.md': blocks, 'README.md': { speed: readmeBlock(run) } };
-  for (const [page, content] of Object.entries(pages)) {
+  const all = [
+    { performance: blocks, readme: { speed: readmeBlock(readmeRun(root, run)) } },
+    ...blocksBesideRedis(root),
+  ];
+  for (const [page, key] of pages) {
     const filepath = path.join(root, page);
-    const text = withBlocks(page, fs.readFileSync(filepath, 'utf8'), content);
+    const text = all.reduce((sofar, each) => withBlocks(page, sofar, each[key]), fs.readFileSync(filepath, 'utf8'));
     files.set(page, await format(text, { ...(await resolveConfig(filepath)), filepath }));
   }
   for (const [file, text] of files) {
@@ -77,32 +89,53 @@ export async function publish(root: string): Promise<string[]> {
   return [...files.keys()];
 }
 
-function readRun(root: string, suite: string, systems: readonly string[], expected: readonly ClusterCell[]): Run {
-  const file = storedOf(suite);
-  const command = `npm run bench -- ${suite} --json ${file}`;
-  if (!fs.existsSync(path.join(root, file))) throw new Error(`${file} does not exist. Create it with: ${command}`);
+const isStored = (root: string, name: string): boolean => fs.existsSync(path.join(root, storedOf(name)));
+
+/**
+ * @param whyUnpublishable returns what the run lacks, if anything
+ * @param args those of `npm run bench` that measure the run
+ */
+function readRun(root: string, name: string, whyUnpublishable: (run: Run) => string | undefined, args = name): Run {
+  const file = storedOf(name);
+  const command = `npm run bench -- ${args} --json ${file}`;
+  if (!isStored(root, name)) throw new Error(`${file} does not exist. Create it with: ${command}`);
   const run = JSON.parse(fs.readFileSync(path.join(root, file), 'utf8')) as Run;
-  if (run.quick) throw new Error(`${file} is a quick run. Replace it with: ${command}`);
-  if (run.against !== undefined) throw new Error(`${file} includes another build. Replace it with: ${command}`);
-  const required = expected.filter((cell) => run.method !== undefined || cell.cold === undefined);
-  for (const system of systems) {
-    const missing = required.find((cell) => supports(system, cell) && !rowAt(run.rows as Row[], labelOf(cell), system));
-    if (missing !== undefined) {
-      throw new Error(`${file} lacks "${labelOf(missing)}" of ${system}. Replace it with: ${command}`);
-    }
-  }
+  if (run.quick || isRough(run)) throw new Error(`${file} is a quick run. Replace it with: ${command}`);
+  const why = run.against === undefined ? whyUnpublishable(run) : 'includes another build';
+  if (why !== undefined) throw new Error(`${file} ${why}. Replace it with: ${command}`);
   return run;
 }
 
-/** The performance page's block `app`, if a run of that suite is stored. */
-function appBlocks(root: string): Record<string, string> {
-  const file = storedOf('app');
-  if (!fs.existsSync(path.join(root, file))) return {};
-  const run = JSON.parse(fs.readFileSync(path.join(root, file), 'utf8')) as Run;
-  const why = whyUnpublishable(run);
-  if (why !== undefined) throw new Error(`${file} ${why}. Replace it with: npm run bench -- app --json ${file}`);
-  const { before, lines, after } = appSummary(run);
-  return { app: [before, markdownTable(lines), after].join('\n\n') };
+/** The check of a run that must have these cells. */
+const requiring =
+  (systems: readonly string[], expected: readonly ClusterCell[]) =>
+  (run: Run): string | undefined => {
+    const required = expected.filter((cell) => run.method !== undefined || cell.cold === undefined);
+    const rows = run.rows as readonly Row[];
+    for (const system of systems) {
+      const missing = required.find((cell) => supports(system, cell) && !rowAt(rows, labelOf(cell), system));
+      if (missing !== undefined) return `lacks "${labelOf(missing)}" of ${system}`;
+    }
+    return undefined;
+  };
+
+/** The whole suite takes hours, so the README's table may come from a later run of only its cases. */
+function readmeRun(root: string, full: Run): Run {
+  if (!isStored(root, 'readme')) return full;
+  const expected = cells.filter((cell) => readmeLabels.includes(labelOf(cell)));
+  const args = `cluster --cases ${readmeCases.join()} --systems ${compared.join()}`;
+  const run = readRun(root, 'readme', requiring(compared, expected), args);
+  return run.at > full.at ? run : full;
+}
+
+/** The blocks of a suite without a stored run stay as they are. */
+function blocksBesideRedis(root: string): PageBlocks[] {
+  const blocks: PageBlocks[] = [];
+  if (isStored(root, 'app')) blocks.push(appBlocks(readRun(root, 'app', whyAppIsUnpublishable)));
+  if (isStored(root, 'channels')) {
+    blocks.push(channelBlocks(readRun(root, 'channels', whyChannelsAreUnpublishable, 'channels --repeat 3')));
+  }
+  return blocks;
 }
 
 /** The pages link to the current method, so a stored run from before it must say so. */
@@ -122,18 +155,19 @@ function networkBlock(run: Run): string {
 }
 
 function readmeBlock(run: Run): string {
-  const { machine, etcd } = run;
+  const { at, commit, machine, etcd } = run;
   const shown = (run.rows as Row[]).filter(({ system }) => compared.includes(system));
   const rows = readmeLabels.flatMap((label) => shown.filter((row) => labelOf(row) === label));
   const notes = [
     ...(rows.some((row) => row.case.startsWith('cold-'))
       ? ['The cold row is the first 1,000 calls of new processes, on 1,000 keys.']
       : []),
+    `Measured on ${at.slice(0, 10)}${commit === undefined ? '' : ` at commit ${commit}`}.`,
     ...rows.filter(({ note }) => note !== undefined).map(shortfallOf),
   ];
   return [
     `Operations per second, and as a multiple of etcd ${etcd}. Three members and the clients share ${machine.cores} cores. Values have 256 bytes, and the store has 100,000 keys unless a row says otherwise. Clients call the leader. ${conditionsOf(run)}${methodOf(run)}`,
-    readmeTable(rows),
+    rateTable(rows),
     notes.join(' '),
   ].join('\n\n');
 }
@@ -146,33 +180,22 @@ function conditionsOf({ delays, disk }: Run): string {
   return `Members communicate over loopback${sync}.`;
 }
 
-function readmeTable(rows: readonly Row[]): string {
-  const shown = systemsOf(rows);
+/** Each cell has the rate, and its ratio to etcd or Redis. The HTML report adds latencies and margins. */
+function rateTable(rows: readonly Row[]): string {
+  const shown = systemsOf(rows).filter(({ name }) => name !== 'floor');
   const cellOf = (label: string, system: string): string => {
-    const row = rowAt(rows, label, system)!;
-    const mark = baselineRatioOf(row)?.unresolved ? ' unresolved' : '';
-    return whole(row.opsPerSec) + (system === 'etcd-go' ? '' : ` (${ratioAt(rows, label, system)}${mark})`);
+    const row = rowAt(rows, label, system);
+    if (row === undefined) return '–';
+    const ratio = system.startsWith('coterie') ? ratioAt(rows, label, system) : '–';
+    const marks = [
+      ...(ratio === '–' ? [] : [ratio]),
+      ...((baselineRatioOf(row) ?? row).unresolved ? ['unresolved'] : []),
+      ...(row.errors === 0 ? [] : [`errors: ${whole(row.errors)}`]),
+    ];
+    return whole(row.opsPerSec) + (marks.length === 0 ? '' : ` (${marks.join(' ')})`);
   };
   return markdownTable([
     ['Case', ...shown.map(({ title }) => title)],
     ...[...new Set(rows.map(labelOf))].map((label) => [label, ...shown.map(({ name }) => cellOf(label, name))]),
   ]);
-}
-
-function markdownTable([header = [], ...lines]: readonly (readonly string[])[]): string {
-  const rule = header.map((_, i) => (i === 0 ? '---' : '--:'));
-  return [header, rule, ...lines].map((cells) => `| ${cells.join(' | ').replaceAll('\n', '<br>')} |`).join('\n');
-}
-
-/** Replaces the text between `<!-- bench:NAME -->` and the next `<!-- /bench -->`. */
-function withBlocks(page: string, text: string, blocks: Readonly<Record<string, string>>): string {
-  return Object.entries(blocks).reduce((result, [name, content]) => {
-    const marker = `<!-- bench:${name} -->`;
-    const start = result.indexOf(marker) + marker.length;
-    const end = result.indexOf('<!-- /bench -->', start);
-    if (!result.includes(marker) || end < 0 || result.slice(start, end).includes('<!-- bench:')) {
-      throw new Error(`${page} lacks the block ${marker} … <!-- /bench -->`);
-    }
-    return `${result.slice(0, start)}\n\n${content}\n\n${result.slice(end)}`;
-  }, text);
 }

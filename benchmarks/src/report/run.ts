@@ -14,6 +14,8 @@ export interface Run {
   readonly commit?: string;
   /** etcd's version. */
   readonly etcd?: string;
+  /** Redis's version. */
+  readonly redis?: string;
   readonly disk?: DiskSync;
   readonly delays?: Delays;
   readonly repeat?: number;
@@ -32,12 +34,18 @@ export interface Run {
 }
 
 /** When and where a run was made, as a paragraph. */
-export function describeRun({ at, quick, machine, commit, etcd, disk, delays, repeat, method, against }: Run): string {
+export function describeRun(run: Run): string {
+  const { at, quick, machine, commit, etcd, redis, disk, delays, repeat, method, against } = run;
   const rounds = method === undefined ? `Figures are medians of ${repeat} runs.` : `Each row ran in ${repeat} rounds.`;
+  const versions = [
+    `Node ${machine.node}`,
+    ...(etcd === undefined ? [] : [`etcd ${etcd}`]),
+    ...(redis === undefined ? [] : [`Redis ${redis}`]),
+  ];
   return [
     `Measured on ${at.slice(0, 10)}${commit === undefined ? '' : ` at commit ${commit}`}:`,
     `${machine.cpu}, ${machine.cores} cores, ${machine.memoryGiB} GiB, ${machine.platform},`,
-    `Node ${machine.node}${etcd === undefined ? '' : `, etcd ${etcd}`}.`,
+    `${versions.join(', ')}.`,
     ...(disk === undefined ? [] : [`A 512-byte write with its sync takes ${disk.p50Ms.toFixed(2)} ms.`]),
     ...(delays === undefined ? [] : [describeDelays(delays)]),
     ...(repeat === undefined ? [] : [repeat === 1 ? 'Each row ran once.' : rounds]),

@@ -1,4 +1,4 @@
-import { spawn, type ChildProcess } from 'node:child_process';
+import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { connect } from 'node:net';
 import fs from 'node:fs';
 import path from 'node:path';
@@ -15,6 +15,10 @@ const readyMsMax = 20_000;
 
 /** Where Redis is: `REDIS_BIN`, or in the path. */
 const binary = (): string => process.env.REDIS_BIN ?? 'redis-server';
+
+/** The version of the server that `spawnRedis` starts, such as `8.8.0`. */
+export const redisVersion = (): string | undefined =>
+  / v=(\S+)/.exec(execFileSync(binary(), ['--version'], { encoding: 'utf8' }))?.[1];
 
 /** The settings with which a server is as durable as a member. */
 export const syncEveryWrite: readonly string[] = ['--save', '', '--appendonly', 'yes', '--appendfsync', 'always'];
