@@ -83,7 +83,7 @@ test('an abort keeps the remaining keys, and a second call deletes them despite 
   await fill(peer, 'k/', 11_500);
   const stop = new AbortController();
   const aborted = clear(peer, { prefix: 'k/' }, { signal: stop.signal, onProgress: () => stop.abort() });
-  await expect(aborted).rejects.toMatchObject({ code: 'ERR_ABORTED' });
+  await expect(aborted).rejects.toMatchObject({ code: 'ERR_ABORTED', outcome: 'unknown' });
   const kv = beforeListing(peer, async () => peer.compact((await peer.put('other', 'v')).revision));
   expect(await clear(kv, { prefix: 'k/' })).toMatchObject({ deleted: 10_500 });
 });

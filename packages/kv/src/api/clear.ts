@@ -4,6 +4,7 @@ import type { Kv } from './kv.js';
 import { checkMethods, isPlainObject, kindOf } from './options/arguments.js';
 import type { CallOptions } from './options/call-options.js';
 import { checkOptionNames } from './options/option-checks.js';
+import { partlyApplied } from './outcome.js';
 import type { Range } from './range.js';
 
 /** Options of {@link clear}. `timeoutMs` applies to each request, not to the whole call. */
@@ -38,8 +39,8 @@ const slice = { limit: 1_000, keysOnly: true } as const;
  * Deletes a range of any size. A range that fits in one revision (10,000 keys and 64 MiB) is deleted atomically.
  *
  * A larger range is deleted in slices, in key order, which is **not atomic**: readers and watches see the states in
- * between, and keys that are written meanwhile may remain. After an error, earlier slices stay deleted, whatever its
- * `outcome`. Call it again to delete the rest.
+ * between, and keys that are written meanwhile may remain. After an error, earlier slices stay deleted, and its
+ * `outcome` is then `'unknown'`. Call it again to delete the rest.
  *
  * @throws CoterieError ERR_INVALID_ARGUMENT, and the errors of `delete` and `range`
  */
@@ -53,7 +54,15 @@ export async function clear<K, V>(kv: Kv<K, V>, range: Range<K>, opts: ClearOpti
   // A key that is decoded and encoded again may be another one, outside the range.
   const view = (kv as { [storedKeysSymbol]?: () => Kv<K, V> })[storedKeysSymbol]?.() ?? kv;
   const list: ListKeys<K> = (after, read) => view.range(rangeAfter(whole, after), { ...call, ...read });
-  return deleteInSlices(list, (gte, lte) => view.delete({ gte, lte } as Range<K>, call), onProgress);
+  let deleted = 0;
+  const remove = async (gte: K, lte: K): Promise<Cleared> => {
+    const part = await view.delete({ gte, lte } as Range<K>, call);
+    deleted += part.deleted;
+    return part;
+  };
+  return deleteInSlices(list, remove, onProgress).catch((error: unknown) => {
+    throw partlyApplied(error, deleted > 0, `clear failed after it had deleted at least ${deleted} keys`);
+  });
 }
 
 function checkArguments(kv: unknown, range: unknown, opts: unknown): void {

@@ -19,6 +19,19 @@ export function unreadable(error: unknown): unknown {
   return withOutcome(error, 'applied');
 }
 
+/**
+ * The error of a call that takes several commits. That of one request says nothing about the others: earlier ones stay
+ * applied, and later ones were not sent.
+ *
+ * @param hasWritten whether an earlier commit has changed something
+ * @param progress starts the message
+ */
+export function partlyApplied(error: unknown, hasWritten: boolean, progress: string): unknown {
+  if (!(error instanceof CoterieError) || (!hasWritten && error.outcome !== 'applied')) return error;
+  const { code, message, stack: _stack, ...fields } = error;
+  return new CoterieError(code, { ...fields, message: `${progress}: ${message}`, cause: error, outcome: 'unknown' });
+}
+
 function withOutcome(error: unknown, outcome: 'not-applied' | 'applied'): unknown {
   // The error was just created for this call, so modifying it is safe.
   if (error instanceof CoterieError && error.outcome === undefined) {

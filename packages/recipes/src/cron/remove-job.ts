@@ -1,4 +1,5 @@
 import type { AnyKv, CallOptions } from '@coterie/kv';
+import { partlyApplied } from '@coterie/kv/parts';
 import { Call } from '../kernel/call.js';
 import { storeIsFull } from '../kernel/errors.js';
 import { readQueue, ticketsOf } from '../kernel/queue.js';
@@ -25,17 +26,22 @@ export async function removeJob(
   const { stateKey, runs } = placeOfJob(name);
   const call = new Call(opts, sessions.clock);
   const tickets = ticketsOf(kv);
-  let found = await removeState(kv, stateKey, call);
-  const why = `${runs.name} was removed by ${sessions.member}`;
-  for (;;) {
-    const some = [...(await readQueue(tickets, runs, call.rest())).entries].slice(0, stoppedAtOnce);
-    if (some.length === 0) break;
-    found = true;
-    // If a run ends meanwhile, this fails and the queue is read again.
-    await evict(kv, runs, some, why, call);
+  let hasWritten = false;
+  try {
+    let found = await removeState(kv, stateKey, call, () => (hasWritten = true));
+    const why = `${runs.name} was removed by ${sessions.member}`;
+    for (;;) {
+      const some = [...(await readQueue(tickets, runs, call.rest())).entries].slice(0, stoppedAtOnce);
+      if (some.length === 0) break;
+      found = true;
+      // If a run ends meanwhile, this fails and the queue is read again.
+      await evict(kv, runs, some, why, call);
+    }
+    await new RunHistory(kv, name).clear(call.rest());
+    return found;
+  } catch (error) {
+    throw partlyApplied(error, hasWritten, `the job '${name}' is only partly removed`);
   }
-  await new RunHistory(kv, name).clear(call.rest());
-  return found;
 }
 
 /**
@@ -43,7 +49,7 @@ export async function removeJob(
  *
  * @returns whether there was a job
  */
-async function removeState(kv: AnyKv, key: string, call: Call): Promise<boolean> {
+async function removeState(kv: AnyKv, key: string, call: Call, onWritten: () => void): Promise<boolean> {
   const states = kv.withEncoding<JobState>({ value: 'json' }).withEncoding({ key: 'utf8' });
   let marked;
   try {
@@ -51,8 +57,11 @@ async function removeState(kv: AnyKv, key: string, call: Call): Promise<boolean>
   } catch (error) {
     // A full store accepts only deletions. Participants then recognize the removal by the cleared history.
     if (!storeIsFull(error)) throw error;
-    return (await states.delete(key, call.rest())).deleted > 0;
+    const { deleted } = await states.delete(key, call.rest());
+    onWritten();
+    return deleted > 0;
   }
+  onWritten();
   // A `schedule()` in between has created the job again, and that one stays.
   const { op, cmp } = states;
   await states.txn({ compare: [cmp.value(key, '==', removedState)], success: [op.delete(key)] }, call.rest());

@@ -1,6 +1,6 @@
-import { CoterieError } from '@coterie/errors';
 import { op, type AnyOp, type CallOptions, type Entry } from '@coterie/kv';
 import { jobOrder, jobPriority, parseJobKey } from '@coterie/kv/commands';
+import { partlyApplied } from '@coterie/kv/parts';
 import { callOptions, checkFlag } from '../kernel/arguments.js';
 import { Deadline } from '../kernel/call.js';
 import { batchIsRefused } from '../kernel/errors.js';
@@ -125,10 +125,6 @@ class Drain {
   }
 }
 
-/** The outcome of one transaction is not that of the call: earlier ones stay applied, and later ones were not sent. */
 function partly(error: unknown, removed: number): never {
-  if (!(error instanceof CoterieError) || (removed === 0 && error.outcome !== 'applied')) throw error;
-  const { code, message, stack: _stack, ...fields } = error;
-  const text = `drain failed after it had removed at least ${removed} jobs: ${message}`;
-  throw new CoterieError(code, { ...fields, message: text, cause: error, outcome: 'unknown' });
+  throw partlyApplied(error, removed > 0, `drain failed after it had removed at least ${removed} jobs`);
 }
