@@ -1,4 +1,5 @@
 import type { CallOptions, Kv } from '@coterie/kv';
+import { inKeyTurn } from '@coterie/kv/parts';
 import { inRootContext } from '@coterie/system';
 import { callOptions, checkFlag } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
@@ -50,11 +51,16 @@ export function barrierAt(kv: Kv, key: string, sessions: Sessions): Barrier {
       checkFlag(ephemeral, 'ephemeral');
       const call = new Call(rest, sessions.clock);
       if (ephemeral !== true) return (await kv.put(key, sessions.member, { ...call.rest(), ifRevision: 0 })).ok;
-      const session = await call.wait(sessions.open());
-      const put = { ...call.rest(), ifRevision: 0, lease: session.lease };
-      const { ok, revision } = await kv.put(key, sessions.member, put);
-      if (ok) void inRootContext(() => keepSession(kv, key, revision, session));
-      return ok;
+      // Before the turn, or the lease's grant could queue behind a write that waits for this call.
+      const opening = sessions.open();
+      opening.catch(() => undefined);
+      return inKeyTurn(kv, { key, name: 'hold', limits: call.rest() }, async (view) => {
+        const session = await call.wait(opening);
+        const put = { ...call.rest(), ifRevision: 0, lease: session.lease };
+        const { ok, revision } = await view.put(key, sessions.member, put);
+        if (ok) void inRootContext(() => keepSession(kv, key, revision, session));
+        return ok;
+      });
     },
     async release(opts) {
       const { deleted } = await kv.delete(key, callOptions(opts));

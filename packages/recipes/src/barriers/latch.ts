@@ -1,5 +1,6 @@
 import type { CoterieError } from '@coterie/errors';
 import type { CallOptions, Kv } from '@coterie/kv';
+import { inKeyTurn } from '@coterie/kv/parts';
 import { callOptions, checkText } from '../kernel/arguments.js';
 import { Call, Deadline } from '../kernel/call.js';
 import { finalConflict } from '../kernel/errors.js';
@@ -76,6 +77,32 @@ export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, c
     }
     return done.size > state.done.length ? { ...state, done: [...done] } : undefined;
   };
+  /** Consecutive calls have their turn together, so no `init` or `delete` was called between those of a batch. */
+  async function countTogether(view: typeof kv, party: string, call: Call, hasTimeout: boolean): Promise<number> {
+    const mutex = localMutexOf(kv, key);
+    // A fenced call must not be written through another view.
+    const group = unfenced(kv) === kv ? mutex : kv;
+    const own: Counting = { party, hasTimeout, left: 0 };
+    const waiting = (waitingAt.get(group) ?? new Set<Counting>()).add(own);
+    waitingAt.set(group, waiting);
+    const leave = await mutex.enter(name, call).finally(() => waiting.delete(own));
+    try {
+      if (own.shared !== undefined) return await own.shared.then(() => own.left);
+      const batch = [own, ...waiting];
+      // An attempt fails only because another party has finished.
+      const rest = { ...call.rest(), maxAttempts: partiesMax };
+      const wanted = () => batch.filter((each) => each === own || waiting.has(each));
+      const updated = view.update(key, (state) => add(state, wanted()), rest);
+      const [{ status }] = await Promise.allSettled([updated]);
+      // One call's timeout or abort is not another's failure, and a call with a timeout may use all of it.
+      const ownFailure = own.hasTimeout || call.signal?.aborted === true;
+      for (const each of batch)
+        if ((status === 'fulfilled' || !(ownFailure || each.hasTimeout)) && waiting.delete(each)) each.shared = updated;
+      return await updated.then(() => own.left);
+    } finally {
+      leave();
+    }
+  }
   return {
     async init(count, opts) {
       checkInteger('count', count, 1, partiesMax);
@@ -93,30 +120,8 @@ export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, c
       checkText(party, 'party', partyLengthMax);
       const limits = callOptions(opts);
       const call = new Deadline(limits, clock);
-      const mutex = localMutexOf(kv, key);
-      // A fenced call must not be written through another view.
-      const group = unfenced(kv) === kv ? mutex : kv;
-      const own: Counting = { party, hasTimeout: limits.timeoutMs !== undefined, left: 0 };
-      const waiting = (waitingAt.get(group) ?? new Set<Counting>()).add(own);
-      waitingAt.set(group, waiting);
-      const leave = await mutex.enter(name, call).finally(() => waiting.delete(own));
-      try {
-        if (own.shared !== undefined) return await own.shared.then(() => own.left);
-        const batch = [own, ...waiting];
-        // An attempt fails only because another party has finished.
-        const rest = { ...call.rest(), maxAttempts: partiesMax };
-        const wanted = () => batch.filter((each) => each === own || waiting.has(each));
-        const updated = kv.update(key, (state) => add(state, wanted()), rest);
-        const [{ status }] = await Promise.allSettled([updated]);
-        // One call's timeout or abort is not another's failure, and a call with a timeout may use all of it.
-        const ownFailure = own.hasTimeout || call.signal?.aborted === true;
-        for (const each of batch)
-          if ((status === 'fulfilled' || !(ownFailure || each.hasTimeout)) && waiting.delete(each))
-            each.shared = updated;
-        return await updated.then(() => own.left);
-      } finally {
-        leave();
-      }
+      const turn = { key, name: 'countDown', limits };
+      return inKeyTurn(kv, turn, (view) => countTogether(view, party, call, limits.timeoutMs !== undefined));
     },
     async wait(opts) {
       const deleted = () => conflict('was deleted before it opened');

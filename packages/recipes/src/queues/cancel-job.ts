@@ -1,5 +1,6 @@
 import { op, type CallOptions } from '@coterie/kv';
 import { jobKey } from '@coterie/kv/commands';
+import { inKeyTurn } from '@coterie/kv/parts';
 import { callOptions } from '../kernel/arguments.js';
 import { findJob } from './find-job.js';
 import { idKey, type QueuePlace } from './job-record.js';
@@ -15,7 +16,14 @@ const cancelable = ['delayed', 'waiting'] as const;
  */
 export async function cancelJob(place: QueuePlace, id: string, opts?: CallOptions, order?: string): Promise<boolean> {
   checkJobId(id);
-  const [{ kv }, limits, own] = [place, callOptions(opts), idKey(place, id)];
+  const limits = callOptions(opts);
+  const turn = { key: idKey(place, id), name: 'cancel', limits };
+  return inKeyTurn(place.kv, turn, (kv) => findAndDelete({ ...place, kv }, id, limits, order));
+}
+
+async function findAndDelete(place: QueuePlace, id: string, limits: CallOptions, order?: string): Promise<boolean> {
+  const { kv } = place;
+  const own = idKey(place, id);
   const { entries, revision } = await kv.range({ gte: own, lte: own }, limits);
   const [taken] = entries;
   if (taken === undefined && !isGenerated(id)) return false;

@@ -1,5 +1,6 @@
 import { invalidWrite } from '@coterie/errors';
 import { clear, type CallOptions } from '@coterie/kv';
+import { inKeyTurn } from '@coterie/kv/parts';
 import { callOptions } from '../kernel/arguments.js';
 import { unescaped } from '../kernel/names.js';
 import { integerIn } from '../kernel/numbers.js';
@@ -49,7 +50,13 @@ function selected(place: QueuePlace, id: string, opts: FailedJobOptions | undefi
 }
 
 export async function retryFailed(place: QueuePlace, id: string, opts: FailedJobOptions | undefined): Promise<boolean> {
-  const [{ kv }, [prefix, limits]] = [place, selected(place, id, opts)];
+  const [prefix, limits] = selected(place, id, opts);
+  const turn = { key: idKey(place, id), name: 'retry', limits };
+  return inKeyTurn(place.kv, turn, (kv) => addOldestAgain({ ...place, kv }, id, prefix, limits));
+}
+
+async function addOldestAgain(place: QueuePlace, id: string, prefix: string, limits: CallOptions): Promise<boolean> {
+  const { kv } = place;
   const [entry] = (await kv.range({ prefix }, { ...limits, limit: 1 })).entries;
   if (entry === undefined) return false;
   const { head, text } = decodeJob(entry.value);

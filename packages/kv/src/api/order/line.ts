@@ -7,10 +7,11 @@ import type { Target } from './targets.js';
  *
  * - The engine keeps single requests (`write`) in order.
  * - Expires with one TTL have the same effect in any order.
+ * - The `steps` of a recipe's calls with one name order themselves, or need no order.
  *
  * Updates always wait for the end. Otherwise `n` of them would need up to `n²` writes.
  */
-export type CallKind = 'write' | 'update' | `expire ${number}` | 'read' | 'barrier';
+export type CallKind = 'write' | 'update' | `expire ${number}` | `steps ${string}` | 'read' | 'barrier';
 
 /** What consecutive updates of one key have in common. */
 export interface SharedRead {

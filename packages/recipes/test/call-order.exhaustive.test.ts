@@ -1,0 +1,97 @@
+// The calls of recipes that take several steps. `benchmarks/src/habits/write-pairs.ts` tries pairs on a real peer.
+import type { CoterieError } from '@coterie/errors';
+import type { Kv } from '@coterie/kv';
+import { describe, expect, it } from 'vitest';
+import { createBarriers, createLocks, createQueue } from '../src/index.js';
+import { failure, threeProcesses, type Process, type World } from './world.js';
+
+interface Item {
+  readonly writes: Readonly<Record<string, (n: number) => Promise<unknown>>>;
+  read(): Promise<unknown>;
+}
+
+const items: Record<string, (kv: Kv, world: World) => Promise<Item>> = {
+  async 'a job that has failed before'(kv, world) {
+    const queue = createQueue<number>(kv, { name: 'q', logger: false });
+    const worker = queue.process(() => Promise.reject(new Error('no')));
+    await queue.add(-1, { id: 'x' });
+    await world.settle();
+    await worker.close();
+    const writes: Item['writes'] = {
+      add: (n) => queue.add(n, { id: 'x' }),
+      addBulk: (data) => queue.addBulk([{ data, id: 'x' }]),
+      cancel: () => queue.cancel('x'),
+      retry: () => queue.retry('x'),
+    };
+    return { writes, read: () => queue.get('x') };
+  },
+  async 'a barrier'(kv) {
+    // Another TTL than the lock's, so that the session has to be opened.
+    const barrier = createBarriers(kv, { ttlMs: 5_000 }).barrier('b');
+    const writes: Item['writes'] = {
+      hold: () => barrier.hold(),
+      ephemeral: () => barrier.hold({ ephemeral: true }),
+      release: () => barrier.release(),
+    };
+    return { writes, read: () => barrier.release() };
+  },
+  async 'a latch'(kv) {
+    const latch = createBarriers(kv).latch('l');
+    await latch.init(9);
+    const writes: Item['writes'] = {
+      init: () => latch.init(9),
+      countDown: (n) => latch.countDown(`party-${n}`),
+      delete: () => latch.delete(),
+    };
+    return { writes, read: () => latch.countDown('last') };
+  },
+};
+
+const views: Record<string, (process: Process) => Promise<Kv>> = {
+  plain: async ({ kv }) => kv.namespace('app/'),
+  fenced: async ({ kv }) => (await createLocks(kv).mutex('m').acquire()).kv,
+};
+
+const settled = (call: Promise<unknown>): Promise<unknown> => call.catch((error: CoterieError) => error.code);
+
+describe.each(Object.keys(views))('on a %s view', (view) => {
+  it.each(Object.keys(items))('any three writes of %s apply in call order', async (name) => {
+    async function open(): Promise<Item> {
+      const { world, a } = threeProcesses({ timesRecipes: true });
+      return items[name]!(await views[view]!(a), world);
+    }
+    async function outcome(calls: string[], awaited: boolean): Promise<unknown[]> {
+      const item = await open();
+      const results: Promise<unknown>[] = [];
+      for (const [n, call] of calls.entries()) {
+        results.push(settled(item.writes[call]!(n)));
+        if (awaited) await results.at(-1);
+      }
+      return [...(await Promise.all(results)), await settled(item.read())];
+    }
+    const names = Object.keys((await open()).writes);
+    for (const calls of names.flatMap((a) => names.flatMap((b) => names.map((c) => [a, b, c]))))
+      expect(await outcome(calls, false), calls.join()).toEqual(await outcome(calls, true));
+  });
+});
+
+it('countDown calls that start together share one commit', async () => {
+  const { a } = threeProcesses({ timesRecipes: true });
+  const latch = createBarriers(a.kv).latch('l');
+  await latch.init(3);
+  a.writes = 0;
+  expect([await Promise.all(['a', 'b', 'c'].map((party) => latch.countDown(party))), a.writes]).toEqual([[2, 1, 0], 1]);
+});
+
+it('a call that gives up while it waits for its turn changes nothing, and holds no later one', async () => {
+  const { world, a } = threeProcesses({ timesRecipes: true });
+  const queue = createQueue(a.kv, { name: 'q' });
+  a.fates.push('answer-late');
+  const first = queue.add(1, { id: 'x' });
+  const canceled = failure(queue.cancel('x', { timeoutMs: 100 }));
+  const second = queue.add(2, { id: 'x' });
+  await world.pass(200);
+  a.cut = false;
+  expect(await canceled).toMatchObject({ code: 'ERR_TIMEOUT', outcome: 'not-applied' });
+  expect(await Promise.all([first, second])).toMatchObject([{ added: true }, { added: false }]);
+});
