@@ -25,7 +25,7 @@ async function retainedBytes(work: () => Promise<unknown>): Promise<number> {
   return (await heapBytes()) - before;
 }
 
-test('a removed cron job retains less than 30 KB', async () => {
+test('a removed cron job retains less than 5 KB', async () => {
   const world = new World();
   const { kv, clock } = world.process('a');
   const cron = createCron(kv, { clock });
@@ -39,7 +39,7 @@ test('a removed cron job retains less than 30 KB', async () => {
     await world.settle();
     await kv.compact((await kv.put('last', '')).revision);
   });
-  expect(bytes / jobs).toBeLessThan(30_000);
+  expect(bytes / jobs).toBeLessThan(5_000);
 }, 60_000);
 
 test('calls that give up while their session cannot open leave nothing behind', async () => {

@@ -34,8 +34,8 @@ export interface Cron<T extends AnyKv> {
     opts?: JobOptions & CallOptions,
   ): Promise<CronJob>;
   /**
-   * Deletes a job and its run history. Processes that scheduled it stand by. A run in progress has its `signal` aborted
-   * and its writes refused.
+   * Deletes a job and its run history, and closes it in this process. Other processes that scheduled it stand by until
+   * it is scheduled again. A run in progress has its `signal` aborted and its writes refused.
    *
    * @returns false if the job did not exist
    */
@@ -93,7 +93,7 @@ export function createCron<T extends AnyKv>(kv: T, opts?: SessionOptions): Cron<
         logger,
       });
       await paced(kv, call, () => job.begin(call));
-      job.onClose(registerJob(kv, name, { order, close: () => job.close() }, logger));
+      job.onClose(registerJob(kv, name, { order, close: () => job.beginClose() }, logger));
       return job;
     },
     remove: async (name, call) => removeJob(kv, sessions, name, callOptions(call)),

@@ -6,7 +6,8 @@ import { placeIn } from '../kernel/unfenced.js';
 interface LocalJob {
   /** The position of its call of `schedule`. */
   readonly order: number;
-  close(): Promise<void>;
+  /** Begins to close it. It does not wait for the job's run, which may be the caller. */
+  close(): void;
 }
 
 /** The newest open job of each store and name. Hot reload may load this module again, so this is global. */
@@ -21,6 +22,14 @@ export function nextOrder(): number {
   return registry().calls++;
 }
 
+const idOf = (namespace: string, name: string): string => JSON.stringify([namespace, name]);
+
+/** The newest open job of this name in this process. */
+export function localJob(kv: AnyKv, name: string): LocalJob | undefined {
+  const { store, namespace } = placeIn(kv);
+  return registry().stores.get(store)?.get(idOf(namespace, name));
+}
+
 /**
  * Registers a job that has begun. On a shared peer, the older of two jobs with one name is closed, because its module
  * was reloaded. Elsewhere both stay, with a warning.
@@ -32,12 +41,11 @@ export function registerJob(kv: AnyKv, name: string, job: LocalJob, logger: Logg
   const { stores } = registry();
   const jobs = stores.get(place.store) ?? new Map<string, LocalJob>();
   stores.set(place.store, jobs);
-  const key = JSON.stringify([place.namespace, name]);
+  const key = idOf(place.namespace, name);
   const other = jobs.get(key);
   const [older, newer] = other !== undefined && other.order > job.order ? [job, other] : [other, job];
   jobs.set(key, newer);
-  // Not awaited: closing waits for the older job's run, which may be the caller.
-  if (isReloadable(place)) void older?.close();
+  if (isReloadable(place)) older?.close();
   else if (older !== undefined) {
     const message = `job '${name}' is scheduled twice in this process, and either function may run: close the older job, or use openSharedPeer, which replaces it`;
     if (logger === undefined) process.emitWarning(message, 'CoterieWarning');

@@ -7,6 +7,7 @@ import type { Sessions } from '../kernel/sessions.js';
 import { evict } from '../locks/release.js';
 import { placeOfJob } from './job-place.js';
 import { removedState, type JobState } from './job-state.js';
+import { localJob } from './local-jobs.js';
 import { RunHistory } from './run-history.js';
 
 /** The most runs that one write stops. */
@@ -14,6 +15,9 @@ const stoppedAtOnce = 32;
 
 /**
  * Removes a job. Its state is deleted first, so that no run can start. Active runs are then told to stop.
+ *
+ * The job closes only in this process. Others must resume it after one `schedule()`, which is the remedy for a wrong
+ * clock. If they closed it too, it would then depend on that one process.
  *
  * @returns false if the job did not exist
  */
@@ -25,6 +29,8 @@ export async function removeJob(
 ): Promise<boolean> {
   const { stateKey, runs } = placeOfJob(name);
   const call = new Call(opts, sessions.clock);
+  // A job that is scheduled during this call may come after the removal, and stays open.
+  const own = localJob(kv, name);
   const tickets = ticketsOf(kv);
   let hasWritten = false;
   try {
@@ -38,6 +44,7 @@ export async function removeJob(
       await evict(kv, runs, some, why, call);
     }
     await new RunHistory(kv, name).clear(call.rest());
+    own?.close();
     return found;
   } catch (error) {
     throw partlyApplied(error, hasWritten, `the job '${name}' is only partly removed`);

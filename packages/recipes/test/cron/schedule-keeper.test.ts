@@ -83,6 +83,30 @@ describe('a job that is removed', () => {
     expect(await runsWithin(2_000)).toBe(2);
   });
 
+  it('closes in the process that removed it, and stands by in the others', async () => {
+    const { a, b, world, warnings, cronOf, schedule, runsWithin } = setUp();
+    const own = await schedule(a, everySecond);
+    const other = await schedule(b, everySecond);
+    await cronOf(a).remove('job');
+    await world.settle();
+    expect([own.next(), other.next()]).toEqual([undefined, expect.any(Date)]);
+    await (await schedule(a, everySecond)).close();
+    expect([await runsWithin(2_000), warnings]).toEqual([2, []]);
+  });
+
+  it('by its own run aborts that run as lost, and closes without a warning', async () => {
+    const { a, world, warnings, cronOf, schedule } = setUp();
+    const reasons: unknown[] = [];
+    const job = await schedule(a, everySecond, async ({ signal }) => {
+      await cronOf(a).remove('job');
+      await new Promise<void>((resolve) => a.clock.setInterval(resolve, 2_000));
+      reasons.push(signal.reason);
+    });
+    await world.pass(5_000);
+    expect(reasons).toMatchObject([{ code: 'ERR_LOCK_LOST' }]);
+    expect([job.next(), warnings, await world.keys()]).toEqual([undefined, [], []]);
+  });
+
   it('stays removed when a process returns that was partitioned at the time', async () => {
     const { a, b, world, cronOf, schedule, runsWithin } = setUp();
     await schedule(a, everySecond);
