@@ -34,6 +34,7 @@ function forgetter(states: States, key: string): () => void {
 
 const target = Symbol('target');
 const holder = Symbol('holder');
+const retained = Symbol('retained');
 
 /** What the application holds in place of a handle. */
 interface Front {
@@ -50,14 +51,21 @@ const frontPrototypes = new WeakMap<object, object>();
  * the handle once the front is collected. Pending calls and iterators retain the front.
  *
  * A handle on a simulated clock gets no front, because the garbage collector would decide the course of the simulation.
+ *
+ * @param options retained by the result, for a handle that refers to them weakly because they may retain the front
  */
-export function closedWhenDropped<T extends Closable & { readonly name: string }>(handle: T, clock: RecipeClock): T {
-  if (clock !== systemClock) return handle;
+export function closedWhenDropped<T extends Closable & { readonly name: string }>(
+  handle: T,
+  clock: RecipeClock,
+  options?: object,
+): T {
+  if (clock !== systemClock) return Object.defineProperty(handle, retained, { value: options });
   const kind = Object.getPrototypeOf(handle) as object;
   if (!frontPrototypes.has(kind)) frontPrototypes.set(kind, frontPrototypeOf(kind));
   const front = Object.create(frontPrototypes.get(kind)!) as T;
   Object.assign(front, { name: handle.name });
   Object.defineProperty(front, target, { value: handle });
+  Object.defineProperty(front, retained, { value: options });
   collected.register(front, closer(new WeakRef(handle)));
   return front;
 }

@@ -6,7 +6,7 @@ import { ModelEngine } from '@coterie/kv/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { TwoLevelCache } from '../../src/cache/two-level-cache.js';
 import { CounterIdBlock } from '../../src/ids/id-block.js';
-import { createCache, createIds, createRateLimiter, createRegistry } from '../../src/index.js';
+import { createCache, createIds, createRateLimiter, createRegistry, type Cache } from '../../src/index.js';
 import { PickedService } from '../../src/registry/service.js';
 import { World } from '../world.js';
 
@@ -22,6 +22,8 @@ async function collect(): Promise<void> {
 }
 
 const instance = (name: string) => ({ name, id: 'a', address: '127.0.0.1', port: 1 });
+const fail = (): Promise<never> => Promise.reject(new Error('down'));
+const brokenLevelTwo = { get: fail, set: fail, delete: fail };
 let scenes = 0;
 
 /** A store on the system clock. Its writes wait while `gate.opened` is pending. */
@@ -60,6 +62,46 @@ it('closes dropped caches, services and id blocks, and no kept one', async () =>
   for (let request = 0; request < 5; request++) await use(create());
   await expect.poll(() => collect().then(closed), { timeout: 10_000 }).toEqual([5, 5, 5]);
   expect(await use(kept)).toEqual(['pro', 'a', 2]);
+});
+
+it.each(['load', 'l2', 'logger'])('closes a dropped cache whose %s refers to it, and no kept one', async (option) => {
+  const { kv, closed, name } = scene();
+  let calls = 0;
+  const create = (): Cache<unknown> => {
+    const refer = (): void => void (calls += cache.name === name ? 1 : 0);
+    const options = {
+      load: { load: refer },
+      l2: { l2: { get: refer, set: refer, delete: refer } },
+      logger: { logger: { debug() {}, info() {}, warn: refer, error() {} }, l2: brokenLevelTwo },
+    }[option];
+    const cache: Cache<unknown> = createCache<unknown>(kv, { name, ...options });
+    return cache;
+  };
+  const kept = create();
+  for (let request = 0; request < 5; request++) await create().get('ann');
+  await expect.poll(() => collect().then(closed), { timeout: 10_000 }).toEqual([5, 0, 0]);
+  await kept.get('ann');
+  expect(calls).toBe(6);
+});
+
+it('finishes the reload that a dropped cache has begun', async () => {
+  const { kv, gate, shut, closed, name } = scene();
+  const loaded: string[] = [];
+  await (async () => {
+    let version = 'v1';
+    const load = (): string => (loaded.push(version), version);
+    const l2 = { get: () => gate.opened, set() {}, delete() {} };
+    const cache = createCache(kv, { name, load, l2, ttlMs: 1, staleWhileRevalidateMs: 60_000 });
+    await cache.get('ann');
+    await sleep(20);
+    version = 'v2';
+    shut();
+    expect(await cache.get('ann')).toBe('v1');
+  })();
+  await collect();
+  gate.open();
+  await expect.poll(() => loaded.at(-1), { timeout: 10_000 }).toBe('v2');
+  await expect.poll(() => collect().then(closed), { timeout: 10_000 }).toEqual([1, 0, 0]);
 });
 
 it('keeps a dropped handle open until its call has ended', async () => {
