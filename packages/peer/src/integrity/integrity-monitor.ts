@@ -1,6 +1,6 @@
 import { CoterieError } from '@coterie/errors';
 import type { Logger } from '@coterie/kv';
-import type { Clock } from '@coterie/raft';
+import type { Clock, Random } from '@coterie/raft';
 import { hashFormat, senderOf, type ControlMessage, type ControlMessageOf } from '../network/control-message.js';
 import type { LinkDirectory } from '../network/link-directory.js';
 import type { MemberTransport } from '../network/member-transport.js';
@@ -13,6 +13,8 @@ import { SnapshotSender } from './snapshot-sender.js';
 /** Options of the integrity checks. */
 export interface IntegrityOptions {
   readonly scrub: ScrubOptions;
+  /** Shortens the first scrub. The simulator does without, because it draws the period itself. */
+  readonly random?: Random;
   /** State hashes are kept and compared at multiples of this index. Default 1,024. */
   readonly hashEvery?: number;
 }
@@ -63,7 +65,10 @@ export class IntegrityMonitor {
       members: () => host.directory.members,
     });
     const busy = (): boolean => machine.overloaded || node.overloaded || log.outOfSpace;
-    this.#scrub = new ScrubScheduler({ clock, scrub: () => machine.scrub(), busy }, options.scrub);
+    this.#scrub = new ScrubScheduler(
+      { clock, random: options.random, scrub: () => machine.scrub(), busy },
+      options.scrub,
+    );
   }
 
   /** Set while the members' states differ and no majority agrees. Writes are refused with this error. */

@@ -1,13 +1,17 @@
 import type { ScrubStep } from '@coterie/mvcc';
-import type { Clock } from '@coterie/raft';
+import type { Clock, Random } from '@coterie/raft';
 import type { ScrubOptions } from '../options/peer-limits.js';
 
 /** The share of a period spent on keys. The rest is spent on the history. */
 const keysShare = 0.75;
+/** The number of lengths from which that of the first round is drawn. */
+const firstLengths = 1_000_000;
 
 /** The dependencies of a {@link ScrubScheduler}. */
 export interface ScrubHost {
   readonly clock: Clock;
+  /** Without it, the first round takes a whole period. */
+  readonly random: Random | undefined;
   scrub(): Promise<ScrubStep | undefined>;
   /** Whether the disk or the store is overloaded. Scrubbing then pauses. */
   busy(): boolean;
@@ -16,10 +20,14 @@ export interface ScrubHost {
 /**
  * Spreads a scrub evenly over its period. A small store needs an occasional read, and a large one is read at a steady
  * rate. One slice is read at a time, and none while the member is busy.
+ *
+ * A round cannot resume after a restart, because only a whole one shows a missing key. So the first round takes a
+ * random part of the period. A member that restarts hourly completes it in one of 24 starts, so still about once a day.
  */
 export class ScrubScheduler {
   readonly #host: ScrubHost;
   readonly #options: ScrubOptions;
+  #roundMs: number;
   #partBeganMs: number;
   #part: ScrubStep['part'] = 'keys';
   #share = 0;
@@ -31,6 +39,7 @@ export class ScrubScheduler {
   constructor(host: ScrubHost, options: ScrubOptions) {
     this.#host = host;
     this.#options = options;
+    this.#roundMs = options.periodMs * (1 - (host.random?.nextInt(firstLengths) ?? 0) / firstLengths);
     this.#partBeganMs = host.clock.now();
   }
 
@@ -46,7 +55,7 @@ export class ScrubScheduler {
   }
 
   #due(): boolean {
-    const length = this.#options.periodMs * (this.#part === 'keys' ? keysShare : 1 - keysShare);
+    const length = this.#roundMs * (this.#part === 'keys' ? keysShare : 1 - keysShare);
     return this.#share < (this.#host.clock.now() - this.#partBeganMs) / length;
   }
 
@@ -69,7 +78,8 @@ export class ScrubScheduler {
       this.rounds++;
       // The next round begins when this one's time is over.
       this.#part = 'keys';
-      this.#partBeganMs += this.#options.periodMs * (1 - keysShare);
+      this.#partBeganMs += this.#roundMs * (1 - keysShare);
+      this.#roundMs = this.#options.periodMs;
       this.#partBeganMs = Math.max(this.#partBeganMs, this.#host.clock.now() - this.#options.periodMs);
       this.#share = 0;
       return;
@@ -77,7 +87,7 @@ export class ScrubScheduler {
     this.#share = done / (done + left);
     if (part !== 'keys' || left > 0) return;
     this.#part = 'history';
-    this.#partBeganMs += this.#options.periodMs * keysShare;
+    this.#partBeganMs += this.#roundMs * keysShare;
     this.#share = 0;
   }
 }
