@@ -92,8 +92,9 @@ async function main(name, args) {
   const task = name === undefined || !Object.hasOwn(tasks, name) ? undefined : tasks[name];
   if (task === undefined) throw new Error(`usage: node scripts/run.mjs <${Object.keys(tasks).join('|')}> [arguments]`);
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  if (major < 20 || (major === 20 && minor < 19))
-    throw new Error(`Node 20.19 or newer is needed; this is ${process.version}`);
+  const isSupported = major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19);
+  if (!isSupported)
+    throw new Error(`Node 20.19 or a later 20.x, or 22.12 or newer, is needed; this is ${process.version}`);
   await prepare(buildFor(name, args));
   return task(args[0] === '--' ? args.slice(1) : args);
 }

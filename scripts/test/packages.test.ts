@@ -89,3 +89,11 @@ describe('the packages of a release', () => {
     expect(() => withDependencies(all, all)).toThrow('@coterie/b is needed, but is not a public package');
   });
 });
+
+it('every package states the Node.js versions that have zlib.crc32 and require() of ES modules', () => {
+  const read = (...file: string[]) => JSON.parse(fs.readFileSync(path.join(root, ...file), 'utf8'));
+  const locked = read('package-lock.json').packages;
+  const folders = Object.keys(locked).filter((folder) => !folder.includes('node_modules') && locked[folder].engines);
+  const ranges = folders.flatMap((folder) => [read(folder, 'package.json').engines.node, locked[folder].engines.node]);
+  expect([...new Set(ranges)]).toEqual(['^20.19.0 || >=22.12.0']);
+});
