@@ -192,6 +192,23 @@ test('job attempts, failed and lost jobs, and the last counts of a queue are rep
   expect(await read(peer, 'queue_jobs', { queue: '(other)' })).toBeUndefined();
 });
 
+test('the counts of queues with one name in several namespaces are added up', async () => {
+  const peer = await openSolo();
+  const emailsIn = (namespace: string) => createQueue(peer.namespace(namespace), { name: 'emails' });
+  const waitingAfterCounting = async (...namespaces: string[]) => {
+    for (const namespace of namespaces) await emailsIn(namespace).counts();
+    return read(peer, 'queue_jobs', { queue: 'emails', state: 'waiting' });
+  };
+  await emailsIn('eu/').addBulk([{ data: 1 }, { data: 2 }]);
+  expect(await waitingAfterCounting('eu/', 'us/')).toBe(2);
+  await emailsIn('us/').add(3);
+  expect(await waitingAfterCounting('us/', 'eu/', 'us/')).toBe(3);
+  await emailsIn('eu/').drain();
+  expect(await waitingAfterCounting('eu/')).toBe(1);
+  await emailsIn('us/').drain();
+  expect(await waitingAfterCounting('us/')).toBe(0);
+});
+
 test('service calls are counted, and generated names share one series beyond the limit', async () => {
   const peer = await openSolo();
   const registry = createRegistry(peer);

@@ -4,6 +4,12 @@ import { Histogram } from './histogram.js';
 export const metricNamesMax = 100;
 /** The label value that all further names share. */
 const overflowName = '(other)';
+/** The most namespaces with jobs whose counts are added up, per queue name. */
+export const countedNamespacesMax = 10_000;
+/** Nothing reports that a tenant's namespace was deleted, so its last counts leave the sum after this time. */
+export const countsKeptMs = 3_600_000;
+
+type JobCounts = Readonly<Record<string, number>>;
 
 const durationBounds = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300];
 
@@ -35,7 +41,7 @@ export class NamedMeters<M = OperationMeter> {
   }
 }
 
-/** What one process has done with a job queue. */
+/** What one process has done with the job queues of one name, in all namespaces. */
 export class QueueMeter {
   /** Handler calls that returned or threw. */
   readonly attempts = new OperationMeter();
@@ -43,10 +49,34 @@ export class QueueMeter {
   failed = 0;
   /** Jobs whose lease was lost. */
   lost = 0;
-  /** The result of the last `counts()`. */
-  counts: Readonly<Record<string, number>> | undefined;
-  /** The revision that it was read at. */
+  /** The sum of the last `counts()` of each namespace. */
+  counts: JobCounts | undefined;
+  /** The revision that the last one was read at. */
   countsRevision?: number;
+  /** The terms of that sum, least recently counted first. Empty queues need no entry. */
+  readonly #byNamespace = new Map<string, { readonly counts: JobCounts; readonly atMs: number }>();
+
+  recordCounts(namespace: string, counts: JobCounts, revision: number, nowMs: number): void {
+    this.#forget(namespace);
+    this.#add(counts, 1);
+    this.countsRevision = revision;
+    if (Object.values(counts).some((jobs) => jobs > 0)) this.#byNamespace.set(namespace, { counts, atMs: nowMs });
+    for (const [oldest, { atMs }] of this.#byNamespace) {
+      if (this.#byNamespace.size <= countedNamespacesMax && nowMs - atMs < countsKeptMs) break;
+      this.#forget(oldest);
+    }
+  }
+
+  #forget(namespace: string): void {
+    this.#add(this.#byNamespace.get(namespace)?.counts ?? {}, -1);
+    this.#byNamespace.delete(namespace);
+  }
+
+  #add(counts: JobCounts, sign: 1 | -1): void {
+    const sum = { ...this.counts };
+    for (const [state, jobs] of Object.entries(counts)) sum[state] = (sum[state] ?? 0) + sign * jobs;
+    this.counts = sum;
+  }
 }
 
 /** The waits and losses of one kind of lock. */

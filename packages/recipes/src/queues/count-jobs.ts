@@ -41,10 +41,7 @@ export async function countJobs(place: QueuePlace, opts: QueueCountsOptions | un
   const [waiting, delayed, failed] = others.map((each) => each.count) as [number, number, number];
   const counts = { waiting, delayed, active, failed };
   // A dashboard's limited count would hide a backlog from the metrics.
-  if (limit === undefined) {
-    meter.counts = { ...counts };
-    meter.countsRevision = revision;
-  }
+  if (limit === undefined) meter.recordCounts(place.namespace, { ...counts }, revision, place.clock.now());
   return counts;
 }
 
