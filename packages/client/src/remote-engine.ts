@@ -270,7 +270,10 @@ export class RemoteEngine implements KvEngine {
 
   /** Drops everything that came from the old history. Streams find out when they are opened again. */
   #replaced(): void {
-    this.#ports.logger.warn({}, `${replacedText}: all leases and locks of this client are lost, and its watches end`);
+    this.#ports.logger.warn(
+      { warning: 'FAULT', remedy: 'Acquire them again and reload your state, or restart this process' },
+      `${replacedText}: all leases and locks of this client are lost, and its watches end`,
+    );
     this.#revision = 0;
     this.#session.forget();
     this.#proposer.abandonSession((request, sent) =>

@@ -4,7 +4,7 @@ import path from 'node:path';
 import { freePort } from '@coterie/examples/free-ports';
 import { openPeer, type Peer } from '@coterie/peer';
 import { createRegistry } from '@coterie/recipes';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../src/index.js';
 
 it('a watch from a future revision survives a restart of its member', async () => {
@@ -40,6 +40,8 @@ it('a watch from a future revision survives a restart of its member', async () =
 });
 
 it('after an in-memory cluster restarts empty, a watch fails with ERR_FUTURE_REVISION and reads work', async () => {
+  const warned = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  onTestFinished(() => warned.mockRestore());
   const port = await freePort();
   const url = `ws://127.0.0.1:${port}`;
   const open = async (): Promise<Peer> => {
@@ -73,6 +75,7 @@ it('after an in-memory cluster restarts empty, a watch fails with ERR_FUTURE_REV
     await again.return?.();
     expect((await client.get('k'))?.value).toBe('new');
     expect((await client.get('k', { consistency: 'serializable' }))?.value).toBe('new');
+    expect(warned.mock.calls.map(([text]) => text)).toContainEqual(expect.stringMatching(/are lost.*Acquire/));
   } finally {
     await client.close();
     await after.close();

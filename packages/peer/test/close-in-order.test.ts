@@ -4,6 +4,7 @@ import http from 'node:http';
 import net from 'node:net';
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { CloseInOrder } from '../src/signals/close-in-order.js';
+import { closeOnSignals } from '../src/signals/close-on-signals.js';
 
 beforeEach(
   () =>
@@ -217,4 +218,49 @@ test("tracking a server's requests adds no 'finish' listener to its responses", 
   const [plain, tracked] = [await visit(), await scene(1)];
   const responses = [await plain.request('/held'), await tracked.first.request('/held')];
   expect(responses[1]!.listenerCount('finish')).toBe(responses[0]!.listenerCount('finish'));
+});
+
+/** @returns a function that lists the texts of the process warnings so far */
+function spyOnWarnings(): () => unknown[] {
+  const emitted = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  onTestFinished(() => emitted.mockRestore());
+  return () => emitted.mock.calls.map(([text]) => text);
+}
+
+test.each([
+  ['a download', Buffer.alloc(16 << 20), /were cut off.*downloadMs/],
+  ['an unanswered request', undefined, /sockets were destroyed.*timeoutMs/],
+])('without a logger, cutting off %s causes a warning with a remedy', async (_, body, text) => {
+  const warnings = spyOnWarnings();
+  const { server, request } = await visit();
+  const list = new CloseInOrder([server], loggerFor(undefined), 10_000, 0, 0);
+  const response = await request('/held');
+  if (body !== undefined) response.end(body);
+  const closed = list.run(new Map());
+  if (body === undefined) list.hurry();
+  vi.advanceTimersByTime(40);
+  await vi.advanceTimersByTimeAsync(100);
+  // The connection is older than the list, which therefore does not end it.
+  server.closeAllConnections();
+  await closed;
+  expect(warnings()).toEqual([expect.stringMatching(text)]);
+});
+
+test('without a logger, a second signal causes a warning with a remedy', async () => {
+  const warnings = spyOnWarnings();
+  const kill = vi.spyOn(process, 'kill').mockReturnValue(true);
+  // With a handler of the application, the process does not exit.
+  const handler = (): void => undefined;
+  process.on('SIGHUP', handler);
+  onTestFinished(() => {
+    kill.mockRestore();
+    process.off('SIGHUP', handler);
+  });
+  closeOnSignals([{ close: () => new Promise(() => undefined) }], { signals: ['SIGHUP'] });
+  for (let signals = 0; signals < 2; signals++) {
+    process.emit('SIGHUP', 'SIGHUP');
+    await vi.advanceTimersByTimeAsync(1_100);
+  }
+  await new Promise(setImmediate);
+  expect(warnings()).toEqual([expect.stringMatching(/second signal.*Send one signal/)]);
 });

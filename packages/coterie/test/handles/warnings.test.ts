@@ -1,7 +1,8 @@
+import { freePort } from '@coterie/examples/free-ports';
 import { openStore } from '@coterie/mvcc';
 import { expect, test, vi } from 'vitest';
-import { createConfig, createQueue } from '../../src/index.js';
-import { collectWarnings, Site } from './handles.js';
+import { createConfig, createQueue, openPeer } from '../../src/index.js';
+import { collectWarnings, secret, Site } from './handles.js';
 
 // Coterie captures its clock when it is loaded.
 const time = vi.hoisted(() => {
@@ -58,4 +59,13 @@ test.each([
   const expected = [/^COTERIE_CONFIG keeping .*shop/, /^COTERIE_CONFIG ignoring .*shop/];
   await expect.poll(() => warnings, patient).toEqual(expected.map((text) => expect.stringMatching(text)));
   expect(warnings.join()).not.toContain('a stored value');
+});
+
+test('a lenient member warns that it accepts unauthenticated peers', async () => {
+  using warnings = collectWarnings();
+  const port = await freePort();
+  const cluster = { id: 'x', peers: { a: `ws://127.0.0.1:${port}` }, secret, lenient: true };
+  await (await openPeer({ name: 'a', dataDir: ':memory:', listen: { host: '127.0.0.1', port }, cluster })).close();
+  await new Promise(setImmediate);
+  expect(warnings).toEqual([expect.stringMatching(/^COTERIE_FAULT unauthenticated peers.*Remove it/)]);
 });

@@ -25,8 +25,10 @@ export function autopilotOf(options: PeerOptions, logger: Logger): AutopilotSett
 
 /** Warns of options that have no effect, or that weaken authentication. */
 export function warnOfIgnoredOptions(options: PeerOptions, logger: Logger): void {
-  if (options.cluster.lenient === true)
-    logger.warn({ option: 'cluster.lenient' }, 'unauthenticated peers are accepted until cluster.lenient is removed');
+  if (options.cluster.lenient === true) {
+    const fields = { warning: 'FAULT', option: 'cluster.lenient', remedy: 'Remove it once all members are secured' };
+    logger.warn(fields, 'unauthenticated peers are accepted until cluster.lenient is removed');
+  }
   if (options.cluster.solo !== true) return;
   for (const option of ['autopilot', 'listen', 'transport'] as const) {
     const text = `openPeer: the option ${option} has no effect with cluster.solo: a solo peer does not use the network`;

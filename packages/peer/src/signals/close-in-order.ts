@@ -13,6 +13,8 @@ const drainShareMax = 0.25;
 export const defaultDownloadMs = 1_000;
 /** All downloads are cut off before `hurry` is called, so that a stalled client does not cost the list its order. */
 const downloadShare = 0.7;
+/** The remedy in warnings of a list that has run out of time. */
+export const lateRemedy = 'End long requests and jobs sooner, or raise timeoutMs of closeOnSignals';
 
 /** What lists read of each other. It is public, because one may come from another copy of this package, or release. */
 interface Neighbor {
@@ -119,7 +121,10 @@ export class CloseInOrder implements Neighbor {
   #cutDownloads(all: boolean): void {
     for (const { name, tracker } of this.#things) {
       const downloads = (all ? tracker?.cutDownloads() : tracker?.limitDownloads(this.#downloadMs)) ?? 0;
-      if (downloads > 0) this.#logger.warn({ thing: name, downloads }, 'downloads took too long, and were cut off');
+      if (downloads === 0) continue;
+      const remedy = `To let them finish, raise ${all ? 'timeoutMs' : 'downloadMs'} of closeOnSignals`;
+      const fields = { warning: 'FAULT', thing: name, downloads, remedy };
+      this.#logger.warn(fields, 'downloads took too long, and were cut off');
     }
   }
 
@@ -162,8 +167,10 @@ export class CloseInOrder implements Neighbor {
       // The sockets' owners have had time to close them.
       tracker?.endSockets();
     }
-    if (this.#late && open.size > 0)
-      this.#logger.warn({ open: [...open] }, 'closing is taking too long: the remaining sockets were destroyed');
+    if (this.#late && open.size > 0) {
+      const fields = { warning: 'FAULT', open: [...open], remedy: lateRemedy };
+      this.#logger.warn(fields, 'closing is taking too long: the remaining sockets were destroyed');
+    }
     await Promise.all(closing);
   }
 

@@ -1,7 +1,7 @@
 import { onStopRequest, stopSignals, timerMsMax } from '@coterie/system';
 import { invalid } from '@coterie/errors';
 import { checkOptionNames, guardedLogger, loggerFor, shown, type Logger } from '@coterie/kv';
-import { CloseInOrder, defaultDownloadMs, defaultDrainMs } from './close-in-order.js';
+import { CloseInOrder, defaultDownloadMs, defaultDrainMs, lateRemedy } from './close-in-order.js';
 import type { Closing } from './close-thing.js';
 import { endBySignal } from './end-process.js';
 import os from 'node:os';
@@ -105,7 +105,8 @@ export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsO
   const onSignal = (signal: NodeJS.Signals): void => {
     if (firstAtMs !== undefined) {
       if (performance.now() - firstAtMs < sameSignalMs) return;
-      logger.warn({ signal }, 'received a second signal: exiting without waiting for closing to finish');
+      const fields = { warning: 'FAULT', signal, remedy: 'Send one signal, and wait for the process to exit' };
+      logger.warn(fields, 'received a second signal: exiting without waiting for closing to finish');
       end(signal);
       return;
     }
@@ -126,7 +127,7 @@ export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsO
       // A list that timed out on a shared resource ends just after the others.
       await new Promise((resolve) => setImmediate(resolve));
       for (const { timeoutMs } of ending ? [] : open)
-        logger.warn({ warning: 'FAULT', signal, timeoutMs }, 'closing took too long: exiting');
+        logger.warn({ warning: 'FAULT', signal, timeoutMs, remedy: lateRemedy }, 'closing took too long: exiting');
       // Node prints a process warning on the next tick.
       process.nextTick(end, signal);
     });
