@@ -164,7 +164,7 @@ it('options without effect cause a logged warning, or a single process warning w
   const warn = vi.fn<Logger['warn']>();
   const logger = { debug: vi.fn(), info: vi.fn(), warn, error: vi.fn() };
   const emitWarning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
-  const idle = { ...solo, autopilot: { cleanup: true }, listen: { port: 0 } };
+  const idle = { ...solo, autopilot: { voters: 3 }, listen: { port: 0 } };
   for (const options of [{ ...idle, logger }, idle, idle, solo]) await (await openPeer(options)).close();
   const texts = [/option autopilot has no effect with cluster.solo/, /option listen has no effect with cluster.solo/];
   expect(warn.mock.calls.map(([, text]) => text)).toEqual(texts.map((text) => expect.stringMatching(text)));

@@ -1,27 +1,8 @@
 import { emitsWarnings, type Logger } from '@coterie/kv';
-import { autopilotSettings, type AutopilotSettings } from './autopilot-options.js';
 import type { PeerOptions } from './peer-options.js';
 
 /** The process warnings that were already emitted. */
 const warned = new Set<string>();
-
-/**
- * The settings of autopilot, or undefined if it is off. Released builds ignored the option, so invalid values only warn
- * in the configurations that they supported.
- *
- * @throws CoterieError ERR_INVALID_ARGUMENT that names the option
- */
-export function autopilotOf(options: PeerOptions, logger: Logger): AutopilotSettings | undefined {
-  const { cluster } = options;
-  if (cluster.solo === true) return undefined;
-  try {
-    return autopilotSettings(options.autopilot, cluster.dns !== undefined || cluster.discovery !== undefined);
-  } catch (error) {
-    if (cluster.peers === undefined) throw error;
-    warnOfIgnored('autopilot', `openPeer: autopilot stays off: ${(error as Error).message}`, logger);
-    return undefined;
-  }
-}
 
 /** Warns of options that have no effect, or that weaken authentication. */
 export function warnOfIgnoredOptions(options: PeerOptions, logger: Logger): void {
@@ -37,7 +18,7 @@ export function warnOfIgnoredOptions(options: PeerOptions, logger: Logger): void
 }
 
 /** Without a logger, this warns once per process, however many peers have the option. */
-export function warnOfIgnored(option: string, text: string, logger: Logger): void {
+function warnOfIgnored(option: string, text: string, logger: Logger): void {
   if (!emitsWarnings(logger)) {
     logger.warn({ option }, text);
   } else if (!warned.has(text)) {

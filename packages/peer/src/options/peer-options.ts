@@ -157,9 +157,9 @@ export interface PeerOptions extends PeerLimitsOption {
   clock?: Clock | undefined;
   /**
    * Maintains the set of voters, and removes dead members (`docs/operations/cluster-formation.md`). Default: on with
-   * `cluster.dns` and `cluster.discovery`, otherwise off. With a static list, invalid values only cause a warning.
+   * `cluster.dns` and `cluster.discovery`, otherwise off.
    */
-  autopilot?: boolean | AutopilotOptions | Readonly<Record<string, unknown>> | undefined;
+  autopilot?: boolean | AutopilotOptions | undefined;
 }
 
 /**
