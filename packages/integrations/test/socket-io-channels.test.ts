@@ -117,10 +117,25 @@ describe('broadcasts', () => {
   test('that cannot be sent reach local clients, and are logged', async () => {
     const { a, ann, bob, errors } = await twoServers();
     a.io.emit('huge', 'x'.repeat(17 * 2 ** 20));
-    a.io.serverSideEmit('odd', 1n);
+    // A client can send such data, so a handler that relays it must not throw.
+    a.io.serverSideEmit('deep', JSON.parse('['.repeat(10_000) + ']'.repeat(10_000)));
     a.io.emit('small');
     await until(() => expect([ann.names(), bob.names()]).toEqual([['huge', 'small'], ['small']]));
     expect(errors).toEqual([expect.stringContaining('no JSON form'), expect.stringContaining('messageBytes')]);
+  });
+
+  test('to servers throw for a BigInt or a cycle, but requests and replies do not', async () => {
+    const { a, b, errors } = await twoServers();
+    const cycle: unknown[] = [];
+    cycle.push(cycle);
+    for (const data of [1n, cycle]) expect(() => a.io.serverSideEmit('odd', data)).toThrow(TypeError);
+    expect(errors).toEqual([]);
+    a.io.serverSideEmit('odd', 1n, () => undefined);
+    const reply = new Promise<(value: unknown) => void>((resolve) => b.io.on('ask', resolve));
+    await until(async () => expect(await a.io.of('/').adapter.serverCount()).toBe(2));
+    a.io.serverSideEmit('ask', () => undefined);
+    (await reply)(1n);
+    expect(errors).toEqual(Array(2).fill(expect.stringContaining('no JSON form')));
   });
 
   test('get no offset with connectionStateRecovery, which is reported', async () => {

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { hasCode } from '@coterie/errors';
 import { onceAborted, type ChannelGap, type ChannelMessage, type ChannelSubscription, type Kv } from '@coterie/kv';
 import { clockOf, sleep } from '@coterie/recipes/runtime';
-import { decodeMessage, encodeMessage, headOf, type Envelope } from './cluster-messages.js';
+import { decodeMessage, encodeMessage, headOf, messageTypes, type Envelope } from './cluster-messages.js';
 import type { Report } from './report.js';
 
 /** What {@link NamespaceChannels} needs. */
@@ -91,13 +91,17 @@ export class NamespaceChannels {
 
   /**
    * Encodes a message at once, because its data can change, and returns a function that sends it to one server or to
-   * all. Neither throws or rejects, because Socket.IO would hide the error or crash.
+   * all. Failures are reported, because Socket.IO would hide the error or crash.
+   *
+   * @throws TypeError only to a `serverSideEmit` without a callback, for a BigInt or a cycle, as with Redis.
+   *   A client cannot send those. It can send data that is too deep or too large, and relaying that must not throw.
    */
   prepare(sender: string, type: number, data: object | undefined, to?: string): () => Promise<void> {
     try {
       const text = encodeMessage(sender, type, data);
       return () => this.#parts.kv.publish(to === undefined ? this.#all : this.#to + to, text).catch(this.#notSent);
     } catch (error) {
+      if (error instanceof TypeError && type === messageTypes.emit && !('requestId' in Object(data))) throw error;
       this.#parts.report('cannot send a message, acknowledgement or reply that has no JSON form', error);
       return () => Promise.resolve();
     }
