@@ -1,6 +1,7 @@
 import { invariant } from '@coterie/errors';
 import {
   FlightWindow,
+  pieceBytesMax,
   recordBytes,
   RecordQueue,
   RecordReader,
@@ -219,7 +220,10 @@ export class LinkSession implements Backlog {
       streams.records = records.slice(streams.handled);
       streams.handled = 0;
     }
-    if (streams.handledBytes - streams.reportedBytes >= promptBytes) this.#acknowledgeSoon();
+    const owedBytes = streams.handledBytes - streams.reportedBytes;
+    // One iteration can read a whole window. If the sender had to wait for that, the two would work in turns.
+    if (owedBytes >= pieceBytesMax) this.greet();
+    else if (owedBytes >= promptBytes) this.#acknowledgeSoon();
   }
 
   /** After the replies that listeners have published, which carry the acknowledgement if there are any. */
