@@ -60,9 +60,7 @@ export async function acquire(wanted: Wanted, call: Call): Promise<Holding> {
   meter?.beginWait();
   try {
     for (;;) {
-      const entered = (await enter(wanted, call, false))!;
-      const ready = (waiting: Waiting) => entered.alone || admit(wanted, entered, waiting, call, false);
-      holding = await occupy(wanted, entered, call, ready);
+      holding = await hold(wanted, (await enter(wanted, call, false))!, call, false);
       if (holding !== undefined) return holding;
       // Each repetition means that another candidate has led, and has moved this entry.
       if (wanted.reenters !== true) throw lockLost(wanted.name, 'its entry in the queue was removed');
@@ -80,8 +78,14 @@ export async function acquire(wanted: Wanted, call: Call): Promise<Holding> {
  */
 export async function tryAcquire(wanted: Wanted, call: Call): Promise<Holding | undefined> {
   const entered = await enter(wanted, call, wanted.exclusive === true);
-  if (entered === undefined) return undefined;
-  return occupy(wanted, entered, call, (waiting) => entered.alone || admit(wanted, entered, waiting, call, true));
+  return entered && hold(wanted, entered, call, true);
+}
+
+/** A free lock is held at once. `paced` has already limited how many of them one commit can start. */
+function hold(wanted: Wanted, entered: Entered, call: Call, once: boolean): Holding | Promise<Holding | undefined> {
+  const { session, entries, alone } = entered;
+  if (alone && !session.isExpiring) return new Holding(wanted.kv, session, wanted.name, entries);
+  return occupy(wanted, entered, call, (waiting) => alone || admit(wanted, entered, waiting, call, once));
 }
 
 /**

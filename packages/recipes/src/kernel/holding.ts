@@ -215,7 +215,7 @@ export class Holding implements Hold, SessionDependent {
       if (isClosing(this.#kv) && isForbidden(error))
         report(this.session.logger, `${this.name}: releasing failed`, error);
     });
-    await unlessClosing(this.#kv, this.clock, released);
+    await unlessClosing(this.#kv, released);
     if (isClosing(this.#kv)) await briefly(this.#kv, this.clock, released);
   }
 }

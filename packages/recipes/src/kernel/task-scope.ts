@@ -21,8 +21,18 @@ export const leaderWaitMsOf = (kv: AnyKv): number =>
   Math.max(graceMsOf(kv), (placeIn(kv).lifecycle?.timeoutMs ?? 0) * leaderWaitShare);
 
 /** Waits for the store's answer, unless the store is closing or begins to. `answer` must not reject. */
-export async function unlessClosing(kv: AnyKv, clock: RecipeClock, answer: Promise<unknown>): Promise<void> {
-  if (!isClosing(kv)) await within(answer, { signal: placeIn(kv).closing }, clock).catch(() => undefined);
+export function unlessClosing(kv: AnyKv, answer: Promise<unknown>): Promise<void> {
+  if (isClosing(kv)) return Promise.resolve();
+  // Not `within`, which would cost each release of a lock eight more promises.
+  return new Promise((resolve) => {
+    const { closing } = placeIn(kv);
+    const unlisten = closing && onceAborted(closing, resolve);
+    const end = (): void => {
+      unlisten?.();
+      resolve();
+    };
+    answer.then(end, end);
+  });
 }
 
 /** The share of the grace for which a closing store's hooks wait for a write. They lose it in an outage. */

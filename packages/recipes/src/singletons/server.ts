@@ -85,7 +85,7 @@ export class Server<T extends AnyKv> {
   async #untilRecorded(): Promise<void> {
     const { kv, sessions } = this.#service;
     do {
-      await unlessClosing(kv, sessions.clock, Promise.allSettled(this.#work));
+      await unlessClosing(kv, Promise.allSettled(this.#work));
       while (this.#answering.size > 0) await Promise.allSettled(this.#answering);
       const begun = new Promise<void>((resolve) => (this.#onMethod = resolve));
       await briefly(kv, sessions.clock, Promise.race([Promise.allSettled(this.#work), begun]));
