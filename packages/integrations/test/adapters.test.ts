@@ -328,7 +328,9 @@ describe('express-session', () => {
     ])('a request changes the lifetime from %i to %i ms while another extends it', async (from, to) => {
       const { kv, slow, fast } = await begin(from);
       await Promise.all([fast(), slow(lifetime(to))]);
-      expect(Math.abs((await kv.ttl('sessions/s'))! - to)).toBeLessThan(60_000);
+      const graceMs = Math.min(60_000, to / 100);
+      const shortfallMs = to + graceMs - (await kv.ttl('sessions/s'))!;
+      expect([shortfallMs > -100, shortfallMs < graceMs]).toEqual([true, true]);
     });
   });
 
