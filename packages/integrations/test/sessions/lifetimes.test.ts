@@ -25,13 +25,19 @@ async function startSite(maxAge: number | undefined) {
   const kv = cluster.peers[0];
   vi.useFakeTimers({ toFake: ['Date'] });
   vi.spyOn(systemWall, 'wallMs').mockImplementation(() => Date.now());
-  const stores = [0, 1, 2].map(() => new CoterieStore(kv, { ttlMs }));
-  const app = express();
-  for (const [at, store] of stores.entries()) {
-    const options = { store, secret: 's', resave: false, saveUninitialized: false, cookie: { maxAge } };
-    app.use(`/${at}`, session(options), (request, response) => server.emit('loaded', request.session, response));
+  const stores: CoterieStore[] = [];
+  let app: express.Express;
+  /** Replaces all processes, as a deployment does. */
+  function deploy(ttlMs: number): void {
+    app = express();
+    for (const at of [0, 1, 2]) {
+      const store = (stores[at] = new CoterieStore(kv, { ttlMs }));
+      const options = { store, secret: 's', resave: false, saveUninitialized: false, cookie: { maxAge } };
+      app.use(`/${at}`, session(options), (request, response) => server.emit('loaded', request.session, response));
+    }
   }
-  const server = app.listen(0, '127.0.0.1');
+  deploy(ttlMs);
+  const server = http.createServer((request, response) => void app(request, response)).listen(0, '127.0.0.1');
   onTestFinished(async () => {
     server.close().closeAllConnections();
     vi.useRealTimers();
@@ -43,6 +49,7 @@ async function startSite(maxAge: number | undefined) {
   return {
     kv,
     stores,
+    deploy,
     async wait(ms: number) {
       vi.setSystemTime(Date.now() + ms);
       await cluster.advance(ms);
@@ -67,7 +74,7 @@ async function startSite(maxAge: number | undefined) {
 const save = (data: Data) => promisify(data.save.bind(data))();
 
 test.for([2_000, 30_000, undefined])('a session with maxAge %s ends within its grace', async (maxAge) => {
-  const { kv, stores, wait, load } = await startSite(maxAge);
+  const { kv, stores, deploy, wait, load } = await startSite(maxAge);
   const random = new SeededRandom(seed);
   const pick = <T>(choices: readonly T[]): T => choices[Math.floor(random.next() * choices.length)]!;
   const history = [`COTERIE_SESSION_SEED=${seed}`];
@@ -78,6 +85,7 @@ test.for([2_000, 30_000, undefined])('a session with maxAge %s ends within its g
   const entry = () => kv.get(`sessions/${model.id}`);
 
   async function login(): Promise<void> {
+    deploy(ttlMs);
     const { data, finish } = await load();
     const cookie = (await finish((data) => (data.value = 1)))!;
     model = { id: data.id, cookie, lifetimeMs: maxAge ?? ttlMs, lastMs: Date.now(), value: 1 };
@@ -130,10 +138,10 @@ test.for([2_000, 30_000, undefined])('a session with maxAge %s ends within its g
       if (maxAge === undefined) model.lastMs = Date.now();
     },
     async changeLifetime() {
-      if (maxAge === undefined) return;
       await Promise.all(open.splice(0).map(({ finish }) => finish()));
-      const lifetimeMs = pick([maxAge / 2, maxAge, 2 * maxAge]);
-      await (await load(model.cookie)).finish((data) => (data.cookie.maxAge = lifetimeMs));
+      const lifetimeMs = (maxAge ?? ttlMs) * pick([0.5, 1, 2]);
+      if (maxAge === undefined) deploy(lifetimeMs);
+      await (await load(model.cookie)).finish((data) => maxAge !== undefined && (data.cookie.maxAge = lifetimeMs));
       Object.assign(model, { lifetimeMs, lastMs: Date.now() });
     },
   };
@@ -183,16 +191,23 @@ test('the grace is at most a minute', async () => {
   expect(await kv.ttl(`sessions/${data.id}`)).toBe(24 * hour + 60_000);
 });
 
-test.for(['alone', 'after a concurrent save'])('a touch extends an hour to ten years: %s', async (when) => {
+// A thousand years are more than the longest TTL, so the key must lose the one that it has.
+test.for([
+  [10, 'alone'],
+  [10, 'after a concurrent save'],
+  [1_000, 'alone'],
+  [1_000, 'after a concurrent save'],
+] as const)('a touch extends an hour to %i years: %s', async ([years, when]) => {
   const { kv, wait, load } = await startSite(hour);
+  const lifetimeMs = years * 365 * 24 * hour;
   const cookie = await (await load()).finish((data) => (data.value = 1));
   const remembered = await load(cookie, 1);
   if (when !== 'alone') await (await load(cookie, 2)).finish((data) => (data.value = 2));
-  await remembered.finish((data) => (data.cookie.maxAge = 10 * 365 * 24 * hour));
-  expect(await kv.ttl(`sessions/${remembered.data.id}`)).toBeGreaterThanOrEqual(10 * 365 * 24 * hour);
+  await remembered.finish((data) => (data.cookie.maxAge = lifetimeMs));
+  expect(await kv.ttl(`sessions/${remembered.data.id}`)).toBeGreaterThanOrEqual(lifetimeMs);
   await wait(1_000);
   const { data } = await load(cookie);
-  expect([data.value, data.cookie.maxAge]).toEqual([when === 'alone' ? 1 : 2, 10 * 365 * 24 * hour - 1_000]);
+  expect([data.value, data.cookie.maxAge]).toEqual([when === 'alone' ? 1 : 2, lifetimeMs - 1_000]);
 });
 
 test('an application that keeps its deadline with each request does not gain a grace each time', async () => {
