@@ -1,8 +1,8 @@
-import { ChannelRecord, recordKinds } from '@coterie/kv/parts';
+import { ChannelRecord, pieceBytesMax, recordKinds } from '@coterie/kv/parts';
 import { SeededRandom, VirtualTime } from '@coterie/raft/testing';
 import { expect, test, vi } from 'vitest';
 import { ChannelLinks } from '../../src/network/channels/channel-links.js';
-import { LinkSession } from '../../src/network/channels/link-session.js';
+import { LinkSession, pieceHeadBytes } from '../../src/network/channels/link-session.js';
 
 const nothing = () => undefined;
 const message = (name: string) => new ChannelRecord(recordKinds.message, 0, name, new Uint8Array(100));
@@ -84,4 +84,28 @@ test('an acknowledgement of half a byte breaks the session', () => {
   answer.writeDoubleLE(0.5, answer.length - 8);
   sender!.receive(answer);
   expect(broke).toHaveBeenCalledOnce();
+});
+
+test('a piece of the largest size is acknowledged at once, and a smaller one after the turn', () => {
+  const deferred: (() => void)[] = [];
+  const [pieces, answers]: [Uint8Array[], Uint8Array[]] = [[], []];
+  const host = { uid: 7, clock: { now: () => 0 }, turns: { defer: deferred.push.bind(deferred) } };
+  const events = { opened: nothing, broke: () => expect.unreachable(), received: () => true };
+  const sender = new LinkSession({ ...host, random: new SeededRandom(1), send: pieces.push.bind(pieces) }, events);
+  const receiver = new LinkSession({ ...host, random: new SeededRandom(2), send: answers.push.bind(answers) }, events);
+  sender.greet();
+  receiver.receive(pieces.pop()!);
+  sender.receive(answers.pop()!);
+  for (let n = 0; n < 8; n++) sender.push(new ChannelRecord(recordKinds.message, 0, 'c', new Uint8Array(500_000)));
+  sender.flush();
+  const answersAtOnce = { largest: new Set<number>(), smaller: new Set<number>() };
+  while (pieces.length > 0) {
+    const piece = pieces.shift()!;
+    receiver.receive(piece);
+    answersAtOnce[piece.length === pieceHeadBytes + pieceBytesMax ? 'largest' : 'smaller'].add(answers.length);
+    for (const fn of deferred.splice(0)) fn();
+    for (const answer of answers.splice(0)) sender.receive(answer);
+  }
+  expect(answersAtOnce).toEqual({ largest: new Set([1]), smaller: new Set([0]) });
+  expect(sender.queuedBytes).toBe(0);
 });
