@@ -106,7 +106,7 @@ test.for([2_000, 30_000, undefined])('a session with maxAge %s ends within its g
     expect(keyMs, why).toBeLessThanOrEqual(Math.max(latestMs, 100) + 1);
     // The application never sees the grace as a longer lifetime, or a live session as an expired one.
     if (maxAge !== undefined) {
-      const shownMs = new Date(found.cookie.expires!).getTime() - Date.now();
+      const shownMs = Date.parse((found.cookie as { expires?: unknown }).expires as string) - Date.now();
       expect([shownMs > 0, shownMs <= model.lifetimeMs], why).toEqual([true, true]);
     }
     expect(found.cookie, why).not.toHaveProperty('grace');
@@ -184,6 +184,17 @@ test.for([hour, undefined])(
   },
 );
 
+test('a request whose own copy has run out saves its data in a session that others have extended', async () => {
+  const { kv, wait, load } = await startSite(2_000);
+  const cookie = await (await load()).finish((data) => (data.value = 1));
+  await wait(1_500);
+  const slow = await load(cookie, 1);
+  await (await load(cookie, 2)).finish();
+  await wait(600);
+  await save(Object.assign(slow.data, { value: 2 }));
+  expect([(await load(cookie)).data.value, await kv.ttl(`sessions/${slow.data.id}`)]).toEqual([2, 1_420]);
+});
+
 test('the grace is at most a minute', async () => {
   const { kv, load } = await startSite(24 * hour);
   const { data, finish } = await load();
@@ -216,7 +227,7 @@ test('an application that keeps its deadline with each request does not gain a g
   const cookie = await first.finish((data) => (data.value = 1));
   for (let request = 0; request < 20; request++) {
     await wait(request % 2 === 0 ? 50 : 950);
-    await (await load(cookie)).finish((data) => (data.cookie.expires = new Date(data.cookie.expires!)));
+    await (await load(cookie)).finish((data) => (data.cookie.maxAge = Number(data.cookie.maxAge)));
   }
   expect(await kv.ttl(`sessions/${first.data.id}`)).toBeLessThanOrEqual(hour - 10_000 + graceOf(hour));
 });
