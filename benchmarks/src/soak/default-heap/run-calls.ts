@@ -9,7 +9,14 @@ import { ceilingOf, MemoryPeak } from '../memory-ceiling.js';
 import { calls } from './calls.js';
 import type { Order } from './store-process.js';
 
-/** What `docs/operations/sizing.md` adds to its formula for the default heap. */
+/**
+ * What `docs/operations/sizing.md` adds to its formula for the default heap.
+ *
+ * With a budget of 64 MiB, the formula gives 352 MiB. With 16 callers on 300,000 keys with values of 256 bytes,
+ * `RssAnon` peaked at 133 MiB on Node 20 and 243 MiB on Node 24 for ranges of 100 keys, and at 151 and 254 MiB for
+ * ranges of 1 to 512 keys. Each is one run of `npm run soak -- peer/range-100 peer/range-mixed`, on Linux with two
+ * shared cores.
+ */
 const garbageMiB = 128;
 /** Memory has leveled off if the second half of the rounds raises its peak by at most this factor. */
 const levelFactor = 1.1;

@@ -21,7 +21,16 @@ export interface TestCluster<Size extends number = number> extends AsyncDisposab
   readonly peers: Size extends 3 ? readonly [Peer, Peer, Peer] : readonly [Peer, ...Peer[]];
   /** The virtual wall-clock time, in ms since 1970. */
   readonly now: () => number;
-  /** Moves time forward, and runs everything that becomes due, in order. */
+  /**
+   * Moves time forward, and runs everything that becomes due, in order.
+   *
+   * - It waits up to one real second for a cron handler. It stops waiting once a call needs the clock to move, for
+   *   example to elect a leader, or to reach a `timeoutMs` that began during the run.
+   * - A call without a quorum that starts during an `advance` does not move the clock by itself. It may need another
+   *   `advance`, and may time out late.
+   * - An endless loop of calls does not keep it from finishing. But an endless loop of `put` or `add` can make another
+   *   peer's `update` of that key fail with `ERR_CONFLICT`.
+   */
   readonly advance: (ms: number) => Promise<void>;
   /** Drops all messages to and from a peer, until `heal`. */
   readonly isolate: (name: string) => void;
@@ -29,7 +38,10 @@ export interface TestCluster<Size extends number = number> extends AsyncDisposab
   readonly heal: () => void;
   /** Kills a peer. It keeps its data and releases nothing. Its calls reject with `ERR_CLOSED`. */
   readonly crash: (name: string) => Promise<void>;
-  /** Starts a peer again from its data, and waits until it is ready if it has a quorum. A running peer closes first. */
+  /**
+   * Starts a peer again from its data, and waits until it is ready if it has a quorum. A running peer closes first.
+   * In a cluster of one, TTLs pause while the peer is down, unlike those of a peer on disk.
+   */
   readonly restart: (name: string) => Promise<Peer>;
   /** Closes all peers. Idempotent. */
   readonly close: () => Promise<void>;

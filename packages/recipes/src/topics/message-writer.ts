@@ -9,6 +9,7 @@ type Written = Promise<{ readonly revision: number }>;
  *
  * While that is unknown, a write is a transaction that requires the topic to have none. So the default costs neither a
  * read nor a wait. If the topic has one, the transaction returns it, and the message takes a second commit.
+ * That recurs after each trim, which replaces the writer. Other writes can pass such a message unless they await it.
  */
 export class MessageWriter {
   /** The topic's `retention.ms`, once it is known. */
