@@ -132,6 +132,21 @@ describe('work that starts together is spread over event-loop iterations', () =>
     expect(await locksOf(a).mutex('last').tryAcquire()).toBeDefined();
   });
 
+  test('the functions of free locks, even if one commit grants them all', async () => {
+    const { world, a } = threeProcesses();
+    await locksOf(a).mutex('first').acquire();
+    let started = 0;
+    a.cut = true;
+    const runs = many(calls, (n) =>
+      locksOf(a)
+        .mutex(`name-${n}`)
+        .run(() => started++),
+    );
+    for (let n = 0; n < 3; n++) await world.settle();
+    const work = () => ((a.cut = false), runs);
+    expect(await mostPerTurn(() => started, work)).toBeLessThanOrEqual(64);
+  });
+
   test('waits at a barrier', async () => {
     const { world, a } = threeProcesses();
     const barrier = createBarriers(a.kv, { clock: a.clock }).barrier('open');

@@ -4,7 +4,7 @@ import type { Call } from './call.js';
 import { leaseIsGone, lockLost, mayBeApplied } from './errors.js';
 import { Holding, type Entries } from './holding.js';
 import { lockMeterOf } from './meters.js';
-import { paced, pauseOf } from './pacing.js';
+import { paced, pauseOf, startsAtOnce } from './pacing.js';
 import { viewOf } from './queue-view.js';
 import { limitKey, type Queue, type Ticket } from './queue.js';
 import { SessionWait, type Session } from './session.js';
@@ -81,10 +81,11 @@ export async function tryAcquire(wanted: Wanted, call: Call): Promise<Holding | 
   return entered && hold(wanted, entered, call, true);
 }
 
-/** A free lock is held at once. `paced` has already limited how many of them one commit can start. */
+/** A free lock usually has nothing to wait for, and then needs none of the promises of `occupy`. */
 function hold(wanted: Wanted, entered: Entered, call: Call, once: boolean): Holding | Promise<Holding | undefined> {
   const { session, entries, alone } = entered;
-  if (alone && !session.isExpiring) return new Holding(wanted.kv, session, wanted.name, entries);
+  if (alone && !session.isExpiring && startsAtOnce(wanted.kv))
+    return new Holding(wanted.kv, session, wanted.name, entries);
   return occupy(wanted, entered, call, (waiting) => alone || admit(wanted, entered, waiting, call, once));
 }
 

@@ -33,6 +33,11 @@ export function pauseOf(kv: AnyKv): Promise<void> | undefined {
   return new Promise((resolve) => void pace.waiting.push(resolve));
 }
 
+/** Counts a start as {@link pauseOf} does, but only if the caller need not yield. */
+export function startsAtOnce(kv: AnyKv): boolean {
+  return (byStore.get(placeIn(kv).store)?.left ?? startsPerTurn) > 0 && pauseOf(kv) === undefined;
+}
+
 /**
  * Whether the store refuses all calls. A recipe that then fails without asking the store awaits {@link nextTurn} first.
  * Otherwise a loop that retries it would keep timers, I/O and signal handlers from ever running.
