@@ -69,3 +69,20 @@ test.each(names)('no session is lost beside processes of the last release, on a 
   // The last release lists every key, and must take the note of a logout for an expired session.
   for (const build of names) expect(await shops[build].ids(), build).toHaveLength(1);
 });
+
+test('a request of the last release changes its cookie, although this release has extended the session', async () => {
+  const client = await builds.current.connect({ urls: [await startMember(builds.current)], cluster });
+  onTestFinished(() => client.close());
+  const [current, released] = [new stores.current(client), new stores.released(client)];
+  const load = async (store: CoterieStore) =>
+    (await promisify(store.load.bind(store))('s')) as unknown as session.Session;
+  const touch = (store: CoterieStore, data: session.Session) => promisify(store.touch.bind(store))('s', data.touch()!);
+  const cookie = { originalMaxAge: 3_600_000, expires: new Date(Date.now() + 60_000), httpOnly: true, path: '/' };
+  await promisify(released.set.bind(released))('s', { cookie });
+
+  const slow = await load(released);
+  await touch(current, await load(current));
+  slow.cookie.maxAge = 86_400_000;
+  await touch(released, slow);
+  expect((await load(current)).cookie.originalMaxAge).toBeGreaterThan(80_000_000);
+});

@@ -12,26 +12,24 @@ export interface StoredSession {
   readonly cookie?: { readonly expires?: Date | string | null | undefined } | undefined;
 }
 
-/** A session's cookie as plain data. */
+/** A session's cookie as plain data. In a stored one, `expires` includes the grace. */
 export interface Cookie extends Readonly<Record<string, unknown>> {
   readonly expires?: Date | string | null | undefined;
+  /** Only stored, and only without `expires`: the wall time at which the session's grace ends. */
+  readonly keptUntil?: number | undefined;
 }
-
-/** In wall time: when a session was due to end as it was written, and until when it is kept. */
-export type Grace = readonly [dueMs: number, keptMs: number];
 
 /** A stored session that has not ended. */
 export interface SessionRecord {
   readonly data: SessionData;
   readonly cookie: Cookie;
-  readonly grace: Grace | undefined;
 }
 
 export const expiryMs = (cookie: StoredSession['cookie']): number => new Date(cookie?.expires ?? NaN).getTime();
 
-export function timeLeftMs(cookie: StoredSession['cookie']): number | undefined {
-  return cookie?.expires ? expiryMs(cookie) - systemWall.wallMs() : undefined;
-}
+/** The wall time at which a stored session ends. NaN if only its TTL records that. */
+export const endMs = (cookie: Cookie | undefined): number =>
+  cookie?.expires ? expiryMs(cookie) : (cookie?.keptUntil ?? NaN);
 
 /** A copy of a session's cookie. */
 export function cookieOf(data: StoredSession): Cookie {
@@ -39,41 +37,37 @@ export function cookieOf(data: StoredSession): Cookie {
   return { ...(cookie?.toJSON?.() ?? cookie) };
 }
 
-/** The grace of a session that is written now. `ttlMs` is the lifetime of a cookie without an expiry. */
-export function newGrace(cookie: Cookie, ttlMs: number): Grace | undefined {
+/** The length of a session's grace. `ttlMs` is the lifetime of a cookie without an expiry. */
+export function graceMsOf(cookie: Cookie, ttlMs: number): number {
   const lifetimeMs = cookie.expires ? Number(cookie.originalMaxAge) : ttlMs;
-  if (!(lifetimeMs > 0 && lifetimeMs < Infinity)) return undefined;
-  const dueMs = cookie.expires ? expiryMs(cookie) : systemWall.wallMs() + ttlMs;
-  return [dueMs, dueMs + Math.floor(Math.min(graceMsMax, graceShare * lifetimeMs))];
+  return lifetimeMs > 0 && lifetimeMs < Infinity ? Math.floor(Math.min(graceMsMax, graceShare * lifetimeMs)) : 0;
 }
 
-/** Whether a session that is stored with this grace ends neither before `dueMs` nor more than a grace after it. */
-export const covers = (grace: Grace | undefined, dueMs: number): boolean =>
-  grace !== undefined && dueMs >= grace[0] - driftMs && dueMs <= grace[1];
+/** Whether a session that ends at `keptMs` ends neither before `dueMs` nor more than a grace after it. */
+export const covers = (keptMs: number, dueMs: number, graceMs: number): boolean =>
+  graceMs > 0 && keptMs >= dueMs && keptMs <= dueMs + graceMs + driftMs;
 
-/** The stored `expires` includes the grace, so that a process of 0.9.0 does not end the session early. */
-export function recordText(data: StoredSession, cookie: Cookie, grace: Grace | undefined): string {
-  const kept = grace && { grace, expires: cookie.expires && new Date(grace[1]) };
-  return JSON.stringify({ ...data, cookie: { ...cookie, ...kept } });
-}
+/** The cookie to store for a session that ends at this wall time. */
+export const keptUntil = (cookie: Cookie, keptMs: number): Cookie =>
+  cookie.expires ? { ...cookie, expires: new Date(keptMs).toISOString() } : { ...cookie, keptUntil: keptMs };
 
 /** @returns undefined if the session has ended. A TTL can end late, as after an election. */
 export function readRecord(text: string | undefined): SessionRecord | undefined {
   if (text === undefined) return undefined;
   const data = JSON.parse(text) as SessionData;
-  if (!((timeLeftMs(data.cookie) ?? Infinity) > 0)) return undefined;
-  const { grace, ...cookie } = (data.cookie ?? {}) as { grace?: Grace; expires?: Cookie['expires'] };
-  if (grace === undefined) return { data, cookie, grace };
-  // The application gets the expiry that it has stored, but never one in the past.
-  if (cookie.expires && grace[0] > systemWall.wallMs()) cookie.expires = new Date(grace[0]).toISOString();
-  return { data: Object.assign(data, { cookie: { ...cookie } }), cookie, grace };
+  const cookie = cookieOf(data);
+  if (cookie.expires && !(expiryMs(cookie) > systemWall.wallMs())) return undefined;
+  // A caller that stored it again would restart the TTL, which this time would then not describe.
+  if ('keptUntil' in cookie) delete (data.cookie as { keptUntil?: number }).keptUntil;
+  return { data, cookie };
 }
 
 /** Whether two cookies differ in nothing but the time at which they were extended. */
 export function sameSettings(a: Cookie, b: Cookie): boolean {
   return Object.keys({ ...a, ...b }).every((name) => {
     if (name === 'originalMaxAge') return Math.abs(Number(a[name] ?? 0) - Number(b[name] ?? 0)) <= driftMs;
-    return name === 'expires' || a[name] === b[name] || JSON.stringify(a[name]) === JSON.stringify(b[name]);
+    if (name === 'expires' || name === 'keptUntil') return true;
+    return a[name] === b[name] || JSON.stringify(a[name]) === JSON.stringify(b[name]);
   });
 }
 

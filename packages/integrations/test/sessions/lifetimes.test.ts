@@ -105,11 +105,14 @@ test.for([2_000, 30_000, undefined])('a session with maxAge %s ends within its g
     expect(keyMs, why).toBeGreaterThanOrEqual(dueInMs());
     expect(keyMs, why).toBeLessThanOrEqual(Math.max(latestMs, 100) + 1);
     // The application never sees the grace as a longer lifetime, or a live session as an expired one.
-    if (maxAge !== undefined) {
-      const shownMs = Date.parse((found.cookie as { expires?: unknown }).expires as string) - Date.now();
-      expect([shownMs > 0, shownMs <= model.lifetimeMs], why).toEqual([true, true]);
-    }
-    expect(found.cookie, why).not.toHaveProperty('grace');
+    const store = pick(stores);
+    const { cookie } = (await promisify(store.load.bind(store))(model.id)) as unknown as Data;
+    if (maxAge !== undefined)
+      expect([cookie.maxAge! > 0, cookie.maxAge! <= model.lifetimeMs], why).toEqual([true, true]);
+    expect(
+      Object.keys(found.cookie).filter((name) => !(name in new session.Cookie())),
+      why,
+    ).toEqual([]);
     return true;
   }
 
@@ -124,6 +127,12 @@ test.for([2_000, 30_000, undefined])('a session with maxAge %s ends within its g
       seen[(await entry())!.version === before!.version ? 'skipped' : 'extended']++;
       model.lastMs = Date.now();
     },
+    async returnLate() {
+      await wait(Math.max(1, Math.ceil(dueInMs() + graceOf(model.lifetimeMs) / 10)));
+      if (!(await check())) return;
+      await actions.load();
+      await actions.touch();
+    },
     async change() {
       const isSavedFirst = random.chance(0.5);
       await open.pop()!.finish((data) => ((data.value = ++model.value), isSavedFirst && save(data)));
@@ -137,6 +146,13 @@ test.for([2_000, 30_000, undefined])('a session with maxAge %s ends within its g
       await save(Object.assign(data, { value: ++model.value }));
       if (maxAge === undefined) model.lastMs = Date.now();
     },
+    // As an administrator's script does, which knows nothing of Express.
+    async editStored() {
+      await Promise.all(open.splice(0).map(({ finish }) => finish().then(() => (model.lastMs = Date.now()))));
+      const found = structuredClone(await promisify(stores[0]!.get.bind(pick(stores)))(model.id)) as Data;
+      await promisify(stores[0]!.set.bind(pick(stores)))(model.id, Object.assign(found, { value: ++model.value }));
+      if (maxAge === undefined) model.lastMs = Date.now();
+    },
     async changeLifetime() {
       await Promise.all(open.splice(0).map(({ finish }) => finish()));
       const lifetimeMs = (maxAge ?? ttlMs) * pick([0.5, 1, 2]);
@@ -146,7 +162,7 @@ test.for([2_000, 30_000, undefined])('a session with maxAge %s ends within its g
     },
   };
   const always = ['load', 'load', 'load', 'pause', 'pause', 'pause', 'saveWithoutRequest'] as const;
-  const rare = ['idle', 'idle', 'changeLifetime'] as const;
+  const rare = ['idle', 'returnLate', 'changeLifetime', 'editStored'] as const;
 
   await login();
   for (let step = 0; step < steps; step++) {
