@@ -200,6 +200,15 @@ test.for([hour, undefined])(
   },
 );
 
+test('a touch that makes no call lets Express send its response in one write', async () => {
+  const { stores, load } = await startSite(hour);
+  const cookie = await (await load()).finish((data) => (data.value = 1));
+  const { data } = await load(cookie);
+  const done = vi.fn();
+  stores[0]!.touch(data.id, data.touch()!, done);
+  expect(done.mock.calls).toEqual([[null]]);
+});
+
 test('a request whose own copy has run out saves its data in a session that others have extended', async () => {
   const { kv, wait, load } = await startSite(2_000);
   const cookie = await (await load()).finish((data) => (data.value = 1));
