@@ -14,7 +14,8 @@ export const defaultDownloadMs = 1_000;
 /** All downloads are cut off before `hurry` is called, so that a stalled client does not cost the list its order. */
 const downloadShare = 0.7;
 /** The remedy in warnings of a list that has run out of time. */
-export const lateRemedy = 'End long requests and jobs sooner, or raise timeoutMs of closeOnSignals';
+export const lateRemedy =
+  'End long requests and jobs sooner, stop members one at a time, or raise timeoutMs of closeOnSignals';
 
 /** What lists read of each other. It is public, because one may come from another copy of this package, or release. */
 interface Neighbor {

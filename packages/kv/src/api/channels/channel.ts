@@ -16,7 +16,7 @@ export interface ChannelMessage<K = string, V = string> {
 
 /** A report that messages may be missing. It can be a false alarm. */
 export interface ChannelGap {
-  /** False when a break is detected. True when delivery has resumed: reload your state then. */
+  /** False when a break is detected. True when delivery from a member has resumed: reload your state each time. */
   readonly resumed: boolean;
 }
 
