@@ -1,9 +1,12 @@
 import session from 'express-session';
+import { hasCode } from '@coterie/errors';
 import type { Kv, Range } from '@coterie/kv';
 import { monotonicNow } from '@coterie/system';
 
 /** How long a logout is remembered. */
 const noteTtlMs = 600_000;
+/** A younger copy finds the note of its logout, even if its save takes a while to commit. */
+const youngCopyMs = noteTtlMs - 30_000;
 /** Release 0.9.0 reads this as an expired session. It is shorter than any session, so a full store accepts a logout. */
 const noteText = '{"cookie":{"expires":1}}';
 const noteKey = (id: string): string => `\0${id}`;
@@ -52,7 +55,7 @@ export class LogoutNotes {
     }
     const compare = [kv.cmp.modRevision(noteKey(id), '<', origin.revision)];
     // The note of an old copy's logout may be gone.
-    if (atMs - origin.atMs > noteTtlMs / 2) compare.push(kv.cmp.version(id, '>', 0));
+    if (atMs - origin.atMs > youngCopyMs) compare.push(kv.cmp.version(id, '>', 0));
     const { succeeded, revision } = await kv.txn({ compare, success: [kv.op.put(id, text, { ttlMs })] });
     if (succeeded) this.#origins.set(copy, { id, revision, atMs });
   }
@@ -60,6 +63,11 @@ export class LogoutNotes {
   /** Deletes a session. One that has just expired gets a note too, because a request may still have a copy. */
   logOut(id: string): Promise<unknown> {
     const { op } = this.#kv;
-    return this.#kv.txn({ success: [op.delete(id), op.put(noteKey(id), noteText, { ttlMs: noteTtlMs })] });
+    const success = [op.delete(id), op.put(noteKey(id), noteText, { ttlMs: noteTtlMs })];
+    return this.#kv.txn({ success }).catch((error: unknown) => {
+      // A full store has no space for the note of a session that is gone already.
+      if (hasCode(error, 'ERR_NO_SPACE')) return this.#kv.delete(id);
+      throw error;
+    });
   }
 }

@@ -55,6 +55,17 @@ test('a copy that is older than the note of its logout is not saved', async () =
   expect([await get('out'), await get('in')]).toEqual([null, expect.objectContaining({ user: 'bob' })]);
 });
 
+test("a request that lasts longer than Node's timeout of five minutes saves a session that has expired", async () => {
+  const { kv, get, set } = await open();
+  await set('id', ann);
+  const copy = await get('id');
+  await kv.delete('sessions/id');
+  const spy = vi.spyOn(system, 'monotonicNow').mockReturnValue(system.monotonicNow() + 540_000);
+  onTestFinished(() => spy.mockRestore());
+  await set('id', Object.assign(copy!, { user: 'bob' }));
+  expect(await get('id')).toMatchObject({ user: 'bob' });
+});
+
 test('a full store accepts a logout', async () => {
   const { kv, get, set, destroy } = await open();
   await kv.quotas.set({ prefix: 'sessions/', bytes: 4096 });
@@ -65,4 +76,5 @@ test('a full store accepts a logout', async () => {
   await kv.quotas.set({ prefix: 'sessions/', bytes: 1024 });
   await destroy('id-0');
   expect(await get('id-0')).toBeNull();
+  await expect(destroy('expired')).resolves.not.toThrow();
 });
