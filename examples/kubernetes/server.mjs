@@ -5,7 +5,7 @@ import http from 'node:http';
 const { env } = process;
 const peer = await openPeer({
   name: env['POD_NAME'],
-  dataDir: env['DATA_DIR'],
+  dataDir: env['DATA_DIR'] ?? '',
   zone: env['ZONE'] || undefined,
   listen: {
     host: env['POD_IP'],

@@ -133,7 +133,10 @@ export async function openStoreEngine(options: OpenStoreOptions): Promise<OpenSt
 
 function checkOptions(options: OpenStoreOptions): void {
   if (!isPlainObject(options))
-    throw invalid('options', `must be a plain object such as { dir: './data' }, not ${kindOf(options)}`);
+    throw invalid(
+      'options',
+      `must be a plain object such as { dir: './data' } or { dir: ':memory:' }, not ${kindOf(options)}`,
+    );
   checkOptionNames('', options, known);
   checkDirectoryOrMemory('dir', options.dir);
   const durability: unknown = options.durability;
