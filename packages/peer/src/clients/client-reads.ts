@@ -200,8 +200,9 @@ export class ClientReads {
     return () => this.#controls--;
   };
 
-  fitsChannels(bytes: number): boolean {
-    return this.#account.fits(bytes, shares.channels);
+  /** @param freePart the part of the channels' memory that must remain free */
+  fitsChannels(bytes: number, freePart = 0): boolean {
+    return this.#account.fits(bytes, shares.channels * (1 - freePart));
   }
 
   /** Counts the queues and subscriptions of a feed. `fitsChannels` has allowed them, so this never refuses. */

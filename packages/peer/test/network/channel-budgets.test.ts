@@ -75,6 +75,18 @@ test.each([
   expect(hub.counters.gaps.overflow).toBeGreaterThan(0);
 });
 
+test.each([
+  [1, 100],
+  [1, 100_000],
+  [1, 2 * MiB],
+  [4, 100_000],
+])('one of %d clients can fall behind by most of the share, in messages of %d bytes', async (count, bytes) => {
+  const { hub, publish } = await clientsOfOneAccount(count);
+  const withHead = bytes + 16;
+  for (let left = Math.floor((6.9 * MiB) / withHead); left > 0; left--) publish('0', bytes);
+  expect(hub.counters.gaps.overflow).toBe(0);
+});
+
 test('a client of a full account still gets a burst of small messages', async () => {
   const { hub, account, publish } = await clientsOfOneAccount(1);
   account.hold(8 * MiB, Infinity);
