@@ -1,5 +1,5 @@
 import { hasCode } from '@coterie/errors';
-import { disjointRanges } from '../../command/key-range.js';
+import { disjointRanges, keyAlone } from '../../command/key-range.js';
 import type { RawEntry, WriteRequest } from '../../command/operation.js';
 import type { Consistency, EngineStream, KvEngine, RawBatch, RawEvent, WatchRequest } from '../../engine/engine.js';
 import type { Pacer } from '../runtime/pacing.js';
@@ -8,6 +8,7 @@ import type { BackgroundControl } from '../runtime/process-hold.js';
 /** The pause before a read is repeated that the member could not take. */
 const retryMs = 100;
 const passing = ['ERR_NO_LEADER', 'ERR_TIMEOUT', 'ERR_OVERLOADED'] as const;
+const isPassing = (error: unknown): boolean => passing.some((code) => hasCode(error, code));
 const emptyTxn: WriteRequest = { kind: 'txn', compare: [], success: [], failure: [] };
 
 type Batches = readonly RawBatch[] | undefined;
@@ -75,7 +76,8 @@ export class CurrentStates {
         if (opened >= revision) return first;
         stream.close();
         // The member has caught up for the read.
-        stream = marked === undefined ? this.#engine.watch(request) : watchAt(this.#engine, request, revision);
+        stream =
+          marked === undefined ? this.#engine.watch(request) : watchAt(this.#engine, this.#pacer, request, revision);
       } catch (error) {
         if (signal.aborted) return undefined;
         throw error;
@@ -105,7 +107,7 @@ export class CurrentStates {
       try {
         return (await this.#engine.range(request, control)).revision;
       } catch (error) {
-        if (!passing.some((code) => hasCode(error, code))) throw error;
+        if (!isPassing(error)) throw error;
         await this.#pacer.sleep(retryMs, signal);
       }
     }
@@ -121,10 +123,11 @@ function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T | un
   });
 }
 
-/** A watch whose initial state is that of a past revision. */
-function watchAt(engine: KvEngine, request: WatchRequest, revision: number): EngineStream<RawBatch> {
+/** A watch whose initial state is that of a past revision. Like any watch, it outlasts an outage. */
+function watchAt(engine: KvEngine, pacer: Pacer, request: WatchRequest, revision: number): EngineStream<RawBatch> {
   const changes = engine.watch({ ...request, initial: false, fromRevision: revision + 1 });
   const ranges = request.only === 'delete' ? [] : [...disjointRanges(request.ranges)];
+  const closing = new AbortController();
   let entries: EngineStream<RawEntry> | undefined;
   /** The changes that came with the opening. Set from then until `synced`. */
   let early: Batches;
@@ -134,16 +137,31 @@ function watchAt(engine: KvEngine, request: WatchRequest, revision: number): Eng
     early = (await changes.next())?.slice(1);
     return early && [{ kind: 'opened', revision, events: [] }];
   };
+  const closeEntries = (): void => {
+    entries?.close();
+    entries = undefined;
+  };
   const page = async (held: readonly RawBatch[]): Promise<Batches> => {
-    for (; ranges.length > 0; ranges.shift()) {
-      entries ??= engine.iterate({ range: ranges[0]!, reverse: false, revision });
-      const events = (await entries.next())?.map((entry): RawEvent => ({ type: 'put', entry }));
-      if (events !== undefined) return [{ kind: 'initial', revision, events }];
-      entries.close();
-      entries = undefined;
+    while (ranges.length > 0 && !closing.signal.aborted) {
+      const range = ranges[0]!;
+      try {
+        entries ??= engine.iterate({ range, reverse: false, revision });
+        const found = await entries.next();
+        if (found !== undefined) {
+          // A retry continues after the last key.
+          ranges[0] = { ...range, start: keyAlone(found.at(-1)!.key).end! };
+          return [{ kind: 'initial', revision, events: found.map((entry): RawEvent => ({ type: 'put', entry })) }];
+        }
+        ranges.shift();
+        closeEntries();
+      } catch (error) {
+        if (!isPassing(error)) throw error;
+        closeEntries();
+        await pacer.sleep(retryMs, closing.signal);
+      }
     }
     // After `close`, the state may be incomplete.
-    if (early === undefined) return undefined;
+    if (closing.signal.aborted) return undefined;
     early = undefined;
     return [{ kind: 'synced', revision, events: [] }, ...held];
   };
@@ -151,8 +169,8 @@ function watchAt(engine: KvEngine, request: WatchRequest, revision: number): Eng
     next: () => (!opened ? open() : early === undefined ? changes.next() : page(early)),
     close: () => {
       early = undefined;
-      ranges.length = 0;
-      entries?.close();
+      closing.abort();
+      closeEntries();
       changes.close();
     },
   };
