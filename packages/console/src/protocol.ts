@@ -330,7 +330,7 @@ export type DraftInput = InNamespace & {
   readonly saved?: Pick<SavedDraft, 'name' | 'at'> | undefined;
 };
 type OfQueue = Scoped & { readonly queue: string };
-/** Without `ref`, any job with the id `name`. */
+/** A failed job needs its `ref`. Without one, `cancel-job` selects any job with the id `name`. */
 type OfJob = OfQueue & { readonly name: string; readonly ref?: string };
 type OfInstance = Scoped & { readonly service: string; readonly name: string };
 /** `hide` leaves out the keys of recipes and configuration, unless the prefix selects them. */

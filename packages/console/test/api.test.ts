@@ -144,13 +144,15 @@ describe('queues', () => {
       ] as const)
         await expect(visitor.act(action, { ...target, name: 'b' })).rejects.toThrow(/^403/);
     }
-    const [first] = (await writer.read('failed-jobs', target)).items;
+    const [first, second] = (await writer.read('failed-jobs', target)).items;
     expect(first).toMatchObject({ id: 'a/1', attempts: '1', error: 'Error: bounced', data: '{"to":"ann"}' });
     await writer.act('pause-queue', target);
     await writer.act('retry-job', { ...target, name: 'a/1', ref: first!.ref });
-    await writer.act('remove-job', { ...target, name: 'b' });
     for (const action of ['retry-job', 'remove-job'] as const)
-      await expect(writer.act(action, { ...target, name: 'b' })).rejects.toThrow(/^409/);
+      await expect(writer.act(action, { ...target, name: 'b' })).rejects.toThrow(/^400/);
+    await writer.act('remove-job', { ...target, name: 'b', ref: second!.ref });
+    for (const action of ['retry-job', 'remove-job'] as const)
+      await expect(writer.act(action, { ...target, name: 'b', ref: second!.ref })).rejects.toThrow(/^409/);
     expect((await writer.read('queues', target)).items).toEqual([
       { name: target.queue, waiting: 1, delayed: 1, active: 0, failed: 1, paused: true, writable: true },
     ]);

@@ -150,8 +150,11 @@ function checkWritable(input: OfQueue, { user }: Call): void {
   user.rights?.check([{ role: 'write', range: prefixRange(prefixOf(input)) }]);
 }
 
-/** Several failed jobs can have one id. */
-const rowOf = (input: Input<Actions['retry-job']>): FailedJobOptions => ({ cursor: input.text('ref') || undefined });
+/** Several failed jobs can have one id, and without a cursor `remove` would delete them all. */
+function rowOf(input: Input<Actions['retry-job']>): FailedJobOptions {
+  if (input.text('ref') === '') throw invalid('ref', 'is missing: reload the page');
+  return { cursor: input.text('ref') };
+}
 
 type QueueAction = 'pause-queue' | 'resume-queue' | 'drain-queue' | 'cancel-job' | 'retry-job' | 'remove-job';
 
@@ -170,10 +173,12 @@ export const queueActions: Pick<ActionRoutes, QueueAction> = {
       throw new HttpError(409, 'this job has started, was deleted, or was replaced by another with its id');
   },
   async 'retry-job'(input, call) {
+    checkWritable(input, call);
     if (!(await queueOf(input, call).retry(input.text('name'), rowOf(input))))
       throw new HttpError(409, 'no failed job has this id, or an unfinished job has it');
   },
   async 'remove-job'(input, call) {
+    checkWritable(input, call);
     if (!(await queueOf(input, call).remove(input.text('name'), rowOf(input))))
       throw new HttpError(409, 'no failed job has this id');
   },
