@@ -22,6 +22,7 @@ interface Neighbor {
   readonly turns?: ReadonlyMap<Closing, Promise<void>>;
   readonly drains?: readonly KeepAliveDrain[];
   readonly workDone?: Promise<void>;
+  reorder?(shared: Set<Closing>): void;
 }
 
 /** A resource of a list. */
@@ -34,7 +35,7 @@ interface Item {
 
 /** Closes resources in order, and tracks the sockets of their servers until then. */
 export class CloseInOrder implements Neighbor {
-  readonly #things: readonly Item[];
+  #things: readonly Item[];
   readonly #logger: Logger;
   /** For each resource, a promise that resolves when its turn has come. */
   readonly turns: Map<Closing, Promise<void>> = new Map();
@@ -59,11 +60,25 @@ export class CloseInOrder implements Neighbor {
     this.#drainMs = Math.min(drainMs, timeoutMs * drainShareMax);
     this.#downloadMs = downloadMs;
     this.#logger = logger;
-    this.#things = workBeforeStores(things.map(itemOf));
+    this.#things = things.map(itemOf);
+    this.reorder(new Set());
     this.workDone = new Promise((resolve) => (this.#endWork = resolve));
     this.drains = drainMs === 0 ? [] : this.#things.flatMap(({ tracker }) => tracker?.drain ?? []);
     for (const { thing } of this.#things)
       this.turns.set(thing, new Promise((resolve) => this.#reach.set(thing, resolve)));
+  }
+
+  /**
+   * Reorders `lists` as if they were one. Otherwise `[kv, db]` and `[db, server]` would deadlock: `kv` waits for
+   * `server`, `server` for `db`, and `db` for `kv`.
+   */
+  static reorder(lists: readonly Neighbor[]): void {
+    const shared = new Set<Closing>();
+    let size: number;
+    do {
+      size = shared.size;
+      for (const list of lists) list.reorder?.(shared);
+    } while (shared.size > size);
   }
 
   /** For each resource, a promise that resolves when all of `lists` that name it have reached it. */
@@ -84,6 +99,21 @@ export class CloseInOrder implements Neighbor {
     const drains = lists.flatMap((list) => list.drains ?? []);
     for (const drain of drains) drain.start();
     return drains.filter((drain) => !drain.isDone);
+  }
+
+  /**
+   * A store that closed before a server or a worker would release the locks under which those still work, so they move
+   * ahead of it. Other items stay behind the store, because its own hooks and jobs may use them, such as a database.
+   *
+   * @param behind the stores of all lists, and the items that stay behind them. This list adds its own
+   */
+  reorder(behind: Set<Closing>): void {
+    const first = this.#things.findIndex(({ thing, role }) => role === 'store' || behind.has(thing));
+    if (first === -1) return;
+    const later = this.#things.slice(first);
+    const staying = later.filter((item) => !doesWork(item));
+    for (const { thing } of staying) behind.add(thing);
+    this.#things = [...this.#things.slice(0, first), ...later.filter(doesWork), ...staying];
   }
 
   /** Stops tracking the servers. */
@@ -212,16 +242,5 @@ function itemOf(listed: Closing, index: number): Item {
 }
 
 const doesWork = ({ role }: Item): boolean => role === 'server' || role === 'worker';
-
-/**
- * A store that closed before a server or a worker would release the locks under which those still work, so they move
- * ahead of it. Other items stay behind the store, because its own hooks and jobs may use them, such as a database.
- */
-function workBeforeStores(items: readonly Item[]): readonly Item[] {
-  const firstStore = items.findIndex(({ role }) => role === 'store');
-  if (firstStore === -1) return items;
-  const later = items.slice(firstStore);
-  return [...items.slice(0, firstStore), ...later.filter(doesWork), ...later.filter((item) => !doesWork(item))];
-}
 
 const nextPoll = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, pollMs));

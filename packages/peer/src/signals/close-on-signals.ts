@@ -113,6 +113,7 @@ export function closeOnSignals(things: readonly Closing[], opts: CloseOnSignalsO
     firstAtMs = performance.now();
     logger.info({ signal }, 'closing');
     const lists = [...group.lists];
+    CloseInOrder.reorder(lists);
     const barriers = CloseInOrder.barriers(lists);
     const drains = CloseInOrder.startDrains(lists);
     const workDone = CloseInOrder.workDone(lists);
