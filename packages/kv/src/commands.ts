@@ -58,6 +58,7 @@ export {
   rangesOverlap,
 } from './command/key-range.js';
 export { isOptional, isUrgent } from './command/operation.js';
+export { RangeTree } from './command/range-tree.js';
 export { requestBytes } from './command/request-bytes.js';
 export { mayChangeKeys } from './command/may-change-keys.js';
 export type {

@@ -10,7 +10,8 @@ const comparisons = vi.hoisted(() => ({ count: 0 }));
 vi.mock(import('../../src/command/key-range.js'), async (original) => {
   const actual = await original();
   const inRange: typeof actual.inRange = (key, range) => (comparisons.count++, actual.inRange(key, range));
-  return { ...actual, inRange };
+  const rangesOverlap: typeof actual.rangesOverlap = (a, b) => (comparisons.count++, actual.rangesOverlap(a, b));
+  return { ...actual, inRange, rangesOverlap };
 });
 
 afterEach(() => void vi.restoreAllMocks());
@@ -178,6 +179,21 @@ describe('a burst of updates and writes with ranges', () => {
       return counted;
     };
     expect(await comparisonsFor(1_200)).toBeLessThan(3 * (await comparisonsFor(600)));
+  });
+
+  test.each([
+    ['updates of two keys', (kv: Kv, n: number) => kv.update(n % 2 ? 'hot' : 'account', () => undefined)],
+    ['updates of many keys', (kv: Kv, n: number) => kv.update(`${n % 2 ? 'z' : 'a'}/${n}`, () => undefined)],
+    ['deletes of ranges', (kv: Kv, n: number) => kv.delete({ prefix: `${n % 2 ? 'z' : 'a'}/${n}/` })],
+  ])('holds up no call between its keys, with %s', async (_, call) => {
+    const { kv, release } = behindUpdate();
+    const calls = [kv.put('hot', 'held'), ...Array.from({ length: 1_200 }, (_, n) => call(kv, n))];
+    await turn();
+    expect(await isPending(kv.delete({ prefix: 'cache/' }))).toBe(false);
+    expect(await isPending(kv.put('cache/a', 'x'))).toBe(false);
+    expect(await isPending(kv.update('cache/b', () => 'x'))).toBe(false);
+    release();
+    await Promise.all(calls);
   });
 
   test('needs few comparisons for each range of a wide transaction', async () => {

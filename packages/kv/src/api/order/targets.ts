@@ -6,15 +6,15 @@ import type { Operation, WriteRequest } from '../../command/operation.js';
 export type Target = BinaryKey | KeyRange;
 
 export const targetOf = (range: KeyRange): Target => onlyKey(range) ?? range;
+export const rangeOf = (target: Target): KeyRange => (typeof target === 'string' ? keyAlone(target) : target);
 
 export function overlaps(a: Target, b: Target): boolean {
   if (typeof a === 'string') return typeof b === 'string' ? a === b : inRange(a, b);
   return typeof b === 'string' ? inRange(b, a) : rangesOverlap(a, b);
 }
 
-/** The smallest range that contains all targets. There must be at least one. */
-export function hullOf(targets: readonly Target[]): KeyRange {
-  const ranges = targets.map((target) => (typeof target === 'string' ? keyAlone(target) : target));
+/** The smallest range that contains all ranges. There must be at least one. */
+export function hullOf(ranges: readonly KeyRange[]): KeyRange {
   return ranges.reduce((a, b) => {
     const start = a.start < b.start ? a.start : b.start;
     if (a.end === undefined || b.end === undefined) return { start };

@@ -1,5 +1,4 @@
-import { type BinaryKey, type KeyRange, onlyKey } from '@coterie/kv/commands';
-import { RangeTree } from '../../watch/range-tree.js';
+import { type BinaryKey, type KeyRange, onlyKey, RangeTree } from '@coterie/kv/commands';
 
 /** The watchers of one key or range. A single watcher, the common case, needs no Set. */
 export class WatcherGroup<W> {

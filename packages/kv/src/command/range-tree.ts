@@ -1,4 +1,5 @@
-import type { BinaryKey, KeyRange } from '@coterie/kv/commands';
+import type { BinaryKey, KeyRange } from './binary-key.js';
+import { rangesOverlap } from './key-range.js';
 
 interface Node<P> {
   readonly start: BinaryKey;
@@ -44,6 +45,21 @@ export class RangeTree<P> {
   /** Calls back for each range that holds the key. */
   find(key: BinaryKey, found: (value: P) => void): void {
     visit(this.#root, key, found);
+  }
+
+  /** The values of the ranges that overlap this one. */
+  overlapping(range: KeyRange): P[] {
+    const found: P[] = [];
+    collect(this.#root, range, found);
+    return found;
+  }
+}
+
+function collect<P>(node: Node<P> | undefined, range: KeyRange, found: P[]): void {
+  for (; node !== undefined && isBefore(range.start, node.maxEnd); node = node.right) {
+    collect(node.left, range, found);
+    if (rangesOverlap(range, node as KeyRange)) found.push(node.value);
+    else if (!isBefore(node.start, range.end)) return;
   }
 }
 
