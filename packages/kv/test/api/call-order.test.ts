@@ -1,5 +1,7 @@
 // What waits for what, on an engine whose answers the test releases. `coterie/test/call-order` checks the results.
 import { setImmediate as turn } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { CoterieError } from '@coterie/errors';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { createKv, type CreateKvOptions } from '../../src/api/create-kv.js';
@@ -14,6 +16,16 @@ vi.mock(import('../../src/command/key-range.js'), async (original) => {
   return { ...actual, inRange, rangesOverlap };
 });
 
+const heap = vi.hoisted(() => ({ limitBytes: 2 ** 32 }));
+vi.mock(import('@coterie/system'), async (original) => ({
+  ...(await original()),
+  heapLimitBytes: () => heap.limitBytes,
+}));
+
+setFlagsFromString('--expose-gc');
+const gc = runInNewContext('gc') as () => void;
+
+afterEach(() => void (heap.limitBytes = 2 ** 32));
 afterEach(() => void vi.restoreAllMocks());
 
 /** A handle with an update of `hot` whose read is not answered until `release`. */
@@ -127,6 +139,57 @@ describe('behind an update', () => {
     expect([write.mock.calls.length, timers.size]).toEqual([1, 0]);
     release();
     await updated;
+  });
+});
+
+describe('a burst of puts', () => {
+  test.each([
+    ['sent', 1_200],
+    ['held', 2_048],
+  ])('that are %s takes at most %i bytes of the heap for each', (state, bytesMax) => {
+    const engine = new ModelEngine();
+    const answers: unknown[] = [];
+    // Not a spy, which would keep its arguments.
+    engine.write = () => new Promise((resolve) => answers.push(resolve));
+    const clock = { now: () => 0, setInterval: () => 0, clearInterval: () => {} };
+    const kv = createKv(engine, { clock });
+    const usedBytes = (): number => (gc(), process.memoryUsage().heapUsed);
+    if (state === 'held') void kv.update('k0', () => 'x');
+    const before = usedBytes();
+    const puts = Array.from({ length: 20_000 }, (_, n) => kv.put(`k${n}`, 'v'));
+    expect((usedBytes() - before) / puts.length).toBeLessThan(bytesMax);
+  });
+
+  test('that are held is refused beyond a share of the heap, until they are sent', async () => {
+    heap.limitBytes = 2 ** 20;
+    const { kv, release } = behindUpdate();
+    const burst = (size: number) => Promise.allSettled(Array.from({ length: size }, () => kv.put('hot', 'v')));
+    const settled = burst(1_000);
+    release();
+    const results = await settled;
+    expect(results[150]).toMatchObject({ status: 'fulfilled' });
+    expect(results[300]).toMatchObject({ reason: { code: 'ERR_OVERLOADED', outcome: 'not-applied' } });
+    const [, later] = await Promise.all([kv.update('hot', String), burst(150)]);
+    expect(later.at(-1)).toMatchObject({ status: 'fulfilled' });
+  });
+
+  test.each([0, 1_010, 1_099])('keeps an update behind its put number %i', async (slow) => {
+    const engine = new ModelEngine();
+    const kv = createKv(engine);
+    const write = engine.write.bind(engine);
+    let release!: () => void;
+    const released = new Promise<void>((resolve) => (release = resolve));
+    engine.write = (request, control) =>
+      request.kind === 'put' && request.key === `k${slow}`
+        ? released.then(() => write(request, control))
+        : write(request, control);
+    const puts = Array.from({ length: 1_100 }, (_, n) => kv.put(`k${n}`, 'v'));
+    await puts[slow === 0 ? 1 : 1_098];
+    const updated = kv.update(`k${slow}`, () => undefined);
+    expect(await isPending(updated)).toBe(true);
+    release();
+    expect((await updated).value).toBe('v');
+    await Promise.all(puts);
   });
 });
 

@@ -50,8 +50,6 @@ export class Line {
 export class Call {
   /** Most calls never join a line. */
   places: Place[] | undefined;
-  /** Settles when the call has ended. */
-  result: Promise<{ readonly revision: number }> | undefined;
   shared: SharedRead | undefined;
   /** Set while the call waits for its turn. */
   onTurn: (() => void) | undefined;
@@ -105,7 +103,7 @@ export class Call {
   /** Waits in a line. */
   join(line: Line): void {
     const place = this.block(line);
-    if (!isOpen(place)) (this.gates ??= []).push(place);
+    if (!isOpen(place)) this.gates = appended(this.gates, place);
   }
 
   /** Makes later calls of a line wait, without waiting there itself. */
@@ -113,7 +111,7 @@ export class Call {
     if (line.last?.call === this) return line.last;
     const place: Place = { call: this, line, prev: line.last, next: undefined };
     if (line.last !== undefined) line.last.next = place;
-    (this.places ??= []).push(place);
+    this.places = appended(this.places, place);
     return (line.last = place);
   }
 
@@ -141,6 +139,14 @@ export class Call {
     follower.leaders!.delete(this);
     wake(follower);
   }
+}
+
+/** Most of these lists are short, and `push` would reserve 16 more slots. */
+function appended(places: Place[] | undefined, place: Place): Place[] {
+  if (places === undefined) return [place];
+  if (places.length < 4) return places.concat([place]);
+  places.push(place);
+  return places;
 }
 
 function isOpen({ call, line, prev }: Place): boolean {

@@ -1,8 +1,10 @@
+import type { CoterieError } from '@coterie/errors';
 import type { BinaryKey, KeyRange } from '../../command/binary-key.js';
 import { inRange } from '../../command/key-range.js';
+import type { WriteRequest } from '../../command/operation.js';
 import type { CallIndex } from './call-index.js';
 import { Line, type Call } from './line.js';
-import { overlaps, type Target } from './targets.js';
+import { changedBy, overlaps, type Target } from './targets.js';
 
 /** A read waits for all writes of its run rather than search more than this many. So a burst is not quadratic. */
 const searchedMax = 500;
@@ -13,8 +15,14 @@ const resolved = Promise.resolve();
 /** Resolves when some writes have ended, with their newest revision. That is `Infinity` if one of them has none. */
 type Ended = Promise<number>;
 
-const endOf = ({ result }: Call): Ended =>
-  result!.then(
+/** A write, or a call of several steps on a key. */
+interface Written {
+  readonly what: WriteRequest | BinaryKey;
+  readonly result: Promise<{ readonly revision: number }>;
+}
+
+const endOf = (result: Written['result']): Ended =>
+  result.then(
     ({ revision }) => revision || Infinity,
     () => Infinity,
   );
@@ -32,10 +40,10 @@ class WriteIndex {
   /** Together, they cover all writes. */
   #all: Ended[] = [];
 
-  add(call: Call): void {
-    const end = endOf(call);
+  add({ what, result }: Written): void {
+    const end = endOf(result);
     this.#all.push(end);
-    for (const target of call.changed) {
+    for (const target of typeof what === 'string' ? [what] : changedBy(what)) {
       if (typeof target !== 'string') this.#byRange.push([target, end]);
       else this.#byKey.set(target, this.#byKey.has(target) ? endOfAll([this.#byKey.get(target)!, end]) : end);
     }
@@ -63,14 +71,16 @@ export class Run {
   hasSlowCall = false;
   /** The pending reads that its later writes must not pass. */
   reads: CallIndex | undefined;
+  /** Its writes that cannot be held share this error, or they would take as much memory as held ones. */
+  refusal: CoterieError | undefined;
   /** Its first held write, and all that follow it, whatever their keys. */
   #held: Line | undefined;
   /** Those that are not in the index yet. */
-  #writes: Call[] = [];
+  #writes: Written[] = [];
   #index: WriteIndex | undefined;
 
-  add(call: Call): void {
-    this.#writes.push(call);
+  add(what: Written['what'], result: Written['result']): void {
+    this.#writes.push({ what, result });
   }
 
   /** Makes the later writes of the run wait until this one has started. */
@@ -88,7 +98,7 @@ export class Run {
   /** The end of the writes that a read must see, if there are any. */
   writesTo(targets: readonly Target[]): Ended | undefined {
     this.#index ??= new WriteIndex();
-    for (const call of this.#writes) this.#index.add(call);
+    for (const write of this.#writes) this.#index.add(write);
     this.#writes = [];
     return this.#index.find(targets);
   }

@@ -11,11 +11,16 @@ const stalledMs = 1_000;
 /** A request that fails as the waiting call would in an outage. Calls with the same function share one request. */
 export type Probe = () => Promise<unknown>;
 
-interface Waiter {
+/** A call that waits. */
+export interface Waiter {
   readonly probe: Probe;
-  readonly fail: (error: unknown) => void;
+  fail(error: unknown): void;
+  /** Is called when its signal aborts. */
+  checkSignal(): void;
   /** Its unanswered probe. It never rejects. */
   probing?: Promise<unknown> | undefined;
+  unlisten?: (() => void) | undefined;
+  stopTimer?: (() => void) | undefined;
 }
 
 /**
@@ -45,35 +50,43 @@ export class Waits {
    *
    * @throws CoterieError ERR_ABORTED, ERR_TIMEOUT, and the errors of the probe
    */
-  async until(listen: (wake: () => void) => void, { signal, timeoutMs }: CallControl, probe: Probe): Promise<void> {
-    throwIfAborted(signal);
-    let unlisten: (() => void) | undefined;
-    let stop: (() => void) | undefined;
+  async until(listen: (wake: () => void) => void, control: CallControl, probe: Probe): Promise<void> {
+    throwIfAborted(control.signal);
+    let waiter!: Waiter;
     try {
       await new Promise<void>((resolve, fail) => {
-        const waiter: Waiter = { probe, fail };
-        unlisten = signal && onceAborted(signal, resolve);
-        if (timeoutMs === undefined) stop = this.#watch(waiter);
-        else if (timeoutMs > 0) stop = this.#every(timeoutMs, () => fail(timedOut(timeoutMs)));
+        waiter = { probe, fail, checkSignal: resolve, probing: undefined, unlisten: undefined, stopTimer: undefined };
+        this.begin(waiter, control);
         // In an outage, the call's own request would start a second timeout.
         listen(() => (waiter.probing === undefined ? resolve() : void waiter.probing.then(() => resolve())));
       });
     } finally {
-      unlisten?.();
-      stop?.();
+      this.end(waiter);
     }
-    throwIfAborted(signal);
+    throwIfAborted(control.signal);
   }
 
-  #watch(waiter: Waiter): () => void {
+  /** Watches a wait until `end`. */
+  begin(waiter: Waiter, { signal, timeoutMs }: CallControl): void {
+    waiter.unlisten = signal && onceAborted(signal, () => waiter.checkSignal());
+    if (timeoutMs === undefined) this.#watch(waiter);
+    else if (timeoutMs > 0) waiter.stopTimer = this.#every(timeoutMs, () => waiter.fail(timedOut(timeoutMs)));
+  }
+
+  /** Idempotent. */
+  end(waiter: Waiter): void {
+    waiter.unlisten?.();
+    waiter.stopTimer?.();
+    waiter.unlisten = waiter.stopTimer = undefined;
+    if (this.#waiters.delete(waiter) && this.#waiters.size === 0) this.#stopTimer!();
+  }
+
+  #watch(waiter: Waiter): void {
     if (this.#waiters.size === 0) {
       this.#hasMoved = false;
       this.#stopTimer = this.#every(stalledMs, () => this.#probeIfStalled());
     }
     this.#waiters.add(waiter);
-    return () => {
-      if (this.#waiters.delete(waiter) && this.#waiters.size === 0) this.#stopTimer!();
-    };
   }
 
   #probeIfStalled(): void {
@@ -81,7 +94,10 @@ export class Waits {
     for (const waiter of this.#hasMoved ? [] : this.#waiters) {
       if (waiter.probing !== undefined) continue;
       if (!sent.has(waiter.probe)) sent.set(waiter.probe, waiter.probe());
-      waiter.probing = sent.get(waiter.probe)!.then(() => (waiter.probing = undefined), waiter.fail);
+      waiter.probing = sent.get(waiter.probe)!.then(
+        () => (waiter.probing = undefined),
+        (error: unknown) => waiter.fail(error),
+      );
     }
     this.#hasMoved = false;
   }
