@@ -24,6 +24,8 @@ const mixes: readonly Name[][] = [
   [...namesOf(makers), ...namesOf(singleWrites), ...namesOf(readingWrites)],
   ['put', 'add', 'get', 'update', 'update', 'expire', 'expire'],
   ['clear', 'txn', 'put', 'range', 'update', 'expire'],
+  // Consecutive expires share writes.
+  ['expire', 'expire', 'expire', 'expire', 'expire', 'put', 'ttl'],
   ['txn', 'getAndLease', 'get', 'update'],
   // Writes that are sent before the first update or expire take a shorter path.
   ['clear', 'clear', 'put', 'update'],

@@ -5,7 +5,9 @@ import { runInNewContext } from 'node:vm';
 import { CoterieError } from '@coterie/errors';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { createKv, type CreateKvOptions } from '../../src/api/create-kv.js';
+import type { AnyKv } from '../../src/api/kv.js';
 import { KvLifecycle } from '../../src/api/runtime/lifecycle.js';
+import { expireSymbol, type Updatable } from '../../src/api/update/update-key.js';
 import { ModelEngine } from '../../src/testing/model-engine.js';
 
 const comparisons = vi.hoisted(() => ({ count: 0 }));
@@ -139,6 +141,45 @@ describe('behind an update', () => {
     expect([write.mock.calls.length, timers.size]).toEqual([1, 0]);
     release();
     await updated;
+  });
+});
+
+describe('expires of one key with different TTLs', () => {
+  const hourMs = 3_600_000;
+  async function setUp() {
+    const engine = new ModelEngine();
+    const kv = createKv(engine);
+    await kv.put('k', 'v');
+    const expire = (hours: number, signal?: AbortSignal) => kv.expire('k', { ttlMs: hours * hourMs, signal });
+    const hoursLeft = async (): Promise<number> => Math.round((await kv.ttl('k'))! / hourMs);
+    return { engine, kv, expire, hoursLeft };
+  }
+
+  test('share a write with the last TTL', async () => {
+    const { engine, expire, hoursLeft } = await setUp();
+    const write = vi.spyOn(engine, 'write');
+    expect(await Promise.all(Array.from({ length: 100 }, (_, n) => expire(101 - n)))).not.toContain(false);
+    expect([write.mock.calls.length, await hoursLeft()]).toEqual([2, 2]);
+  });
+
+  test('keep the last TTL of those that succeed', async () => {
+    const { engine, expire, hoursLeft } = await setUp();
+    const write = engine.write.bind(engine);
+    vi.spyOn(engine, 'write').mockImplementationOnce(write).mockRejectedValueOnce(new Error('refused'));
+    const stop = new AbortController();
+    const calls = Promise.allSettled([expire(1), expire(2), expire(3), expire(4), expire(5, stop.signal)]);
+    stop.abort();
+    const aborted = { reason: { code: 'ERR_ABORTED', outcome: 'not-applied' } };
+    expect(await calls).toMatchObject([...Array(3).fill({ value: true }), { status: 'rejected' }, aborted]);
+    expect(await hoursLeft()).toBe(3);
+  });
+
+  test('share no write across a fence', async () => {
+    const { kv, expire } = await setUp();
+    const lost = (): AnyKv => expect.unreachable();
+    const fenced = () => (kv as Updatable)[expireSymbol]!('k', { ttlMs: 2 * hourMs }, lost, {});
+    const calls = await Promise.allSettled([expire(1), fenced(), expire(3)]);
+    expect(calls.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled']);
   });
 });
 

@@ -6,12 +6,12 @@ import type { Target } from './targets.js';
  * A call waits for the end of the one before it in a line. If both are of one kind, it waits only for its start:
  *
  * - The engine keeps single requests (`write`) in order.
- * - Expires with one TTL have the same effect in any order.
+ * - Consecutive expires order themselves, in `runExpire`.
  * - The `steps` of a recipe's calls with one name order themselves, or need no order.
  *
  * Updates always wait for the end. Otherwise `n` of them would need up to `n²` writes.
  */
-export type CallKind = 'write' | 'update' | `expire ${number}` | `steps ${string}` | 'read' | 'barrier';
+export type CallKind = 'write' | 'update' | 'expire' | `steps ${string}` | 'read' | 'barrier';
 
 /** What consecutive updates of one key have in common. */
 export interface SharedRead {
@@ -19,6 +19,13 @@ export interface SharedRead {
   calls: number;
   /** The last read, which began after this many calls. An update must drop it before it writes. */
   last?: { readonly calls: number; readonly result: Awaited<ReturnType<KvEngine['get']>> } | undefined;
+}
+
+/** What an expire writes. */
+export interface Expiry {
+  readonly ttlMs: number;
+  /** Identifies the conditions of its write. Only an expire with the same ones can write in its place. */
+  readonly fence: object | undefined;
 }
 
 /** The position of a call in a line. */
@@ -51,6 +58,7 @@ export class Call {
   /** Most calls never join a line. */
   places: Place[] | undefined;
   shared: SharedRead | undefined;
+  expiry: Expiry | undefined;
   /** Set while the call waits for its turn. */
   onTurn: (() => void) | undefined;
   hasStarted = false;
