@@ -110,6 +110,36 @@ describe('behind an update', () => {
     lifecycle.close();
   });
 
+  test.each(['the update', 'a hook'])('held writes are sent in order if %s uses up the time of a close', async (by) => {
+    const lifecycle = new KvLifecycle();
+    const { engine, kv, release, updated } = behindUpdate({ lifecycle });
+    if (by === 'a hook') kv.onClose(() => new Promise(() => {}));
+    const slow = [updated, kv.update('hot', () => 'second'), kv.expire('hot', { ttlMs: 60_000 })];
+    const writes = [kv.delete('hot'), kv.put('state', '1')];
+    const failed = Promise.allSettled([...slow, kv.update('hot', () => 'last')]);
+    writes.push(kv.put('state', '2'));
+    const write = vi.spyOn(engine, 'write');
+    await lifecycle.runHandlers((error) => expect.unreachable(String(error)), AbortSignal.timeout(1));
+    lifecycle.close();
+    // The engine closes next, and finishes only what it has received.
+    expect(write.mock.calls.map(([{ kind }]) => kind)).toEqual(['delete', 'put', 'put']);
+    release();
+    await Promise.all(writes);
+    expect(await failed).toMatchObject(Array(4).fill({ reason: { code: 'ERR_CLOSED', outcome: 'not-applied' } }));
+    expect((await createKv(engine).range({ all: true })).entries).toMatchObject([{ key: 'state', value: '2' }]);
+  });
+
+  test('a close whose time it uses up sends held writes before it revokes their lease', async () => {
+    const lifecycle = new KvLifecycle();
+    const { engine, kv } = behindUpdate({ lifecycle });
+    const held = kv.put('hot', 'x', { lease: await kv.lease({ ttlMs: 60_000 }) });
+    const write = vi.spyOn(engine, 'write');
+    await lifecycle.runHandlers((error) => expect.unreachable(String(error)), AbortSignal.timeout(1));
+    lifecycle.close();
+    expect(write.mock.calls.map(([{ kind }]) => kind)).toEqual(['put', 'revokeLease']);
+    await held;
+  });
+
   test.each([
     ['waitingWrites', { waitingWrites: 3 }],
     ['waitingBytes', { waitingBytes: 250_000 }],

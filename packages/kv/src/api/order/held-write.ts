@@ -19,6 +19,10 @@ export interface Holder {
 
 /** A write that waits for its turn. A burst can hold many, and one object takes far less memory than async calls. */
 export class HeldWrite implements Waiter {
+  /** Its place in a `LinkedList`. */
+  list: object | undefined;
+  previous: HeldWrite | undefined;
+  next: HeldWrite | undefined;
   probing: Promise<unknown> | undefined;
   unlisten: (() => void) | undefined;
   stopTimer: (() => void) | undefined;
