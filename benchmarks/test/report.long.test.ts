@@ -193,15 +193,6 @@ describe('the tables of the app suite', () => {
     expect(compact('docs/operations/performance.md')).toContain('| One host | 1.2 / 9.0 | 1.5 / 9.0 | 2.0 / 9.0 |');
   });
 
-  it('have only unsynced Redis for a run of 0.9.0', async () => {
-    store({ rows: unsynced }, 'app');
-    await publish(root);
-    for (const page of pages.map(compact)) {
-      expect(page).toContain('| One host | 1,200 | 2,000 | 0.60× |');
-      expect(page).not.toContain('Synced Redis');
-    }
-  });
-
   it.each([
     [{ quick: true }, 'is a quick run'],
     [{ seconds: 0.5 }, 'is a quick run'],

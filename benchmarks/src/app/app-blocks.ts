@@ -10,18 +10,13 @@ import { layouts, setups, traffic, type Layout, type Setup } from './setups.js';
 interface Comparison {
   readonly title: string;
   readonly coterie: AppRow;
-  /** In the order of `redisKindsOf`. */
+  /** In the order of `kinds`. */
   readonly redis: readonly AppRow[];
 }
 
-/** A run that does not name Redis's version is from 0.9.0 or earlier, and has no synced Redis. */
-const setupsOf = (run: Run): readonly Setup[] =>
-  setups.filter(({ store, synced }) => run.redis !== undefined || store === 'coterie' || !synced);
-
-const redisKindsOf = (run: Run): string[] =>
-  setupsOf(run)
-    .filter(({ store, recommended }) => store === 'redis' && !recommended)
-    .map(({ synced }) => (synced ? 'Synced Redis' : 'Unsynced Redis'));
+const kinds = setups
+  .filter(({ store, recommended }) => store === 'redis' && !recommended)
+  .map(({ synced }) => (synced ? 'Synced Redis' : 'Unsynced Redis'));
 
 const rowAt = ({ rows }: Run, layout: Layout, setup: Setup): AppRow | undefined =>
   (rows as readonly AppRow[]).find((row) => row.case === layout.name && row.system === setup.name);
@@ -29,7 +24,7 @@ const rowAt = ({ rows }: Run, layout: Layout, setup: Setup): AppRow | undefined 
 /** @returns why the pages cannot show this run, or undefined if they can */
 export function whyAppIsUnpublishable(run: Run): string | undefined {
   for (const layout of layouts) {
-    const missing = setupsOf(run).find((setup) => rowAt(run, layout, setup) === undefined);
+    const missing = setups.find((setup) => rowAt(run, layout, setup) === undefined);
     if (missing !== undefined) return `lacks "${layout.name}" of ${missing.name}`;
   }
   return failuresOf(run.rows as readonly AppRow[]).length === 0 ? undefined : 'has failures';
@@ -38,7 +33,6 @@ export function whyAppIsUnpublishable(run: Run): string | undefined {
 /** The README has the rates. The performance page adds the latencies. */
 export function appBlocks(run: Run): PageBlocks {
   const comparisons = layouts.flatMap((layout) => [comparisonOf(run, layout, false), comparisonOf(run, layout, true)]);
-  const kinds = redisKindsOf(run);
   const rates = markdownTable([
     ['Requests per second', 'Coterie', ...kinds.flatMap((kind) => [kind, 'Ratio'])],
     ...comparisons.map(({ title, coterie, redis }) => [
@@ -56,7 +50,7 @@ export function appBlocks(run: Run): PageBlocks {
   ]);
   const version = run.redis === undefined ? '' : ` Redis has version ${run.redis}.`;
   const durability = [
-    ...(kinds.length > 1 ? ['Synced Redis has `appendfsync always`: like Coterie, it syncs each write to disk.'] : []),
+    'Synced Redis has `appendfsync always`: like Coterie, it syncs each write to disk.',
     'Unsynced Redis has the default settings, so a crash can lose acknowledged writes.',
     'Beside three members, Redis has two replicas, but does not wait for them.',
   ].join(' ');
@@ -68,7 +62,7 @@ export function appBlocks(run: Run): PageBlocks {
 
 function comparisonOf(run: Run, layout: Layout, recommended: boolean): Comparison {
   const rowsOf = (store: Setup['store']): AppRow[] =>
-    setupsOf(run)
+    setups
       .filter((setup) => setup.store === store && setup.recommended === recommended)
       .map((setup) => rowAt(run, layout, setup)!);
   return {
