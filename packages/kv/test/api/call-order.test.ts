@@ -129,6 +129,21 @@ describe('behind an update', () => {
     expect((await createKv(engine).range({ all: true })).entries).toMatchObject([{ key: 'state', value: '2' }]);
   });
 
+  test('a close still waits for it after a held revocation has started', async () => {
+    const lifecycle = new KvLifecycle();
+    const { kv, release, updated } = behindUpdate({ lifecycle });
+    const lease = await kv.lease({ ttlMs: 60_000 });
+    const others = Promise.all([kv.update('other', () => '1'), kv.put('other', '2', { lease }), lease.revoke()]);
+    const ended = vi.fn();
+    const closing = lifecycle.runHandlers((error) => expect.unreachable(String(error))).then(ended);
+    await others;
+    await new Promise((resolve) => setTimeout(resolve, 20));
+    expect(ended).not.toHaveBeenCalled();
+    release();
+    await Promise.all([closing, updated]);
+    lifecycle.close();
+  });
+
   test('a close whose time it uses up sends held writes before it revokes their lease', async () => {
     const lifecycle = new KvLifecycle();
     const { engine, kv } = behindUpdate({ lifecycle });

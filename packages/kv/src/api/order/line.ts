@@ -11,7 +11,7 @@ import type { Target } from './targets.js';
  *
  * Updates always wait for the end. Otherwise `n` of them would need up to `n²` writes.
  */
-export type CallKind = 'write' | 'update' | 'expire' | `steps ${string}` | 'read' | 'barrier';
+export type CallKind = 'write' | 'update' | 'expire' | `steps ${string}` | 'read' | 'barrier' | 'flush';
 
 /** What consecutive updates of one key have in common. */
 export interface SharedRead {
