@@ -52,7 +52,8 @@ const views: Record<string, (process: Process) => Promise<Kv>> = {
   fenced: async ({ kv }) => (await createLocks(kv).mutex('m').acquire()).kv,
 };
 
-const settled = (call: Promise<unknown>): Promise<unknown> => call.catch((error: CoterieError) => error.code);
+const settled = (call: Promise<unknown>): Promise<unknown> =>
+  call.catch((error: unknown) => (error as CoterieError).code);
 
 describe.each(Object.keys(views))('on a %s view', (view) => {
   it.each(Object.keys(items))('any three writes of %s apply in call order', async (name) => {

@@ -44,9 +44,12 @@ describe.each(Object.keys(calls))('%s', (name) => {
       engine.range = (...args) => (requests++ === failing ? fail() : range(...args));
       const error = await call().then(
         () => undefined,
-        (thrown: CoterieError) => thrown,
+        (thrown: unknown) => thrown as CoterieError,
       );
-      if (error === undefined) return expect(failing).toBeGreaterThan(1);
+      if (error === undefined) {
+        expect(failing).toBeGreaterThan(1);
+        return;
+      }
       const isPartial = hasFailedAs === 'applied' || (await revision()) > before;
       expect([failing, error.code, error.outcome === 'unknown']).toEqual([failing, 'ERR_OVERLOADED', isPartial]);
     }

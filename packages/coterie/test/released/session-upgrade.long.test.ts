@@ -76,7 +76,7 @@ test('a request of the last release changes its cookie, although this release ha
   const [current, released] = [new stores.current(client), new stores.released(client)];
   const load = async (store: CoterieStore) =>
     (await promisify(store.load.bind(store))('s')) as unknown as session.Session;
-  const touch = (store: CoterieStore, data: session.Session) => promisify(store.touch.bind(store))('s', data.touch()!);
+  const touch = (store: CoterieStore, data: session.Session) => promisify(store.touch.bind(store))('s', data.touch());
   const cookie = { originalMaxAge: 3_600_000, expires: new Date(Date.now() + 60_000), httpOnly: true, path: '/' };
   await promisify(released.set.bind(released))('s', { cookie });
 

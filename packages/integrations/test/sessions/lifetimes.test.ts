@@ -205,7 +205,7 @@ test('a touch that makes no call lets Express send its response in one write', a
   const cookie = await (await load()).finish((data) => (data.value = 1));
   const { data } = await load(cookie);
   const done = vi.fn();
-  stores[0]!.touch(data.id, data.touch()!, done);
+  stores[0]!.touch(data.id, data.touch(), done);
   expect(done.mock.calls).toEqual([[null]]);
 });
 

@@ -74,6 +74,7 @@ it.each(['load', 'l2', 'logger'])('closes a dropped cache whose %s refers to it,
       l2: { l2: { get: refer, set: refer, delete: refer } },
       logger: { logger: { debug() {}, info() {}, warn: refer, error() {} }, l2: brokenLevelTwo },
     }[option];
+    // eslint-disable-next-line @typescript-eslint/no-unnecessary-type-arguments -- inference would choose void
     const cache: Cache<unknown> = createCache<unknown>(kv, { name, ...options });
     return cache;
   };
