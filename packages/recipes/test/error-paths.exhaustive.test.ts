@@ -278,7 +278,7 @@ describe('a registration', () => {
     const { world, a } = threeProcesses();
     const registration = await register(a, 'i');
     const drained = registration.drain();
-    await expect(registration.setStatus('passing')).rejects.toMatchObject(conflict);
+    await expect(registration.setStatus('passing')).rejects.toMatchObject({ ...conflict, retryable: false });
     await during(world, drained);
   });
 

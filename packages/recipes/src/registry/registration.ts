@@ -12,7 +12,7 @@ import {
 import { inRootContext } from '@coterie/system';
 import { callOptions, checkDuration, checkFlag } from '../kernel/arguments.js';
 import { Call } from '../kernel/call.js';
-import { leaseIsGone, storeIsFull, withOutcome } from '../kernel/errors.js';
+import { finalConflict, leaseIsGone, storeIsFull, withOutcome } from '../kernel/errors.js';
 import { isClosed, nextTurn } from '../kernel/pacing.js';
 import { failureOf, onFailure, rejectLater } from '../kernel/peer-failure.js';
 import { report } from '../kernel/report.js';
@@ -182,7 +182,8 @@ export class StoredRegistration implements Registration, SessionDependent {
     const call = new Call(callOptions(opts), this.#sessions.clock);
     if (this.deregistered) return;
     if (this.#replaced) throw this.#endError();
-    if (this.#override === 'draining') throw this.#conflict('its status cannot be changed after drain()');
+    if (this.#override === 'draining')
+      throw finalConflict(`${this.#label}: its status cannot be changed after drain()`);
     this.#override = status === 'maintenance' ? status : undefined;
     if (status === 'passing') this.#checks.alive();
     await call.wait(this.settled());
