@@ -11,7 +11,7 @@ test('three Express processes share logins, a rate limit and invalidations, and 
     'after a login on a: ann, ann, ann',
     'seven orders, spread over all replicas: 200, 200, 200, 200, 200, 429, 429',
     'the price: 10, 10, 10',
-    'loads after reading it again: 1, 1, 1',
+    'loads for reading it again: 0, 0, 0',
     'the price after a change on c: 12, 12, 12',
     expect.stringMatching(/^killing the leader, [abc]$/),
     'on the other replicas: ann, ann',

@@ -93,10 +93,16 @@ try {
 
   await call('a', 'PUT', '/prices/tea', { price: 10 });
   // A replica applies an invalidation a few milliseconds after the write.
-  const price = (expected: number) => async (name: string) =>
-    (await get(name, '/prices/tea', (answer) => answer.price === expected)).price;
+  const loads = new Map<string, number>();
+  const price = (expected: number) => async (name: string) => {
+    const answer = await get(name, '/prices/tea', ({ price }) => price === expected);
+    loads.set(name, answer.loads!);
+    return answer.price;
+  };
+  // Not the total, because a first read that overlaps the invalidation loads twice.
+  const newLoads = async (name: string) => (await get(name, '/prices/tea')).loads! - loads.get(name)!;
   await show('the price', names, price(10));
-  await show('loads after reading it again', names, async (name) => (await get(name, '/prices/tea')).loads);
+  await show('loads for reading it again', names, newLoads);
   await call('c', 'PUT', '/prices/tea', { price: 12 });
   await show('the price after a change on c', names, price(12));
 
