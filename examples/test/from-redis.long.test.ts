@@ -40,8 +40,10 @@ describe.skipIf(skip)('moving sessions from Redis', { timeout: 120_000 }, () => 
     expect(JSON.parse((await kv.get(`sessions/${idOf(cookies.bob)}`))!.value).cookie.expires).toBeNull();
     const after = await serve(new CoterieStore(kv));
     for (const [user, cookie] of Object.entries(cookies)) expect(await after.visit(cookie)).toBe(user);
-    // A request extends the session by the cookie's original lifetime.
-    expect(await minutesLeft(kv, `sessions/${idOf(cookies.ada)}`)).toEqual([60]);
+    // A request extends the session by the cookie's original lifetime, and its grace of 36 s.
+    const leftMs = await kv.ttl(`sessions/${idOf(cookies.ada)}`);
+    expect(leftMs).toBeGreaterThan(hourMs);
+    expect(leftMs).toBeLessThanOrEqual(hourMs + 36_100);
   });
 
   it('keeps a session that only touches have kept alive', async () => {
