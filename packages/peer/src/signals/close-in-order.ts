@@ -15,7 +15,8 @@ export const defaultDownloadMs = 1_000;
 const downloadShare = 0.7;
 /** The remedy in warnings of a list that has run out of time. */
 export const lateRemedy =
-  'End long requests and jobs sooner, stop members one at a time, or raise timeoutMs of closeOnSignals';
+  'End long requests and jobs sooner, or raise timeoutMs of closeOnSignals. ' +
+  'Before you stop all members, pause your queues, because jobs need a quorum to complete';
 
 /** What lists read of each other. It is public, because one may come from another copy of this package, or release. */
 interface Neighbor {
