@@ -12,7 +12,8 @@ const patient = { timeout: 30_000 };
 const calls: Record<string, (kv: Kv) => Promise<unknown>> = {
   get: (kv) => kv.get('k', brief),
   put: (kv) => kv.put('k', 'v', brief),
-  update: (kv) => kv.update('k', () => 'v', brief),
+  // A key of its own. Behind the put, it would time out waiting for that, and say so.
+  update: (kv) => kv.update('other', () => 'v', brief),
   lease: (kv) => kv.lease({ ttlMs: 5_000, ...brief }),
   'a configuration client': (kv) => createConfig(kv).namespace('app').client(brief),
 };
