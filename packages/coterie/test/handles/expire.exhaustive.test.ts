@@ -59,7 +59,10 @@ describe('expire beside another handle', () => {
     await peer.put('hits', '0');
     const counting = Promise.all(Array.from({ length: 16 }, count));
     const failures = new Set<unknown>();
-    for (let n = 0; n < 30; n++)
+    // The client connects first. After that, whether two attempts in a row meet its writes still depends on timing.
+    await expect.poll(() => added, patiently).toBeGreaterThan(16);
+    const awaitsConflict = (): boolean => level === 9 && failures.size === 0;
+    for (let n = 0; n < (awaitsConflict() ? 1_000 : 30); n++)
       await peer.expire('hits', { ttlMs }).catch((error: unknown) => failures.add((error as CoterieError).code));
     isDone = true;
     await counting;

@@ -114,8 +114,13 @@ test('calls name a member that holds an old level, but serializable reads and ba
 
 test('a follower raises the level if its leader runs the last release, which waits for a lost member', async () => {
   const { open } = await oldCluster();
-  const leader = await open(released, 'a', { electionTimeoutMs: 300 });
+  // Any member campaigns soon after its start, so the leader is chosen before the follower starts.
+  const [leader, lost] = await Promise.all([open(released, 'a'), open(released, 'c', { featureLevelMax: 4 })]);
+  await lost.ready(patience);
+  if (lost.status().leader !== 'a') await lost.transferLeadership({ to: 'a' });
   const follower = await open(current, 'b', { electionTimeoutMs: 20_000, heartbeatMs: 100 });
+  await expect.poll(() => follower.status(), polling).toMatchObject({ leader: 'a', featureLevel: 4 });
+  await lost.close();
   await follower.ready(patience);
   expect(follower.status()).toMatchObject({ leader: 'a', featureLevel: lowestServedLevel });
   await goOn(follower, 'today/');
