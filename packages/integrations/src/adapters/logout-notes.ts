@@ -1,6 +1,6 @@
 import session from 'express-session';
 import { hasCode } from '@coterie/errors';
-import type { Kv, Range } from '@coterie/kv';
+import { clear, type Compare, type Kv, type Range } from '@coterie/kv';
 import { monotonicNow } from '@coterie/system';
 
 /** How long a logout is remembered. */
@@ -10,6 +10,8 @@ const youngCopyMs = noteTtlMs - 30_000;
 /** Release 0.9.0 reads this as an expired session. It is shorter than any session, so a full store accepts a logout. */
 const noteText = '{"cookie":{"expires":1}}';
 const noteKey = (id: string): string => `\0${id}`;
+/** The note of a `clear`, which logs out every session. No session has an empty id. */
+const clearKey = noteKey('');
 
 /** All keys but the notes. */
 export const sessionKeys: Range = { gte: '\x01' };
@@ -53,11 +55,29 @@ export class LogoutNotes {
       if (copy instanceof session.Session) this.#origins.set(copy, { id, revision, atMs });
       return;
     }
-    const compare = [kv.cmp.modRevision(noteKey(id), '<', origin.revision)];
+    const hasNoNote = (key: string): Compare => kv.cmp.modRevision(key, '<', origin.revision);
+    const exists = (): Compare => kv.cmp.version(id, '>', 0);
+    const putIf = (compare: Compare) =>
+      kv.txn({
+        compare: [hasNoNote(noteKey(id)), compare],
+        success: [kv.op.put(id, text, { ttlMs })],
+        failure: [kv.op.get(id)],
+      });
     // The note of an old copy's logout may be gone.
-    if (atMs - origin.atMs > youngCopyMs) compare.push(kv.cmp.version(id, '>', 0));
-    const { succeeded, revision } = await kv.txn({ compare, success: [kv.op.put(id, text, { ttlMs })] });
-    if (succeeded) this.#origins.set(copy, { id, revision, atMs });
+    let saved = await putIf(atMs - origin.atMs > youngCopyMs ? exists() : hasNoNote(clearKey));
+    // A `clear` that has failed halfway leaves sessions, and their users stay logged in.
+    if (!saved.succeeded && saved.results[0] !== undefined) saved = await putIf(exists());
+    if (saved.succeeded) this.#origins.set(copy, { id, revision: saved.revision, atMs });
+  }
+
+  /** Deletes all sessions. The note is written first, because a large range is deleted in several commits. */
+  async logOutAll(): Promise<void> {
+    const noted = this.#kv.put(clearKey, noteText, { ttlMs: noteTtlMs }).catch((error: unknown) => {
+      if (!hasCode(error, 'ERR_NO_SPACE')) throw error;
+    });
+    // Later writes wait for this call, so it must not fail while the deletion is still running.
+    for (const outcome of await Promise.allSettled([noted, clear(this.#kv, sessionKeys)]))
+      if (outcome.status === 'rejected') throw outcome.reason;
   }
 
   /** Deletes a session. One that has just expired gets a note too, because a request may still have a copy. */

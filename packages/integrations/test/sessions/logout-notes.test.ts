@@ -1,4 +1,5 @@
 import { promisify } from 'node:util';
+import * as kvModule from '@coterie/kv';
 import { openPeer } from '@coterie/peer';
 import * as system from '@coterie/system';
 import type { SessionData } from 'express-session';
@@ -30,6 +31,18 @@ test('a logout is no session, and outlasts a clear', async () => {
   await clear();
   await set('id', copy!);
   expect(await get('id')).toBeNull();
+});
+
+test('a session that outlasts a failed clear is still saved', async () => {
+  const { kv, get, set, clear } = await open();
+  await set('id', ann);
+  const before = await get('id');
+  const spy = vi.spyOn(kvModule, 'clear').mockRejectedValueOnce(new Error('no quorum'));
+  onTestFinished(() => spy.mockRestore());
+  await expect(clear()).rejects.toThrow('no quorum');
+  expect(await kv.get('sessions/\0')).toBeDefined();
+  await set('id', Object.assign(before!, { user: 'bob' }));
+  expect(await get('id')).toMatchObject({ user: 'bob' });
 });
 
 test('an id can be used again, but not by a copy from before its logout', async () => {
@@ -66,8 +79,8 @@ test("a request that lasts longer than Node's timeout of five minutes saves a se
   expect(await get('id')).toMatchObject({ user: 'bob' });
 });
 
-test('a full store accepts a logout', async () => {
-  const { kv, get, set, destroy } = await open();
+test('a full store accepts a logout and a clear', async () => {
+  const { kv, get, set, destroy, clear, length } = await open();
   await kv.quotas.set({ prefix: 'sessions/', bytes: 4096 });
   const fill = async (): Promise<void> => {
     for (let at = 0; ; at++) await set(`id-${at}`, ann);
@@ -77,4 +90,6 @@ test('a full store accepts a logout', async () => {
   await destroy('id-0');
   expect(await get('id-0')).toBeNull();
   await expect(destroy('expired')).resolves.not.toThrow();
+  await clear();
+  expect(await length()).toBe(0);
 });

@@ -13,7 +13,8 @@ const newPath = temporaryPaths();
 const secret = 's'.repeat(32);
 
 const logouts = ['logout', 'end the cookie and save', 'end the cookie'] as const;
-type Action = 'login' | 'save' | 'save at once' | 'touch' | 'expire' | (typeof logouts)[number];
+const logins = ['login', 'login without awaiting the save'] as const;
+type Action = 'save' | 'save at once' | 'touch' | 'expire' | 'clear' | (typeof logins | typeof logouts)[number];
 type Answer = { readonly cookie: string | undefined; readonly id: string; readonly value: number | undefined };
 type Finish = (action: Action, value?: number | string) => Promise<Answer>;
 
@@ -92,7 +93,7 @@ test.for([
   let savesAfterLogout = 0;
 
   async function login(finish: Finish): Promise<Session | undefined> {
-    const { cookie, id, value } = await finish('login', ++writes);
+    const { cookie, id, value } = await finish(isExpress ? pick(logins) : 'login', ++writes);
     if (value !== writes) return undefined;
     sessions.push({ cookie: cookie!, id, value, isLoggedOut: false });
     return sessions.at(-1);
@@ -128,7 +129,7 @@ test.for([
     // With fewer open requests, a save would rarely follow a logout.
     const kind = random.chance(open.length < 3 ? 0.7 : 0.2)
       ? 'load'
-      : pick(['finish', 'finish', 'finish', 'finish', 'expire', 'race', 'login'] as const);
+      : pick(['finish', 'finish', 'finish', 'finish', 'expire', 'clear', 'race', 'login'] as const);
     const request = kind === 'load' ? undefined : open.splice(Math.floor(random.next() * open.length), 1)[0];
     history.push(request === undefined ? 'load' : `${kind} a request that has loaded ${request.loaded}`);
     if (request === undefined && isExpress && current.value === undefined && random.chance(0.5)) {
@@ -151,6 +152,11 @@ test.for([
         await load(pick(ports))
       )('expire', request.session.id);
       deleteKey(request.session.id);
+    } else if (kind === 'clear') {
+      open.push(request);
+      const finish = await load(pick(ports));
+      await finish('clear');
+      for (const session of sessions) Object.assign(session, { value: undefined, isLoggedOut: true });
     } else if (kind === 'race' && request.loaded !== undefined) {
       const others = open.splice(0).filter(({ session }) => session === request.session);
       await Promise.all([...others.map(({ finish }) => finish('save', ++writes)), finishOne(request, 'logout')]);
