@@ -33,9 +33,7 @@ export const recover: Command = ({ options }) => {
     print(`The old log is kept in ${done.formerLog}/ and can be deleted.`);
     if (others !== '') {
       print(`Empty the data directories of ${others} before you start them. They will then rejoin.`);
-      print(
-        `Give them cluster.join (--join) with the address of '${name}', or empty founders may bootstrap a second cluster.`,
-      );
+      print('Give every member cluster.join (--join) with the addresses of all. Otherwise a second cluster can form.');
     }
     return exitCodes.success;
   });

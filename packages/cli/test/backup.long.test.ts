@@ -137,7 +137,7 @@ test.each(['flag', 'variable'])("restore reads serve's configuration file from i
   const variables = source === 'flag' ? {} : { COTERIE_CONFIG: config };
   const { out } = await start(variables, args, [], directory()).ended;
   expect(out).toMatch(/serve --config \S+ --name b --cluster new /);
-  expect(out).toMatch(/--join '?ws:\/\/127.0.0.1:7001/);
+  expect(out).toMatch(/--join '?ws:\/\/127.0.0.1:7001,ws:\/\/127.0.0.1:7002/);
   expect(fs.existsSync(path.join(dataDir, 'IDENTITY'))).toBe(true);
 });
 
@@ -162,7 +162,7 @@ test.each<[string, string[], Record<string, string>, RegExp]>([
 
 test('without a member list, restore says how to add members', async () => {
   const { out } = await run({}, ['restore', await backedUp(), '--data-dir', directory()]);
-  expect(out).toContain('--join URL_OF_THIS_MEMBER');
+  expect(out).toContain('--join URL,URL,URL');
 });
 
 test('a damaged or foreign file is refused, and restores nothing', async () => {

@@ -38,10 +38,9 @@ export const restore: Command = async ({ operands, options, out, script }) => {
 Start this member with its usual addresses, TLS and secret. If it runs in your application, start that with this
 directory, the name ${name} and the cluster id ${id}. Otherwise:
   ${invocation(script)} serve${config} ${place}${list}${missingSecurity(settings, peers?.[name])}
-If others will join, and it lists no other member, also give it --join (cluster.join) with their addresses.
-Then start the others with empty directories. Unless they use DNS or discovery, add this (cluster.join in code),
-or they can bootstrap a second, empty cluster:
-  --join ${shellWord(settings.text('advertise') ?? peers?.[name] ?? 'URL_OF_THIS_MEMBER')}`;
+If there are other members, start them next, with empty directories. Unless they use DNS or discovery, first give
+every member, this one too, the addresses of all (cluster.join in code). Otherwise a second, empty cluster can form:
+  --join ${peers === undefined ? 'URL,URL,URL' : shellWord(Object.values(peers).join(','))}`;
     await out.line([text], { name, dataDir, clusterId: id, ...report });
   });
 };
