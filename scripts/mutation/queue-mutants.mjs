@@ -27,7 +27,7 @@ export const queueMutants = [
         return new Claim({ ...context, view: { txn } }, ...rest);
       },
     why: "a completion does not compare the job's holder, so a worker that has lost the job commits its effects too",
-    seed: 3,
+    seed: 122108651,
     world,
   },
   {
@@ -80,7 +80,7 @@ export const queueMutants = [
     place: ['recipes/queues/drain-jobs', 'drainJobs'],
     broken: withRemovals((removal) => ({ ...removal, compare: [] })),
     why: 'a drain does not compare the job that it has read, so it counts a running job and frees its id',
-    seed: 40682080,
+    seed: 122108651,
     world: drained,
   },
   {
