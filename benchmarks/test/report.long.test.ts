@@ -113,7 +113,7 @@ describe('the benchmark report', () => {
     expect(read('docs/operations/performance.md').match(/^\| (Put|.*[Rr]ange).*1,000,000 keys/gm)).toHaveLength(3);
     expect(read('README.md')).toMatch(/Cold put, 1 client +\| +30,000/);
     expect(read('docs/operations/performance.md')).toMatch(/30,000 \(3\.0× unresolved\) \| +15,000 \(1\.5×\)/);
-    expect(read('docs/operations/performance.md').match(/A figure is unresolved if/g)).toHaveLength(1);
+    expect(read('docs/operations/performance.md').match(/without a ratio, is unresolved if/g)).toHaveLength(1);
     for (const page of pages) expect(read(page)).not.toContain('These figures predate');
   });
 

@@ -151,7 +151,7 @@ export const legend =
 
 /** How to read a margin. */
 export const marginLegend =
-  `A figure is unresolved if its margin is unknown or above ${marginPercentMax} %, ` +
+  `A ratio, or a rate without a ratio, is unresolved if its margin is unknown or above ${marginPercentMax} %, ` +
   'or if a system did not finish its calls in the time allowed.';
 
 /** @param hasRatio whether another column shows that the row is unresolved */
