@@ -14,26 +14,8 @@ interface OfRequest {
 export function holdResponse(session: object): () => void {
   const response = (session as OfRequest).req?.res;
   if (response?._headerSent !== false || response.writableEnded) return () => undefined;
-  const end = response.end.bind(response) as (...args: unknown[]) => ServerResponse;
-  let isHeld = true;
-  let endArguments: unknown[] | undefined;
   response.cork();
-  // `end` would uncork. Express delays it during its own save, but not during one that the handler has started.
-  response.end = (...args: unknown[]) => {
-    if (!isHeld) return end(...args);
-    // Later middleware reads `headersSent`, and would otherwise answer again.
-    if (!response.headersSent) response.writeHead(response.statusCode);
-    endArguments ??= args;
-    return response;
-  };
   return () => {
-    isHeld = false;
-    try {
-      if (endArguments !== undefined) end(...endArguments);
-    } catch (error) {
-      // The handler has returned, so an invalid body would be an uncaught exception.
-      response.destroy(error as Error);
-    }
     // `end` has released it, and the connection may serve another request by now.
     if (!response.writableEnded) response.uncork();
   };

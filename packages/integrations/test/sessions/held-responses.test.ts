@@ -46,13 +46,8 @@ const responses: Record<string, (request: Request, response: Response) => void> 
   'a large body': (_request, response) => void response.send(`${'x'.repeat(4 * 2 ** 20)}last`),
 };
 
-const cases = Object.keys(responses).flatMap((name) => ['Express', 'the handler'].map((saver) => ({ name, saver })));
-
-test.for(cases)('$name waits for a save that $saver has started', async ({ name, saver }) => {
-  const seen = await login((request, response) => {
-    if (saver === 'the handler') request.session.save();
-    responses[name]!(request, response);
-  });
+test.for(Object.keys(responses))('%s waits for its save', async (name) => {
+  const seen = await login(responses[name]!);
   await sleep(50);
   expect(seen.received).toBe('');
   seen.commit();
@@ -64,42 +59,6 @@ test('a failed save releases the response, and reaches the error handler', async
   const failure = new Error('no quorum');
   seen.commit(failure);
   await expect.poll(() => [seen.errors, seen.received.endsWith('last')], patient).toEqual([[failure], true]);
-});
-
-test('a held response counts as sent for the next middleware, and only its first end counts', async () => {
-  let headersSent;
-  const seen = await login((request, response) => {
-    request.session.save();
-    response.end('first');
-    ({ headersSent } = response);
-    response.end('second');
-  });
-  seen.commit();
-  await expect.poll(() => seen.received, patient).toMatch(/first(\r\n0\r\n\r\n)?$/);
-  expect([headersSent, seen.errors]).toEqual([true, []]);
-});
-
-test('a response waits for each of two saves', async () => {
-  const seen = await login((request, response) => {
-    request.session.save();
-    request.session.save();
-    response.redirect('/last');
-  });
-  seen.commit();
-  await sleep(50);
-  expect(seen.received).toBe('');
-  seen.commit();
-  await expect.poll(() => seen.received, patient).toMatch(/last$/);
-});
-
-test('an invalid body of a held response closes the connection, and does not crash the process', async () => {
-  let isClosed = false;
-  const seen = await login((request, response) => {
-    request.session.save();
-    response.on('close', () => (isClosed = true)).end(42);
-  });
-  seen.commit();
-  await expect.poll(() => isClosed, patient).toBe(true);
 });
 
 test('a stream goes on during a save', async () => {

@@ -13,8 +13,7 @@ const newPath = temporaryPaths();
 const secret = 's'.repeat(32);
 
 const logouts = ['logout', 'end the cookie and save', 'end the cookie'] as const;
-const logins = ['login', 'login without awaiting the save'] as const;
-type Action = 'save' | 'save at once' | 'touch' | 'expire' | 'clear' | (typeof logins | typeof logouts)[number];
+type Action = 'login' | 'save' | 'save at once' | 'touch' | 'expire' | 'clear' | (typeof logouts)[number];
 type Answer = { readonly cookie: string | undefined; readonly id: string; readonly value: number | undefined };
 type Finish = (action: Action, value?: number | string) => Promise<Answer>;
 
@@ -93,7 +92,7 @@ test.for([
   let savesAfterLogout = 0;
 
   async function login(finish: Finish): Promise<Session | undefined> {
-    const { cookie, id, value } = await finish(isExpress ? pick(logins) : 'login', ++writes);
+    const { cookie, id, value } = await finish('login', ++writes);
     if (value !== writes) return undefined;
     sessions.push({ cookie: cookie!, id, value, isLoggedOut: false });
     return sessions.at(-1);

@@ -36,8 +36,7 @@ async function act(request, body, response) {
   if (action === 'logout') await call('destroy');
   if (action.startsWith('end the cookie')) request.session.cookie.expires = new Date(1);
   if (action.endsWith('and save')) await call('save');
-  if (action.startsWith('login') && (await call('regenerate'))) request.session.value = value;
-  if (action === 'login without awaiting the save') void call('save');
+  if (action === 'login' && (await call('regenerate'))) request.session.value = value;
   if (action === 'clear') await promisify(store.clear.bind(store))();
   if (action.startsWith('save') && request.session.value !== undefined) request.session.value = value;
   if (action === 'save at once' && request.session.value !== undefined) await call('save');
