@@ -20,6 +20,8 @@ export const sessionKeys: Range = { gte: '\x01' };
 interface Origin {
   readonly id: string;
   readonly revision: number;
+  /** A `clear` is compared with this, because saves and touches go on while it runs, and raise `revision`. */
+  readonly createRevision: number;
   /** The monotonic clock before the call that showed it. */
   readonly atMs: number;
 }
@@ -52,22 +54,22 @@ export class LogoutNotes {
     if (origin?.id !== id) {
       const { revision } = await kv.put(id, text, { ttlMs });
       // Other objects belong to the caller, who may store the same one again on purpose.
-      if (copy instanceof session.Session) this.#origins.set(copy, { id, revision, atMs });
+      if (copy instanceof session.Session) this.#origins.set(copy, { id, revision, createRevision: revision, atMs });
       return;
     }
-    const hasNoNote = (key: string): Compare => kv.cmp.modRevision(key, '<', origin.revision);
+    const isNotCleared = kv.cmp.modRevision(clearKey, '<', origin.createRevision);
     const exists = (): Compare => kv.cmp.version(id, '>', 0);
     const putIf = (compare: Compare) =>
       kv.txn({
-        compare: [hasNoNote(noteKey(id)), compare],
+        compare: [kv.cmp.modRevision(noteKey(id), '<', origin.revision), compare],
         success: [kv.op.put(id, text, { ttlMs })],
         failure: [kv.op.get(id)],
       });
     // The note of an old copy's logout may be gone.
-    let saved = await putIf(atMs - origin.atMs > youngCopyMs ? exists() : hasNoNote(clearKey));
+    let saved = await putIf(atMs - origin.atMs > youngCopyMs ? exists() : isNotCleared);
     // A `clear` that has failed halfway leaves sessions, and their users stay logged in.
     if (!saved.succeeded && saved.results[0] !== undefined) saved = await putIf(exists());
-    if (saved.succeeded) this.#origins.set(copy, { id, revision: saved.revision, atMs });
+    if (saved.succeeded) this.#origins.set(copy, { ...origin, revision: saved.revision, atMs });
   }
 
   /** Deletes all sessions. The note is written first, because a large range is deleted in several commits. */

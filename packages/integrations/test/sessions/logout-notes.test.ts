@@ -9,9 +9,11 @@ import { CoterieStore } from '../../src/express-session.js';
 async function open() {
   const kv = await openPeer({ name: 'a', dataDir: ':memory:', cluster: { id: 'shop', solo: true }, logger: false });
   onTestFinished(() => kv.close());
-  const store = new CoterieStore(kv);
+  return { kv, ...callsOf(new CoterieStore(kv)) };
+}
+
+function callsOf(store: CoterieStore) {
   return {
-    kv,
     get: promisify<string, SessionData | null>(store.get.bind(store) as never),
     set: promisify<string, object>(store.set.bind(store)),
     destroy: promisify<string>(store.destroy.bind(store)),
@@ -43,6 +45,25 @@ test('a session that outlasts a failed clear is still saved', async () => {
   expect(await kv.get('sessions/\0')).toBeDefined();
   await set('id', Object.assign(before!, { user: 'bob' }));
   expect(await get('id')).toMatchObject({ user: 'bob' });
+});
+
+test('a session that is saved and loaded during a long clear stays deleted', async () => {
+  const { kv, get, set, clear } = await open();
+  const other = callsOf(new CoterieStore(kv));
+  await set('id', ann);
+  const before = await other.get('id');
+  const clearNow = kvModule.clear;
+  let during;
+  const spy = vi.spyOn(kvModule, 'clear').mockImplementationOnce(async (view, range) => {
+    await other.set('id', Object.assign(before!, { user: 'bob' }));
+    during = await other.get('id');
+    return clearNow(view, range);
+  });
+  onTestFinished(() => spy.mockRestore());
+  await clear();
+  await other.set('id', before!);
+  await other.set('id', during!);
+  expect(await get('id')).toBeNull();
 });
 
 test('an id can be used again, but not by a copy from before its logout', async () => {
