@@ -44,7 +44,7 @@ export type MemberChange =
  * `ERR_NO_LEADER` and `ERR_TIMEOUT`.
  */
 export interface Members {
-  /** Lists the members with their role, health and lag. It also works without a leader. */
+  /** Lists the members with their role, health and lag. It also works without a leader, once this member has joined. */
   list(opts?: CallOptions): Promise<readonly MemberInfo[]>;
   /**
    * Adds a member before its process starts with `cluster.join`. It is a learner until it has caught up, and stays one

@@ -36,8 +36,9 @@ export class MembershipCalls {
   }
 
   /** A follower first asks the leader, which alone knows the lags. Without an answer, it reports what it knows. */
-  async list({ node }: Replica, control: CallControl): Promise<readonly MemberInfo[]> {
+  async list(replica: Replica, control: CallControl): Promise<readonly MemberInfo[]> {
     const { view } = this.#lifecycle;
+    const { node } = await this.#listingItself(replica, control);
     if (node.leader !== 0 && !node.isLeader) {
       const past = view.report;
       const answered = (): boolean => view.report !== past && node.appliedIndex >= (view.report?.commit ?? 0);
@@ -117,6 +118,20 @@ export class MembershipCalls {
   get #running(): Running | undefined {
     const { stage } = this.#lifecycle;
     return stage.name === 'running' ? stage : undefined;
+  }
+
+  /**
+   * Until a member has applied its own record, it knows no members, or those of the cluster's past. After a restart, it
+   * gets there without a leader.
+   */
+  async #listingItself(replica: Replica, control: CallControl): Promise<Replica> {
+    const lifecycle = this.#lifecycle;
+    const { id } = replica.node.status();
+    const isListed = (): boolean => lifecycle.view.directory.members.some((member) => member.id === id);
+    if (isListed()) return replica;
+    const hasEnded = (): boolean => isListed() || lifecycle.stage.replica !== replica;
+    await this.#deadlines.until('members', control, this.#parts.requestTimeoutMs, pollMs, hasEnded);
+    return isListed() ? replica : this.#fresh('members', control);
   }
 
   /** A peer that removes itself waits until it has stopped, so that its later calls reject with ERR_REMOVED. */

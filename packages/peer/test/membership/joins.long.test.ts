@@ -27,6 +27,27 @@ describe('joins', { timeout: 90_000 }, () => {
     await expect(both[0].ready({ timeoutMs: 1500 })).rejects.toMatchObject({ code: 'ERR_NO_LEADER' });
   });
 
+  test('a joining member never lists the members without itself or the others', async () => {
+    await using cluster = new GrowingCluster();
+    const [, , c] = await cluster.found(['a', 'b', 'c']);
+    await c!.close();
+    cluster.wipe('c');
+    for (const name of ['c', 'd']) {
+      const joiner = await cluster.start(name, ['a']);
+      const names = (await joiner.members.list({ timeoutMs: 60_000 })).map((member) => member.name);
+      expect(names).toEqual(expect.arrayContaining(['a', 'b', name]));
+      await joiner.ready();
+    }
+  });
+
+  test('a restarted member lists the members at once, without a leader', async () => {
+    await using cluster = new GrowingCluster();
+    const peers = await cluster.list(['a', 'b', 'c']);
+    await Promise.all((await cluster.found(['a', 'b', 'c'])).map((peer) => peer.close()));
+    const a = await cluster.open('a', { cluster: { peers } });
+    expect((await a.members.list()).map(({ name }) => name)).toEqual(['a', 'b', 'c']);
+  });
+
   test('a second process with the name of a live member waits, and replaces it only once it is down', async () => {
     await using cluster = new GrowingCluster();
     const [a, , c] = await cluster.found(['a', 'b', 'c']);
