@@ -74,12 +74,15 @@ export class LogoutNotes {
 
   /** Deletes all sessions. The note is written first, because a large range is deleted in several commits. */
   async logOutAll(): Promise<void> {
-    const noted = this.#kv.put(clearKey, noteText, { ttlMs: noteTtlMs }).catch((error: unknown) => {
+    const putNote = (): Promise<unknown> => this.#kv.put(clearKey, noteText, { ttlMs: noteTtlMs });
+    // Later writes wait for this call, so it must not fail while the deletion is still running.
+    const [noted, cleared] = await Promise.allSettled([putNote(), clear(this.#kv, sessionKeys)]);
+    if (cleared.status === 'rejected') throw cleared.reason;
+    if (noted.status === 'fulfilled') return;
+    // A full store may have space now. If it has none, it refuses to store a session again too.
+    await putNote().catch((error: unknown) => {
       if (!hasCode(error, 'ERR_NO_SPACE')) throw error;
     });
-    // Later writes wait for this call, so it must not fail while the deletion is still running.
-    for (const outcome of await Promise.allSettled([noted, clear(this.#kv, sessionKeys)]))
-      if (outcome.status === 'rejected') throw outcome.reason;
   }
 
   /** Deletes a session. One that has just expired gets a note too, because a request may still have a copy. */

@@ -111,6 +111,8 @@ test('a full store accepts a logout and a clear', async () => {
   await destroy('id-0');
   expect(await get('id-0')).toBeNull();
   await expect(destroy('expired')).resolves.not.toThrow();
+  const copy = await get('id-1');
   await clear();
+  await set('id-1', copy!);
   expect(await length()).toBe(0);
 });
