@@ -16,6 +16,7 @@ const usage = `Usage: npm run sim -- --mutants [options]
 Injects deliberate bugs that the simulator must find. See docs/internals/simulator.md.
 
   --only NAME[,NAME]   run only these mutants (default: all)
+  --every N            run every Nth mutant; --seed selects which (default: 1)
   --fresh N            also try N new seeds per mutant and report how many find it (default: 0)
   --seeds N            most seeds to try if the recorded one does not find a mutant (default: 100)
   --seed S             first new seed (default: from the clock)
@@ -34,6 +35,7 @@ function readOptions() {
       options: {
         mutants: { type: 'boolean', default: true },
         only: { type: 'string', default: mutants.map(({ name }) => name).join() },
+        every: { type: 'string', default: '1' },
         fresh: { type: 'string', default: '0' },
         seeds: { type: 'string', default: '100' },
         seed: { type: 'string', default: String(Date.now() % 1e9) },
@@ -52,7 +54,7 @@ if (values.help) {
   process.exit(0);
 }
 
-/** @param {'fresh' | 'seeds' | 'seed' | 'jobs'} name @returns {number} */
+/** @param {'every' | 'fresh' | 'seeds' | 'seed' | 'jobs'} name @returns {number} */
 function count(name, least = 0) {
   const value = Number(values[name]);
   if (Number.isSafeInteger(value) && value >= least) return value;
@@ -60,6 +62,7 @@ function count(name, least = 0) {
 }
 
 const [first, fresh, seeds, jobs] = [count('seed'), count('fresh'), count('seeds'), count('jobs', 1)];
+const every = count('every', 1);
 
 const bundle = fileURLToPath(new URL(`../../build/mutants-${process.pid}.mjs`, import.meta.url));
 
@@ -107,7 +110,7 @@ async function look(mutant, broken, sound) {
 const names = values.only.split(',');
 const unknown = names.filter((name) => !mutants.some((mutant) => mutant.name === name));
 if (unknown.length > 0) refuse(`there is no mutant ${unknown.join(', ')}`);
-const chosen = mutants.filter(({ name }) => names.includes(name));
+const chosen = mutants.filter(({ name }) => names.includes(name)).filter((_, at) => (at + first) % every === 0);
 const waiting = [...chosen];
 let survivors = 0;
 async function work() {

@@ -130,7 +130,15 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', { timeout: 180_000 }, () => {
     expect(usual.commands.filter((command) => /--newest|^\.ci\/node /.test(command))).toEqual([]);
     expect(usual.summary).toMatch(/^(not run: \S+\.long\.test\.ts\n){12}skipped: /);
     expect(usual.summary).toContain("skipped: 1 tests in the step 'long tests");
-    expect(usual.summary).toMatch(new RegExp(`\n${usual.commands.length + 1} passed, 0 failed\n$`));
+    expect(usual.summary).toMatch(new RegExp(`\n${usual.commands.length + 3} passed, 0 failed\n$`));
+  });
+
+  it('runs only the first batch of its sample if it is late, and lists the other files', () => {
+    vi.stubEnv('COTERIE_CI_SAMPLE_SECONDS', '0');
+    onTestFinished(() => void vi.unstubAllEnvs());
+    const { status, commands, summary } = ci('');
+    expect([status, commands]).toEqual([0, usual.commands.slice(0, -2)]);
+    expect(summary).toMatch(/^(not run: \S+\.long\.test\.ts\n){24}skipped: /);
   });
 
   it('counts failed tests, a run without totals, and failed steps that ran side by side', () => {
@@ -156,7 +164,7 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', { timeout: 180_000 }, () => {
     expect(new Set(sharded).size).toBe(sharded.length);
     expect(commands).toEqual(expect.arrayContaining([22, 24, 26].map((major) => `.ci/node ${major} npm test`)));
     expect(commands).toContain('npm run -s outside -- --newest');
-    expect(commands.filter((command) => command.includes('--quick'))).toEqual([]);
+    expect(commands.filter((command) => /--quick|--every/.test(command))).toEqual([]);
   });
 
   /** Cases for git, which make this the current commit. */
@@ -165,7 +173,8 @@ describe.skipIf(lacks('linux', 'bash'))('.ci/run', { timeout: 180_000 }, () => {
   it('prefers the long tests that recent commits changed, and then those of their packages', () => {
     const sample = (commit: string, changed: string) => {
       const { stdout } = ci(`${at(commit)} log*) printf '%s\\n' ${changed}; exit ;;`);
-      return /^=== long tests, sample: .*--project=long (.*)$/m.exec(stdout)![1]!.split(' ');
+      const batches = [...stdout.matchAll(/^=== long tests, sample \d: .*--project=long (.*)$/gm)];
+      return batches.flatMap(([, files]) => files!.split(' '));
     };
     const changed = 'packages/wal/src/log.ts packages/kv/src/limits.ts packages/peer/test/7.long.test.ts';
     expect(sample('0000010', changed)[0]).toBe('packages/peer/test/7.long.test.ts');
