@@ -53,7 +53,7 @@ test('a session that is saved and loaded during a long clear stays deleted', asy
   await set('id', ann);
   const before = await other.get('id');
   const clearNow = kvModule.clear;
-  let during;
+  let during: SessionData | null | undefined;
   const spy = vi.spyOn(kvModule, 'clear').mockImplementationOnce(async (view, range) => {
     await other.set('id', Object.assign(before!, { user: 'bob' }));
     during = await other.get('id');
