@@ -162,7 +162,7 @@ function readmeBlock(run: Run): string {
     ...(rows.some((row) => row.case.startsWith('cold-'))
       ? ['The cold row is the first 1,000 calls of new processes, on 1,000 keys.']
       : []),
-    `Measured on ${at.slice(0, 10)}${commit === undefined ? '' : ` at commit ${commit}`}.`,
+    `Measured on ${at.slice(0, 10)}${commit === undefined ? '' : ` at commit ${commit}`}: ${machine.cpu}.`,
     ...rows.filter(({ note }) => note !== undefined).map(shortfallOf),
   ];
   return [
