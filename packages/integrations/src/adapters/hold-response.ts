@@ -14,6 +14,8 @@ interface OfRequest {
 export function holdResponse(session: object): () => void {
   const response = (session as OfRequest).req?.res;
   if (response?._headerSent !== false || response.writableEnded) return () => undefined;
+  // Node 26 keeps the first chunks of a stream, and their headers, until the next tick.
+  if (response.headersSent && response.writableLength > 0) return () => undefined;
   response.cork();
   return () => {
     // `end` has released it, and the connection may serve another request by now.
