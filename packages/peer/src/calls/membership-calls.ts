@@ -38,7 +38,7 @@ export class MembershipCalls {
   /** A follower first asks the leader, which alone knows the lags. Without an answer, it reports what it knows. */
   async list(replica: Replica, control: CallControl): Promise<readonly MemberInfo[]> {
     const { view } = this.#lifecycle;
-    const { node } = await this.#listingItself(replica, control);
+    const { node } = await this.#untilMembersKnown(replica, control);
     if (node.leader !== 0 && !node.isLeader) {
       const past = view.report;
       const answered = (): boolean => view.report !== past && node.appliedIndex >= (view.report?.commit ?? 0);
@@ -121,17 +121,19 @@ export class MembershipCalls {
   }
 
   /**
-   * Until a member has applied its own record, it knows no members, or those of the cluster's past. After a restart, it
-   * gets there without a leader.
+   * Until a member has replayed its log and applied its own record, it knows no members, or those of the cluster's past.
+   * After a restart, it gets there without a leader.
    */
-  async #listingItself(replica: Replica, control: CallControl): Promise<Replica> {
+  async #untilMembersKnown(replica: Replica, control: CallControl): Promise<Replica> {
     const lifecycle = this.#lifecycle;
     const { id } = replica.node.status();
-    const isListed = (): boolean => lifecycle.view.directory.members.some((member) => member.id === id);
-    if (isListed()) return replica;
-    const hasEnded = (): boolean => isListed() || lifecycle.stage.replica !== replica;
+    const areKnown = (): boolean =>
+      replica.node.appliedIndex >= replica.before.committed &&
+      lifecycle.view.directory.members.some((member) => member.id === id);
+    if (areKnown()) return replica;
+    const hasEnded = (): boolean => areKnown() || lifecycle.stage.replica !== replica;
     await this.#deadlines.until('members', control, this.#parts.requestTimeoutMs, pollMs, hasEnded);
-    return isListed() ? replica : this.#fresh('members', control);
+    return areKnown() ? replica : this.#fresh('members', control);
   }
 
   /** A peer that removes itself waits until it has stopped, so that its later calls reject with ERR_REMOVED. */

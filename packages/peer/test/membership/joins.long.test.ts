@@ -1,7 +1,7 @@
 import { cpSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { recoverCluster, type PeerOptions } from '../../src/index.js';
+import { recoverCluster, type Peer, type PeerOptions } from '../../src/index.js';
 import { until } from '../integrity/small-cluster.js';
 import { GrowingCluster, roster, untilProblem, untilRoster } from './growing-cluster.js';
 
@@ -40,12 +40,24 @@ describe('joins', { timeout: 90_000 }, () => {
     }
   });
 
-  test('a restarted member lists the members at once, without a leader', async () => {
+  test('a founder or a restarted member never lists the members of the past, even without a leader', async () => {
     await using cluster = new GrowingCluster();
     const peers = await cluster.list(['a', 'b', 'c']);
-    await Promise.all((await cluster.found(['a', 'b', 'c'])).map((peer) => peer.close()));
-    const a = await cluster.open('a', { cluster: { peers } });
-    expect((await a.members.list()).map(({ name }) => name)).toEqual(['a', 'b', 'c']);
+    const open = (name: string) => cluster.open(name, { cluster: { peers } });
+    const listOf = async (peer: Peer) => (await peer.members.list()).map(({ name }) => name).join();
+    const founders = await Promise.all(['a', 'b', 'c'].map(open));
+    expect(await Promise.all(founders.map(listOf))).toEqual(['a,b,c', 'a,b,c', 'a,b,c']);
+    await Promise.all(founders.map((peer) => peer.ready()));
+    const a = founders[0]!;
+    await cluster.join('d', ['a'], { learner: true });
+    await a.members.remove('d');
+    const e = await cluster.join('e', ['a'], { learner: true });
+    await a.put('key', 'value');
+    await Promise.all([...founders, e].map((peer) => peer.close()));
+    for (let restart = 0; restart < 3; restart++) {
+      await using restarted = await open('a');
+      expect(await listOf(restarted)).toBe('a,b,c,e');
+    }
   });
 
   test('a second process with the name of a live member waits, and replaces it only once it is down', async () => {
