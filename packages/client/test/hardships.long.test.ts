@@ -77,10 +77,12 @@ describe('a remote client', () => {
     await watch.ready;
     await peer.close();
     const refused = remote.put('k', 'v', { timeoutMs: 2_000 });
-    const read = remote.get('k', { timeoutMs: 2_000 });
+    const read = remote.get('other', { timeoutMs: 2_000 });
+    const readBehindPut = remote.get('k', { timeoutMs: 1_000 });
     const { user, system } = process.cpuUsage();
     await Promise.all([
       expect(read).rejects.toMatchObject({ code: 'ERR_NO_LEADER' }),
+      expect(readBehindPut).rejects.toMatchObject({ code: 'ERR_TIMEOUT', retryable: true }),
       expect(refused).rejects.toMatchObject({ outcome: 'not-applied' }),
     ]);
     const spent = process.cpuUsage({ user, system });
