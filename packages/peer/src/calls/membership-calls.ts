@@ -121,8 +121,8 @@ export class MembershipCalls {
   }
 
   /**
-   * Until a member has replayed its log and applied its own record, it knows no members, or those of the cluster's past.
-   * After a restart, it gets there without a leader.
+   * Until a member has replayed its log and applied its own record, it knows no members, or those of the cluster's
+   * past. After a restart, it gets there without a leader.
    */
   async #untilMembersKnown(replica: Replica, control: CallControl): Promise<Replica> {
     const lifecycle = this.#lifecycle;
