@@ -11,17 +11,21 @@ interface Item {
 }
 
 const items: Record<string, (kv: Kv, world: World) => Promise<Item>> = {
-  async 'a job that has failed before'(kv, world) {
+  async 'a job that has failed twice'(kv, world) {
     const queue = createQueue<number>(kv, { name: 'q', logger: false });
     const worker = queue.process(() => Promise.reject(new Error('no')));
-    await queue.add(-1, { id: 'x' });
-    await world.settle();
+    for (const data of [-1, -2]) {
+      await queue.add(data, { id: 'x' });
+      await world.settle();
+    }
     await worker.close();
+    const { cursor } = (await queue.failed())[1]!;
     const writes: Item['writes'] = {
       add: (n) => queue.add(n, { id: 'x' }),
       addBulk: (data) => queue.addBulk([{ data, id: 'x' }]),
       cancel: () => queue.cancel('x'),
       retry: () => queue.retry('x'),
+      'retry the newer': () => queue.retry('x', { cursor }),
     };
     return { writes, read: () => queue.get('x') };
   },
@@ -31,6 +35,7 @@ const items: Record<string, (kv: Kv, world: World) => Promise<Item>> = {
     const writes: Item['writes'] = {
       hold: () => barrier.hold(),
       ephemeral: () => barrier.hold({ ephemeral: true }),
+      'ephemeral with a timeout': () => barrier.hold({ ephemeral: true, timeoutMs: 60_000 }),
       release: () => barrier.release(),
     };
     return { writes, read: () => barrier.release() };
@@ -41,6 +46,7 @@ const items: Record<string, (kv: Kv, world: World) => Promise<Item>> = {
     const writes: Item['writes'] = {
       init: () => latch.init(9),
       countDown: (n) => latch.countDown(`party-${n}`),
+      'countDown with a timeout': (n) => latch.countDown(`party-${n}`, { timeoutMs: 60_000 }),
       delete: () => latch.delete(),
     };
     return { writes, read: () => latch.countDown('last') };
@@ -52,14 +58,23 @@ const views: Record<string, (process: Process) => Promise<Kv>> = {
   fenced: async ({ kv }) => (await createLocks(kv).mutex('m').acquire()).kv,
 };
 
+/** Turns of the event loop that the first reads of the calls take. */
+const readDelays = { 'reads are answered at once': [], 'a later read overtakes an earlier one': [9, 5, 1] };
+
 const settled = (call: Promise<unknown>): Promise<unknown> =>
   call.catch((error: unknown) => (error as CoterieError).code);
 
-describe.each(Object.keys(views))('on a %s view', (view) => {
+const settings = Object.keys(views).flatMap((view) =>
+  Object.entries(readDelays).map((delays) => [view, ...delays] as const),
+);
+
+describe.each(settings)('on a %s view, when %s', (view, _name, rangeTurns) => {
   it.each(Object.keys(items))('any three writes of %s apply in call order', async (name) => {
     async function open(): Promise<Item> {
       const { world, a } = threeProcesses({ timesRecipes: true });
-      return items[name]!(await views[view]!(a), world);
+      const item = await items[name]!(await views[view]!(a), world);
+      a.rangeTurns.push(...rangeTurns);
+      return item;
     }
     async function outcome(calls: string[], awaited: boolean): Promise<unknown[]> {
       const item = await open();
@@ -95,4 +110,18 @@ it('a call that gives up while it waits for its turn changes nothing, and holds 
   a.cut = false;
   expect(await canceled).toMatchObject({ code: 'ERR_TIMEOUT', outcome: 'not-applied' });
   expect(await Promise.all([first, second])).toMatchObject([{ added: true }, { added: false }]);
+});
+
+it('the session stays open while ephemeral holds wait for each other for longer than its TTL', async () => {
+  const { world, a, b } = threeProcesses({ timesRecipes: true });
+  await createBarriers(b.kv).barrier('b').hold();
+  const barrier = createBarriers(a.kv, { ttlMs: 3_000 }).barrier('b');
+  await barrier.hold({ ephemeral: true });
+  // Each answer takes about as long as a step below.
+  const slowly = () => (a.nextAnswerTurns = 20);
+  slowly();
+  const holds = Array.from({ length: 60 }, () => settled(barrier.hold({ ephemeral: true })).finally(slowly));
+  for (let step = 0; step < 45; step++) await world.pass(200);
+  await createBarriers(b.kv).barrier('b').release();
+  expect((await Promise.all(holds)).filter((held) => held !== false)).toEqual([true]);
 });

@@ -72,6 +72,8 @@ export class Process {
   watchesMerge = false;
   /** Turns of the event loop that the answer to the next write takes longer than what is watched. */
   nextAnswerTurns = 0;
+  /** Turns of the event loop that each of the next ranges takes. A real engine answers reads in any order. */
+  readonly rangeTurns: number[] = [];
   writes = 0;
   watchBatches = 0;
   openWatches = 0;
@@ -99,7 +101,10 @@ export class Process {
     const own: KvEngine = {
       write,
       get: (...args) => engine.get(...args),
-      range: (...args) => engine.range(...args),
+      range: (...args) => {
+        const turns = this.rangeTurns.shift();
+        return turns === undefined ? engine.range(...args) : afterTurns(turns).then(() => engine.range(...args));
+      },
       lease: (...args) => engine.lease(...args),
       leases: () => engine.leases(null),
       iterate: (...args) => engine.iterate(...args),
@@ -164,6 +169,10 @@ function merged(page: readonly RawBatch[]): readonly RawBatch[] {
     events.set(key, event);
   }
   return [...page.filter(({ kind }) => kind !== 'change'), { ...last, events: [...events.values()] }];
+}
+
+async function afterTurns(turns: number): Promise<void> {
+  for (let i = 0; i < turns; i++) await turn();
 }
 
 function lostAnswer(): CoterieError {

@@ -31,9 +31,8 @@ export interface Barrier {
 }
 
 /** Keeps the session alive until the barrier's key is deleted, by any process. */
-async function keepSession(kv: Kv, key: string, revision: number, session: Session): Promise<void> {
+async function keepSession(kv: Kv, key: string, revision: number, session: Session, id: string): Promise<void> {
   const { clock, lease } = session;
-  const id = session.nextId();
   session.enter(id, { lost: () => undefined });
   const gone = (entries: Entries<string>) => (entries.get(key)?.createRevision === revision ? undefined : true);
   try {
@@ -54,11 +53,13 @@ export function barrierAt(kv: Kv, key: string, sessions: Sessions): Barrier {
       // Before the turn, or the lease's grant could queue behind a write that waits for this call.
       const opening = sessions.open();
       opening.catch(() => undefined);
-      return inKeyTurn(kv, { key, name: 'hold', limits: call.rest() }, async (view) => {
+      return inKeyTurn(kv, { key, limits: call.rest() }, async (view) => {
         const session = await call.wait(opening);
+        // Also counts as a use, so the session stays open while further calls wait for their turn.
+        const id = session.nextId();
         const put = { ...call.rest(), ifRevision: 0, lease: session.lease };
         const { ok, revision } = await view.put(key, sessions.member, put);
-        if (ok) void inRootContext(() => keepSession(kv, key, revision, session));
+        if (ok) void inRootContext(() => keepSession(kv, key, revision, session, id));
         return ok;
       });
     },

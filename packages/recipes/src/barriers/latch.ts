@@ -120,7 +120,7 @@ export function latchAt(kv: Kv<string, LatchState>, name: string, key: string, c
       checkText(party, 'party', partyLengthMax);
       const limits = callOptions(opts);
       const call = new Deadline(limits, clock);
-      const turn = { key, name: 'countDown', limits };
+      const turn = { key, batched: true, limits };
       return inKeyTurn(kv, turn, (view) => countTogether(view, party, call, limits.timeoutMs !== undefined));
     },
     async wait(opts) {

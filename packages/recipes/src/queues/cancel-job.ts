@@ -17,7 +17,7 @@ const cancelable = ['delayed', 'waiting'] as const;
 export async function cancelJob(place: QueuePlace, id: string, opts?: CallOptions, order?: string): Promise<boolean> {
   checkJobId(id);
   const limits = callOptions(opts);
-  const turn = { key: idKey(place, id), name: 'cancel', limits };
+  const turn = { key: idKey(place, id), limits };
   return inKeyTurn(place.kv, turn, (kv) => findAndDelete({ ...place, kv }, id, limits, order));
 }
 

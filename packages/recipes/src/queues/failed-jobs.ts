@@ -51,7 +51,7 @@ function selected(place: QueuePlace, id: string, opts: FailedJobOptions | undefi
 
 export async function retryFailed(place: QueuePlace, id: string, opts: FailedJobOptions | undefined): Promise<boolean> {
   const [prefix, limits] = selected(place, id, opts);
-  const turn = { key: idKey(place, id), name: 'retry', limits };
+  const turn = { key: idKey(place, id), limits };
   return inKeyTurn(place.kv, turn, (kv) => addOldestAgain({ ...place, kv }, id, prefix, limits));
 }
 

@@ -7,8 +7,8 @@ export const turnSymbol: unique symbol = Symbol.for('coterie.steps-in-turn');
 /** A recipe's call that takes several steps before it writes a key. */
 export interface KeyTurn {
   readonly key: string;
-  /** Consecutive calls with the same name run together, so their order among each other is up to their steps. */
-  readonly name: string;
+  /** Lets consecutive batched calls run together. Their steps must then keep the order themselves. */
+  readonly batched?: boolean;
   /** Limits the wait for the turn. */
   readonly limits: CallOptions;
 }

@@ -7,11 +7,12 @@ import type { Target } from './targets.js';
  *
  * - The engine keeps single requests (`write`) in order.
  * - Consecutive expires order themselves, in `runExpire`.
- * - The `steps` of a recipe's calls with one name order themselves, or need no order.
+ * - The `batched steps` of a recipe order themselves.
  *
- * Updates always wait for the end. Otherwise `n` of them would need up to `n²` writes.
+ * Updates always wait for the end. Otherwise `n` of them would need up to `n²` writes. So do other `steps`, because the
+ * engine answers their reads in any order.
  */
-export type CallKind = 'write' | 'update' | 'expire' | `steps ${string}` | 'read' | 'barrier' | 'flush';
+export type CallKind = 'write' | 'update' | 'expire' | 'steps' | 'batched steps' | 'read' | 'barrier' | 'flush';
 
 /** What consecutive updates of one key have in common. */
 export interface SharedRead {
@@ -93,7 +94,7 @@ export class Call {
 
   /** Whether this call may start while an earlier one of its keys is still pending. */
   mayFollow(earlier: Call): boolean {
-    return earlier.hasStarted && earlier.kind === this.kind && this.kind !== 'update';
+    return earlier.hasStarted && earlier.kind === this.kind && this.kind !== 'update' && this.kind !== 'steps';
   }
 
   /** Waits for one call, as if right behind it in a line. */
