@@ -112,16 +112,66 @@ it('a call that gives up while it waits for its turn changes nothing, and holds 
   expect(await Promise.all([first, second])).toMatchObject([{ added: true }, { added: false }]);
 });
 
-it('the session stays open while ephemeral holds wait for each other for longer than its TTL', async () => {
-  const { world, a, b } = threeProcesses({ timesRecipes: true });
-  await createBarriers(b.kv).barrier('b').hold();
-  const barrier = createBarriers(a.kv, { ttlMs: 3_000 }).barrier('b');
+it('ephemeral holds that start together do not wait for the answers to each other', async () => {
+  const { world, a } = threeProcesses({ timesRecipes: true });
+  const barrier = createBarriers(a.kv).barrier('b');
   await barrier.hold({ ephemeral: true });
-  // Each answer takes about as long as a step below.
-  const slowly = () => (a.nextAnswerTurns = 20);
-  slowly();
-  const holds = Array.from({ length: 60 }, () => settled(barrier.hold({ ephemeral: true })).finally(slowly));
-  for (let step = 0; step < 45; step++) await world.pass(200);
-  await createBarriers(b.kv).barrier('b').release();
-  expect((await Promise.all(holds)).filter((held) => held !== false)).toEqual([true]);
+  await barrier.release();
+  a.cut = true;
+  a.writes = 0;
+  const holds = Array.from({ length: 3 }, () => barrier.hold({ ephemeral: true }));
+  await world.settle();
+  const sent = a.writes;
+  a.cut = false;
+  expect([sent, await Promise.all(holds)]).toEqual([3, [true, false, false]]);
+});
+
+it('a release at any moment does not block the session of an ephemeral hold that waited for its turn', async () => {
+  for (let microtasks = 0; microtasks < 20; microtasks++) {
+    const { world, a } = threeProcesses({ timesRecipes: true });
+    const barrier = createBarriers(a.kv).barrier('b');
+    const controller = new AbortController();
+    a.cut = true;
+    // The hold waits behind a held put. An answer would separate the callers, so an abort gives it its turn.
+    const earlier = [a.kv.update('k', () => '1'), settled(a.kv.put('k', '2', { signal: controller.signal }))];
+    const held = barrier.hold({ ephemeral: true });
+    await world.settle();
+    controller.abort();
+    for (let i = 0; i < microtasks; i++) await Promise.resolve();
+    const both = Promise.all([held, barrier.release()]);
+    a.cut = false;
+    expect(await Promise.race([both, world.settle()]), `after ${microtasks} microtasks`).toEqual([true, true]);
+    await Promise.all(earlier);
+  }
+});
+
+it('a read sees the retry that was started just before it', async () => {
+  const { world, a } = threeProcesses({ timesRecipes: true });
+  const item = await items['a job that has failed twice']!(a.kv, world);
+  expect(await Promise.all([item.writes['retry']!(0), item.read()])).toMatchObject([true, { state: 'waiting' }]);
+});
+
+it('a fenced countDown is refused after the loss of its lock, even right behind a plain one', async () => {
+  const { a } = threeProcesses({ timesRecipes: true });
+  const lock = await createLocks(a.kv).mutex('m').acquire();
+  const [plain, fenced] = [a.kv, lock.kv].map((kv) => createBarriers(kv).latch('l'));
+  await plain!.init(3);
+  await lock.release();
+  const calls = [plain!.countDown('a'), fenced!.countDown('b'), plain!.countDown('c')];
+  expect(await Promise.all(calls.map(settled))).toEqual([2, 'ERR_LOCK_LOST', 1]);
+});
+
+it('a retry, an ephemeral hold and a countDown time out while they wait for their turn', async () => {
+  const { world, a } = threeProcesses({ timesRecipes: true });
+  const queue = createQueue(a.kv, { name: 'q' });
+  const barriers = createBarriers(a.kv);
+  const [barrier, latch] = [barriers.barrier('b'), barriers.latch('l')];
+  a.cut = true;
+  const earlier = [queue.add(1, { id: 'x' }), barrier.release(), latch.delete()];
+  const limits = { timeoutMs: 100 };
+  const calls = [queue.retry('x', limits), barrier.hold({ ...limits, ephemeral: true }), latch.countDown('a', limits)];
+  const codes = await Promise.race([Promise.all(calls.map(settled)), world.pass(200)]);
+  a.cut = false;
+  await Promise.all(earlier);
+  expect(codes).toEqual(['ERR_TIMEOUT', 'ERR_TIMEOUT', 'ERR_TIMEOUT']);
 });

@@ -6,6 +6,7 @@ import { Call } from '../kernel/call.js';
 import type { Session } from '../kernel/session.js';
 import type { Sessions } from '../kernel/sessions.js';
 import { until, type Entries } from '../kernel/until.js';
+import { localMutexOf } from '../locks/local-mutex.js';
 
 /** A barrier that blocks waiters until it is released. */
 export interface Barrier {
@@ -31,8 +32,9 @@ export interface Barrier {
 }
 
 /** Keeps the session alive until the barrier's key is deleted, by any process. */
-async function keepSession(kv: Kv, key: string, revision: number, session: Session, id: string): Promise<void> {
+async function keepSession(kv: Kv, key: string, revision: number, session: Session): Promise<void> {
   const { clock, lease } = session;
+  const id = session.nextId();
   session.enter(id, { lost: () => undefined });
   const gone = (entries: Entries<string>) => (entries.get(key)?.createRevision === revision ? undefined : true);
   try {
@@ -53,14 +55,20 @@ export function barrierAt(kv: Kv, key: string, sessions: Sessions): Barrier {
       // Before the turn, or the lease's grant could queue behind a write that waits for this call.
       const opening = sessions.open();
       opening.catch(() => undefined);
-      return inKeyTurn(kv, { key, limits: call.rest() }, async (view) => {
-        const session = await call.wait(opening);
-        // Also counts as a use, so the session stays open while further calls wait for their turn.
-        const id = session.nextId();
-        const put = { ...call.rest(), ifRevision: 0, lease: session.lease };
-        const { ok, revision } = await view.put(key, sessions.member, put);
-        if (ok) void inRootContext(() => keepSession(kv, key, revision, session, id));
-        return ok;
+      return inKeyTurn(kv, { key, batched: true, limits: call.rest() }, async (view) => {
+        // The waits for a session can end in any order.
+        const leave = await localMutexOf(kv, key).enter('a barrier', call);
+        try {
+          const session = await call.wait(opening);
+          const put = view.put(key, sessions.member, { ...call.rest(), ifRevision: 0, lease: session.lease });
+          // The engine keeps the puts in order, so the next one need not wait for this one's commit.
+          leave();
+          const { ok, revision } = await put;
+          if (ok) void inRootContext(() => keepSession(kv, key, revision, session));
+          return ok;
+        } finally {
+          leave();
+        }
       });
     },
     async release(opts) {
