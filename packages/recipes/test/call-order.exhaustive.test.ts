@@ -175,3 +175,10 @@ it('a retry, an ephemeral hold and a countDown time out while they wait for thei
   await Promise.all(earlier);
   expect(codes).toEqual(['ERR_TIMEOUT', 'ERR_TIMEOUT', 'ERR_TIMEOUT']);
 });
+
+it('more ephemeral holds can start together than a lock can have waiters', async () => {
+  const { a } = threeProcesses({ timesRecipes: true });
+  const barrier = createBarriers(a.kv).barrier('b');
+  const held = await Promise.all(Array.from({ length: 12_000 }, () => settled(barrier.hold({ ephemeral: true }))));
+  expect([held[0], new Set(held.slice(1))]).toEqual([true, new Set([false])]);
+});

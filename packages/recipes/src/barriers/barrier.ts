@@ -8,6 +8,9 @@ import type { Sessions } from '../kernel/sessions.js';
 import { until, type Entries } from '../kernel/until.js';
 import { localMutexOf } from '../locks/local-mutex.js';
 
+/** The ephemeral holds of one barrier that may wait at once for their session. */
+const holdsMax = 1_000_000;
+
 /** A barrier that blocks waiters until it is released. */
 export interface Barrier {
   /**
@@ -57,7 +60,7 @@ export function barrierAt(kv: Kv, key: string, sessions: Sessions): Barrier {
       opening.catch(() => undefined);
       return inKeyTurn(kv, { key, batched: true, limits: call.rest() }, async (view) => {
         // The waits for a session can end in any order.
-        const leave = await localMutexOf(kv, key).enter('a barrier', call);
+        const leave = await localMutexOf(kv, key).enter('a barrier', call, holdsMax);
         try {
           const session = await call.wait(opening);
           const put = view.put(key, sessions.member, { ...call.rest(), ifRevision: 0, lease: session.lease });

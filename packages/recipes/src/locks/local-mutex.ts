@@ -42,9 +42,9 @@ export class LocalMutex {
    * @returns the release function, which is idempotent
    * @throws CoterieError ERR_TIMEOUT, ERR_ABORTED, ERR_OVERLOADED
    */
-  async enter(name: string, call: Call): Promise<() => void> {
-    if (this.#count > waitersMax) {
-      const message = `${waitersMax} callers in this process are already waiting for ${name}`;
+  async enter(name: string, call: Call, limit: number = waitersMax): Promise<() => void> {
+    if (this.#count > limit) {
+      const message = `${limit} callers in this process are already waiting for ${name}`;
       throw new CoterieError('ERR_OVERLOADED', { message, outcome: 'not-applied' });
     }
     this.#count++;
