@@ -31,7 +31,7 @@ export interface MemberProtocols {
 export function memberProtocols(
   host: StageHost,
   stage: object,
-  { node, log, identity, machine, servedLevel }: Replica,
+  { node, log, identity, machine, servedLevel, startedAlone }: Replica,
   maintenance: Maintenance,
   rejoin: (error: CoterieError) => void,
 ): MemberProtocols {
@@ -84,7 +84,7 @@ export function memberProtocols(
     replaced: rejoin,
     noteIdentity: (fields) => host.noteIdentity(fields),
     removed: (permanently) => host.removed(stage, permanently),
-    rollback: new RollbackDetector({ ...common, transport, problems, node, samples, rolledBack: rejoin }),
+    rollback: new RollbackDetector({ ...common, transport, problems, node, samples, startedAlone, rolledBack: rejoin }),
     network: { reconnector, problems, answers: (member) => health.answers(member, clock.now()) },
     absent: (status) => changes.leader.absent(status),
     raiseLevel: (level, members) => maintenance.raiseLevel(level, members),

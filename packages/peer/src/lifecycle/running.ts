@@ -139,6 +139,8 @@ export class Running {
     };
     // Otherwise the status would show an old level to the calls that have waited for the new one.
     replica.onLevel(() => host.runIfCurrent(this, () => host.changed()));
+    // An address book may have arrived during the open.
+    if (this.#member.changes.stopIfFromBeforeGrowth()) return;
     if (replica.node.isLeader) this.#member.membership.elected();
   }
 

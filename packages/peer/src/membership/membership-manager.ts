@@ -163,7 +163,9 @@ export class MembershipManager {
     const { members, book } = directory;
     const leader = members.find((member) => member.id === status.leader);
     const id = asker.type === 'who' && asker.uid === identity.uid ? asker.memberId : undefined;
-    const missing = id !== undefined && !members.some((member) => member.id === id);
+    // An older configuration may predate the asker, however long this log is: it may be a diverged copy.
+    const isCurrent = directory.version >= (asker.version ?? 0);
+    const missing = isCurrent && id !== undefined && !members.some((member) => member.id === id);
     // Voters that have all moved cannot find each other, but each finds the members that have not.
     const moved = leader === undefined ? directory.movedVoters((link) => this.#reached(link)) : [];
     return {

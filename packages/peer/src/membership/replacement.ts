@@ -6,7 +6,8 @@ import type { ControlMessageOf, ReportedMember } from '../network/control-messag
 export type Departure = { readonly stop: 'now' | 'permanently' } | { readonly rejoin: CoterieError };
 
 /**
- * Interprets an answer that does not list this member. Undefined if it was meant for another incarnation.
+ * Interprets an answer that does not list this member. Undefined if it was meant for another incarnation, or if its
+ * sender has missed membership changes.
  *
  * @param answer from a member that has applied everything that this one knows to be committed
  * @param hadLeader this peer was a member while it ran. If its name has a newer id, another process has taken it.
@@ -16,6 +17,7 @@ export function departure(
   { members = [], version = 0, fate }: ControlMessageOf<'iam'>,
   hadLeader: boolean,
 ): Departure | undefined {
+  if (version === 0 && (identity.book?.version ?? 0) > 0) return undefined;
   if (version > 0 && fate?.[0] !== identity.memberId) return undefined;
   if (version > 0 && fate?.[1] === 'removed') return { stop: 'permanently' };
   const replaced = replacement(identity, members);

@@ -13,6 +13,8 @@ export interface RollbackHost extends MemberContext {
   readonly problems: Pick<PeerProblems, 'list' | 'report' | 'faultOf'>;
   readonly node: Pick<RaftNode, 'status' | 'durable' | 'termAt'>;
   readonly samples: LogSamples;
+  /** Whether this member started as the only voter. Its disk may then hold writes that no other member has. */
+  readonly startedAlone: boolean;
   /** This member's disk has lost acknowledged data, so it must give up its id. */
   rolledBack(error: CoterieError): void;
 }
@@ -31,7 +33,8 @@ const missedAfter = 5;
  *
  * A starting member ignores Raft messages until each other member has reported what it knows of this disk or is
  * unreachable, or until an election timeout has passed. It thus sends no vote or acknowledgement that could contradict
- * an earlier one. If its disk holds less than it acknowledged, it is treated as wiped.
+ * an earlier one. If its disk holds less than it acknowledged, it is treated as wiped, unless it
+ * has started as the only voter.
  *
  * Members that have restarted since no longer know what was acknowledged to them. `VoteFloor` then protects every entry
  * that a reachable member knows to be committed. Entries that only absent members have are checked when those return.
@@ -153,8 +156,9 @@ export class RollbackDetector {
     if (recalls !== undefined && recalls[0] === identity.memberId) {
       const [, term, index, vote] = recalls;
       if (isRolledBack(status, { term, index, vote })) {
-        transport.held = false;
-        this.#host.rolledBack(rolledBackError(message.name, status, term, index));
+        this.#onRolledBack(
+          `it ends at term ${status.term}, entry ${status.lastIndex}, but '${message.name}' saw it at term ${term}, entry ${index}`,
+        );
         return;
       }
     }
@@ -167,6 +171,19 @@ export class RollbackDetector {
     // The requester waits at most an election timeout, so this part of the answer must not wait for a disk read.
     if (message.asks !== 0) this.#send(link, status, { about: message.memberId });
     samples.read(index, (own) => this.#compare(link, message, own));
+  }
+
+  #onRolledBack(evidence: string): void {
+    const host = this.#host;
+    const cause = `the data directory of this peer is older than what it has acknowledged: ${evidence}. Was a snapshot or a copy restored?`;
+    const outcome = host.startedAlone
+      ? 'It has run as the only voter, so it may hold writes that no other member has. Nothing was discarded'
+      : 'It is treated as empty, and the peer rejoins as a new member';
+    const message = `${cause} ${outcome} (docs/operations/recovery.md)`;
+    const error = new CoterieError('ERR_CORRUPT', { message, retryable: !host.startedAlone });
+    host.transport.held = false;
+    if (host.startedAlone) host.diverged(error);
+    else host.rolledBack(error);
   }
 
   /** @param own the last entry that both know as committed */
@@ -235,12 +252,4 @@ interface LogReportFields {
   readonly about?: NodeId | undefined;
   /** The entry to compare. Default: the last one that is committed here. */
   readonly committed?: LogSample | undefined;
-}
-
-function rolledBackError(name: string, status: CoreStatus, term: number, index: number): CoterieError {
-  const message =
-    `the data directory of this peer is older than what it has acknowledged: it ends at term ${status.term}, entry ` +
-    `${status.lastIndex}, but '${name}' saw it at term ${term}, entry ${index}. Was a snapshot or a copy ` +
-    'restored? It is treated as empty, and the peer rejoins as a new member (docs/operations/recovery.md)';
-  return new CoterieError('ERR_CORRUPT', { message, retryable: true });
 }

@@ -11,12 +11,23 @@ import { PortStorage } from '../../src/data-dir/port-storage.js';
 import type { PeerParts } from '../../src/lifecycle/peer-parts.js';
 
 const silent = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
-const later = (_ms: number, fn: () => void): void => systemTurns.defer(fn);
 
 /** A machine with injectable faults, whose disk outlives the peers on it. */
 export class Machine {
-  readonly disk = new MemoryDisk({ random: new SeededRandom(1), schedule: later });
+  /** How long each background operation of the disk takes. */
+  latencyMs = 0;
+  readonly #later = (_ms: number, fn: () => void): void =>
+    this.latencyMs === 0 ? systemTurns.defer(fn) : void setTimeout(fn, this.latencyMs);
+  readonly disk = new MemoryDisk({ random: new SeededRandom(1), schedule: this.#later });
   readonly ordered = new ModelOrderedStores((fn) => systemTurns.defer(fn));
+
+  /** What a snapshot of this machine holds. */
+  copy(): Machine {
+    const copy = new Machine();
+    copy.disk.copyFrom(this.disk);
+    copy.ordered.copyFrom(this.ordered);
+    return copy;
+  }
 
   storage(more: { readonly checkpointBytes?: number } = {}): PortStorage {
     return new PortStorage(this.ports(more));
@@ -28,7 +39,7 @@ export class Machine {
       files: this.disk.files,
       background: this.disk.background,
       ordered: this.ordered,
-      newRunner: () => new InlineWalRunner({ fs: this.disk.files, schedule: later }),
+      newRunner: () => new InlineWalRunner({ fs: this.disk.files, schedule: this.#later }),
       defer: (fn) => systemTurns.defer(fn),
       segmentBytes: 16 * 1024,
       // Nothing stays in memory for long: what is read comes from the disk.

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { StoredIdentity } from '../../src/lifecycle/stored-identity.js';
 import { MembershipManager } from '../../src/membership/membership-manager.js';
+import { departure } from '../../src/membership/replacement.js';
 import type { ControlMessage } from '../../src/network/control-message.js';
 import { LinkDirectory } from '../../src/network/link-directory.js';
 import { encodeMember, type Member } from '../../src/network/member-record.js';
@@ -131,4 +132,11 @@ test('a new member is not treated as removed by a member that has not applied it
   manager.tick();
   manager.onControl(1, description({ members: [voter(1, 'a'), voter(2, 'b'), voter(3, 'c')], appliedIndex: 50 }));
   expect(removals()).toBe(0);
+});
+
+test('a member that has joined by address ignores a member list from before the first membership change', () => {
+  const answer = description({ members: [voter(1, 'a')], appliedIndex: 900 }) as never;
+  const identity = { format: 1, clusterId: 'x', name: 'c', incarnation: 'c2', uid: 7, memberId: 57 } as const;
+  expect(departure(identity, answer, true)).toEqual({ stop: 'now' });
+  expect(departure({ ...identity, book: { version: 115, members: [], retired: [] } }, answer, true)).toBeUndefined();
 });

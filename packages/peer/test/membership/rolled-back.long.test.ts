@@ -1,6 +1,6 @@
 import { completeNodeOptions } from '@coterie/raft';
 import { afterEach, expect, test } from 'vitest';
-import { codeOf, Machine, SmallCluster, until } from '../integrity/small-cluster.js';
+import { codeOf, type Machine, SmallCluster, until } from '../integrity/small-cluster.js';
 
 let cluster: SmallCluster;
 afterEach(() => cluster.close());
@@ -9,14 +9,6 @@ async function three(): Promise<SmallCluster> {
   cluster = new SmallCluster(['a', 'b', 'c']);
   await cluster.openAll();
   return cluster;
-}
-
-/** What a snapshot of this machine holds. */
-function copyOf({ disk, ordered }: Machine): Machine {
-  const copy = new Machine();
-  copy.disk.copyFrom(disk);
-  copy.ordered.copyFrom(ordered);
-  return copy;
 }
 
 function putBack(name: string, copy: Machine): void {
@@ -42,7 +34,7 @@ test.each(['follower', 'leader'])(
     const name = role === 'leader' ? cluster.leader : cluster.followers[0]!;
     const before = idOf(name)!;
     await cluster.put(name, 'k', 'old');
-    const copy = copyOf(cluster.machines[name]!);
+    const copy = cluster.machines[name]!.copy();
     await cluster.put(name, 'k', 'new');
     // Waits until the leader has announced its own durable log position.
     await new Promise((resolve) => setTimeout(resolve, 100));
@@ -70,11 +62,11 @@ test.each(['intact', 'damaged'])(
     const name = cluster.followers[0]!;
     await cluster.fill(name, 40, 'old');
     const ids = [idOf(name)!];
-    const copy = copyOf(cluster.machines[name]!);
+    const copy = cluster.machines[name]!.copy();
     for (let time = 1; time <= 3; time++) {
       await cluster.put(name, 'k', `new ${time}`);
       await cluster.engine(name).close();
-      putBack(name, copyOf(copy));
+      putBack(name, copy.copy());
       // A copy made while LevelDB was writing can be damaged like this.
       if (state === 'damaged' && time > 1)
         cluster.machines[name]!.storage().condemnStore({ reason: state, checkpoint: 0, differs: true });
@@ -98,7 +90,7 @@ test('a member whose disk was rolled back never serves a lower revision while it
   await cluster.fill(name, 40, 'old');
   await read(name, 'k');
   await stop('a', 'b', 'c');
-  const copy = copyOf(cluster.machines[name]!);
+  const copy = cluster.machines[name]!.copy();
   await cluster.openAll();
   await cluster.put(name, 'k', 'new');
   await new Promise((resolve) => setTimeout(resolve, 100));
@@ -130,7 +122,7 @@ test('two followers that are rolled back one after the other both rejoin, and no
   await three();
   const names = cluster.followers;
   const before = names.map(idOf);
-  const copies = names.map((name) => copyOf(cluster.machines[name]!));
+  const copies = names.map((name) => cluster.machines[name]!.copy());
   await cluster.put(cluster.leader, 'k', 'new');
   for (const name of names) await read(name, 'k');
   for (const [i, name] of names.entries()) {
@@ -147,7 +139,7 @@ test('a write survives if one member missed it and another is rolled back while 
   const [behind, old] = cluster.followers as [string, string];
   await cluster.put(old, 'k', 'old');
   await read(behind, 'k');
-  const copy = copyOf(cluster.machines[old]!);
+  const copy = cluster.machines[old]!.copy();
   await stop(behind);
   await cluster.put(old, 'k', 'new');
   await stop(...cluster.engines.keys());
@@ -163,12 +155,12 @@ test('members keep their ids after a kill, a close, or a rollback of all disks t
   for (const name of ['a', 'b', 'c']) {
     // Simulates a kill: the node writes nothing more.
     if (name !== 'c') cluster.engine(name).replica!.node.stop();
-    const copy = copyOf(cluster.machines[name]!);
+    const copy = cluster.machines[name]!.copy();
     await cluster.engine(name).close();
     if (name !== 'c') putBack(name, copy);
     await (await cluster.open(name)).ready(null, { timeoutMs: 10_000 });
   }
-  const copies = ['a', 'b', 'c'].map((name) => copyOf(cluster.machines[name]!));
+  const copies = ['a', 'b', 'c'].map((name) => cluster.machines[name]!.copy());
   await cluster.put('a', 'k', 'later');
   await stop('a', 'b', 'c');
   ['a', 'b', 'c'].forEach((name, i) => putBack(name, copies[i]!));
@@ -182,7 +174,7 @@ test('a member with a committed write that the majority has lost fails instead o
   await cluster.put('a', 'k', 'old');
   await read('c', 'k');
   await stop('a', 'b', 'c');
-  const copy = copyOf(cluster.machines['b']!);
+  const copy = cluster.machines['b']!.copy();
   await Promise.all(['b', 'c'].map((name) => cluster.open(name)));
   await cluster.put('b', 'k', 'new');
   await read('c', 'k');
@@ -210,16 +202,16 @@ test.each([
     await cluster.openAll();
     await cluster.put('a', 'k', 'old');
     for (const name of ['b', 'c']) await read(name, 'k');
-    const copies = Object.fromEntries(['a', 'b', 'c'].map((name) => [name, copyOf(cluster.machines[name]!)]));
+    const copies = Object.fromEntries(['a', 'b', 'c'].map((name) => [name, cluster.machines[name]!.copy()]));
     const goOn = async (other: string, writes: number): Promise<void> => {
       await stop(...cluster.engines.keys());
-      for (const name of ['b', other]) putBack(name, copyOf(copies[name]!));
+      for (const name of ['b', other]) putBack(name, copies[name]!.copy());
       await Promise.all(['b', other].map((name) => cluster.open(name)));
       await cluster.engine(other).ready(null, { timeoutMs: 20_000 });
       await cluster.fill(other, writes, other);
     };
     await goOn('c', lost);
-    const killed = copyOf(cluster.machines['c']!);
+    const killed = cluster.machines['c']!.copy();
     await goOn('a', since);
     if (lost > since) {
       // The length of a leader's log would tell them apart as well.
