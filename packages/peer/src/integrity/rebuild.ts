@@ -225,10 +225,11 @@ export class Rebuild {
     this.#attempts++;
     this.#host.asked(this.#attempts);
     const { memberId } = this.#host.identity;
+    const version = directory.book?.version ?? 0;
     for (const link of directory.others) {
       this.#host.send(link.id, { ...this.#me(), type: 'rebuild', memberId: memberId!, minIndex: this.#minIndex });
       // A member that was removed meanwhile would otherwise wait in vain.
-      this.#host.send(link.id, { ...this.#me(), type: 'who', memberId: memberId!, url: directory.url });
+      this.#host.send(link.id, { ...this.#me(), type: 'who', memberId: memberId!, url: directory.url, version });
     }
     this.#host.search();
   }
@@ -247,11 +248,11 @@ export class Rebuild {
   /** Detects removal. As in `MembershipManager`, the sender must have applied all that is committed here. */
   #compare(answer: ControlMessageOf<'iam'>): void {
     const { uid, members, appliedIndex = 0 } = answer;
-    const { identity } = this.#host;
+    const { identity, directory } = this.#host;
     if (uid !== identity.uid || members === undefined || members.length === 0) return;
     if (appliedIndex < Math.max(identity.memberId!, this.#loaded?.hardState.commit ?? Infinity)) return;
     if (members.some(({ id }) => id === identity.memberId)) return;
-    const next = departure(identity, answer, false);
+    const next = departure(identity, answer, directory.book?.version ?? 0, false);
     if (next === undefined) return;
     if ('stop' in next) this.#host.removed(next.stop === 'permanently');
     else this.#settle?.resolve(next.rejoin);

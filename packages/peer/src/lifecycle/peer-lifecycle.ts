@@ -8,6 +8,7 @@ import { requireLog } from '../data-dir/member-log.js';
 import type { MemberLog } from '../data-dir/storage.js';
 import { createFirstLog } from '../membership/first-log.js';
 import { checkIdentity, mayBootstrap, startingIdentity } from '../membership/identity-check.js';
+import { withoutOtherHistory } from '../membership/other-history.js';
 import { Reconnector } from '../membership/reconnector.js';
 import { ChannelLane } from '../network/channels/channel-lane.js';
 import { ClusterView } from '../network/cluster-view.js';
@@ -230,21 +231,28 @@ export class PeerLifecycle {
   }
 
   /** @param link 0 for the answer to a request */
-  #onControl(link: NodeId, message: ControlMessage): void {
+  #onControl(link: NodeId, received: ControlMessage): void {
     this.#runIfCurrent(this.#stage, () => {
+      const message = this.#believable(received);
       if (this.#isMember) this.#host.reconnector.observe(message);
       this.#stage.onControl?.(link, message);
     });
   }
 
-  #onRequest(caller: TransportCaller, message: ControlMessage): ControlMessage {
+  #onRequest(caller: TransportCaller, received: ControlMessage): ControlMessage {
     const stage = this.#stage;
     let answer: ControlMessage | undefined;
     this.#runIfCurrent(stage, () => {
+      const message = this.#believable(received);
       if (this.#isMember) this.#host.reconnector.observe(message, caller);
       if (stage.name === 'running' || stage.name === 'joining') answer = stage.onRequest(caller, message);
     });
     return answer ?? this.#identity.describe(this.view.directory);
+  }
+
+  #believable(message: ControlMessage): ControlMessage {
+    const { replica } = this.#stage;
+    return replica === undefined ? message : withoutOtherHistory(message, replica, this.view.directory);
   }
 
   get #isMember(): boolean {

@@ -317,9 +317,9 @@ export class MembershipManager {
    * rejoin.
    */
   #stopIfRemoved(): void {
-    const { rollback, identity } = this.#host;
+    const { rollback, identity, directory } = this.#host;
     if (this.#removalEvidence?.members === undefined || rollback?.comparing === true) return;
-    const next = departure(identity, this.#removalEvidence, this.#hadLeader);
+    const next = departure(identity, this.#removalEvidence, directory.book?.version ?? 0, this.#hadLeader);
     this.#removalEvidence = undefined;
     if (next === undefined) return;
     if ('stop' in next) this.#host.removed(next.stop === 'permanently');

@@ -10,14 +10,16 @@ export type Departure = { readonly stop: 'now' | 'permanently' } | { readonly re
  * sender has missed membership changes.
  *
  * @param answer from a member that has applied everything that this one knows to be committed
+ * @param knownVersion of this member's address book
  * @param hadLeader this peer was a member while it ran. If its name has a newer id, another process has taken it.
  */
 export function departure(
   identity: Identity,
   { members = [], version = 0, fate }: ControlMessageOf<'iam'>,
+  knownVersion: number,
   hadLeader: boolean,
 ): Departure | undefined {
-  if (version === 0 && (identity.book?.version ?? 0) > 0) return undefined;
+  if (version < knownVersion) return undefined;
   if (version > 0 && fate?.[0] !== identity.memberId) return undefined;
   if (version > 0 && fate?.[1] === 'removed') return { stop: 'permanently' };
   const replaced = replacement(identity, members);

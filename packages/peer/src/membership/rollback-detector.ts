@@ -6,6 +6,7 @@ import type { MemberTransport } from '../network/member-transport.js';
 import type { PeerProblems } from '../network/peer-problems.js';
 import { isSame, type LogSamples } from './log-samples.js';
 import { type MemberContext } from './member-context.js';
+import { hasOtherLeader } from './other-history.js';
 
 /** The dependencies of a {@link RollbackDetector}. */
 export interface RollbackHost extends MemberContext {
@@ -190,10 +191,12 @@ export class RollbackDetector {
   #compare(link: NodeId, message: LogReport, own: LogSample | undefined): void {
     const status = this.#host.node.status();
     const why = this.#difference(message, status, own);
-    if (why === undefined) this.#learn(message);
+    // Of two leaders, this member believes its own. The other is deposed, or is an old copy of a sole voter.
+    const isRival = message.leads && hasOtherLeader(status, message.memberId);
+    if (why === undefined && !isRival) this.#learn(message);
     if (message.asks !== 0)
       this.#send(link, status, { answers: message.asks, about: message.memberId, committed: own });
-    if (why !== undefined) this.#onDifference(message, why);
+    if (why !== undefined) this.#onDifference(message.name, why, message.leads && !isRival);
     else if (message.answers === this.#nonce) this.#hasAnswered(link);
   }
 
@@ -216,7 +219,7 @@ export class RollbackDetector {
     return `entry ${own[0]} is committed both here and at '${name}', but differs`;
   }
 
-  #onDifference({ name, leads }: LogReport, why: string): void {
+  #onDifference(name: string, why: string, leads: boolean): void {
     const message =
       `${why}: a member's disk was rolled back, and a majority continued without entries that it had acknowledged. ` +
       'Nothing was discarded; an operator must choose which history to keep (docs/operations/recovery.md)';

@@ -58,7 +58,7 @@ export function bookOf(
 }
 
 /** The log index of the change that a book describes. */
-export function revOf({ version }: AddressBook): number {
+export function revOf({ version }: Pick<AddressBook, 'version'>): number {
   return Math.floor(version / 2);
 }
 

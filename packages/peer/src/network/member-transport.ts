@@ -177,11 +177,13 @@ export class MemberTransport implements Transport {
   send(to: NodeId, messages: readonly Message[]): void {
     const link = this.#directory.linkOfMember(to);
     if (link === undefined) return;
-    const allowed = messages.every((message) => this.floor.maySend(message))
-      ? messages
-      : messages.filter((message) => this.floor.maySend(message));
+    const allowed = messages.every(this.#maySend) ? messages : messages.filter(this.#maySend);
     if (allowed.length > 0) this.#links.send(link, allowed);
   }
+
+  /** Only a sole voter can lead while it is held. If it is an old copy, its messages would depose the real leader. */
+  readonly #maySend = (message: Message): boolean =>
+    this.floor.maySend(message) && !(this.held && (message.type === 'append' || message.type === 'heartbeat'));
 
   sendBytes(to: NodeId, bytes: Uint8Array): void {
     const link = this.#directory.linkOfMember(to);

@@ -1,9 +1,8 @@
-import { completeNodeOptions, MemoryNetwork } from '@coterie/raft';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { completeNodeOptions } from '@coterie/raft';
 import { expect, onTestFinished, test } from 'vitest';
-import { PortStorage } from '../../src/data-dir/port-storage.js';
-import { type Machine, SmallCluster, until } from '../integrity/small-cluster.js';
-
-const clocks = { wallMs: Date.now, read: () => ({ wallMs: Date.now(), uptimeMs: performance.now(), bootId: 'boot' }) };
+import { codeOf, until } from '../integrity/small-cluster.js';
+import { ClusterWithOldCopy } from './old-copy.js';
 
 /**
  * The others reach the copy right after its open, during it, or after it has given up waiting for them.
@@ -22,58 +21,47 @@ const cases = [false, true].flatMap((hadLearners) =>
 );
 
 test.for(cases)('a diverged copy of a sole voter stops and keeps its writes: %j', async (drawn) => {
-  const cluster = new SmallCluster(['a', 'b', 'c']);
+  const cluster = new ClusterWithOldCopy();
   onTestFinished(() => cluster.close());
-  const join = () => ['memory://a'];
-  const peers = { a: 'memory://a' };
-  const options = completeNodeOptions({ electionTimeoutMs: 1000, heartbeatMs: 10 });
-  const openOn = (machine: Machine, on: MemoryNetwork, more = {}) => {
-    // With the clocks of a real disk, a sole voter's open includes its election.
-    const storage = new PortStorage({ ...machine.ports(), clocks });
-    return cluster.open('a', { peers, options, storage, transport: on.transport(), ...more });
-  };
-  const original = cluster.machines['a']!;
-  await (await openOn(original, cluster.network)).close();
-
-  const a = await openOn(original, cluster.network, { join });
-  let copy = original.copy();
-  for (const name of ['b', 'c'])
-    await (await cluster.open(name, { peers: {}, options, join, learner: true })).ready(null, {});
-  if (drawn.hadLearners) copy = original.copy();
-  for (const name of ['b', 'c']) await a.changeMembers({ kind: 'promote', name }, {});
-  // A member takes over only after it has applied its promotion.
-  for (const name of ['b', 'c']) await cluster.put(name, 'k', name);
+  const a = await cluster.grow(drawn.hadLearners);
   for (let count = 0; count < drawn.elections; count++)
     await a.transferLeadership({ to: count % 2 === 0 ? 'b' : 'a' }, {});
   await a.close();
-
-  await openOn(copy, new MemoryNetwork());
-  await cluster.fill('a', drawn.writes, 'own');
-  await cluster.engine('a').close();
+  await cluster.divergeCopy(drawn.writes);
   await cluster.put('b', 'k', 'v');
 
+  const { copy, network, joinerLinks } = cluster;
   copy.latencyMs = drawn.latencyMs;
-  const { incarnation } = a.replica!.identity;
-  const { network } = cluster;
-  const others = ['b', 'c'].map((name) => cluster.engine(name).replica!.identity.link!);
-  if (drawn.cutMs > 0) network.partition([1], others);
-  if (drawn.mutedMs > 0) for (const link of others) network.clog(1, link);
-  setTimeout(() => network.heal(), drawn.cutMs);
-  setTimeout(() => network.unclog(), drawn.mutedMs);
+  if (drawn.cutMs > 0) network.partition([1], joinerLinks);
+  if (drawn.mutedMs > 0) for (const link of joinerLinks) network.clog(1, link);
+  const repaired = Promise.all([
+    sleep(drawn.cutMs).then(() => network.heal()),
+    sleep(drawn.mutedMs).then(() => network.unclog()),
+  ]);
   // With rare heartbeats, the others' messages arrive before the copy's own checks run.
-  const slowTicks = completeNodeOptions({ electionTimeoutMs: 1000, heartbeatMs: 200 });
-  const failure = await openOn(copy, network, { options: slowTicks })
+  const options = completeNodeOptions({ electionTimeoutMs: 1000, heartbeatMs: 200 });
+  const failure = await cluster
+    .openCopy({ options })
     .then(async (old) => {
-      const hasRejoined = () => copy.storage().inspect()?.incarnation !== incarnation;
+      const hasRejoined = () => copy.storage().inspect()?.incarnation !== a.replica!.identity.incarnation;
       await until('the copy stops or rejoins', () => old.status.state === 'failed' || hasRejoined(), 10_000);
       await old.ready(null, {});
     })
     .catch((error: unknown) => error);
   expect(failure).toMatchObject({ code: 'ERR_CORRUPT', retryable: false });
   await cluster.engine('a').close();
-
-  await cluster.put('b', 'k', 'later');
-  expect(await cluster.get('b', 'key-0')).toBeUndefined();
   const bytes = copy.disk.paths.map((path) => copy.disk.files.readFile(path));
   expect(Buffer.concat(bytes).includes('own0.'), 'the disk has kept its own write').toBe(true);
+
+  // The copy's delayed messages arrive now.
+  await repaired;
+  await sleep(200);
+  for (const name of ['b', 'c']) {
+    await cluster.put(name, 'k', 'later');
+    expect(await cluster.get(name, 'key-0')).toBeUndefined();
+  }
+
+  // Without learners, the newer address book has stopped it. That is stored, so the next open knows it too.
+  if (drawn.hadLearners) return;
+  expect(await codeOf(cluster.divergeCopy(1))).toBe('ERR_CORRUPT');
 });

@@ -137,6 +137,6 @@ test('a new member is not treated as removed by a member that has not applied it
 test('a member that has joined by address ignores a member list from before the first membership change', () => {
   const answer = description({ members: [voter(1, 'a')], appliedIndex: 900 }) as never;
   const identity = { format: 1, clusterId: 'x', name: 'c', incarnation: 'c2', uid: 7, memberId: 57 } as const;
-  expect(departure(identity, answer, true)).toEqual({ stop: 'now' });
-  expect(departure({ ...identity, book: { version: 115, members: [], retired: [] } }, answer, true)).toBeUndefined();
+  expect(departure(identity, answer, 0, true)).toEqual({ stop: 'now' });
+  expect(departure(identity, answer, 115, true)).toBeUndefined();
 });
