@@ -22,7 +22,11 @@ const garbageMiB = 128;
 const levelFactor = 1.1;
 /** An early collection can keep the peak level for several rounds. */
 const roundsMin = 8;
-const roundsMax = 40;
+/**
+ * A call that leaves little garbage can take 60 rounds to reach its first full collection, and twice that to count as
+ * level. More rounds do not hide a steady leak: its share of the peak only grows.
+ */
+const roundsMax = 160;
 /** An order that takes this long is stuck. */
 const orderMsMax = 600_000;
 
