@@ -233,7 +233,7 @@ export class PeerLifecycle {
   /** @param link 0 for the answer to a request */
   #onControl(link: NodeId, received: ControlMessage): void {
     this.#runIfCurrent(this.#stage, () => {
-      const message = this.#believable(received);
+      const message = withoutOtherHistory(received, this.#stage.replica, this.view.directory);
       if (this.#isMember) this.#host.reconnector.observe(message);
       this.#stage.onControl?.(link, message);
     });
@@ -243,16 +243,11 @@ export class PeerLifecycle {
     const stage = this.#stage;
     let answer: ControlMessage | undefined;
     this.#runIfCurrent(stage, () => {
-      const message = this.#believable(received);
+      const message = withoutOtherHistory(received, this.#stage.replica, this.view.directory);
       if (this.#isMember) this.#host.reconnector.observe(message, caller);
       if (stage.name === 'running' || stage.name === 'joining') answer = stage.onRequest(caller, message);
     });
     return answer ?? this.#identity.describe(this.view.directory);
-  }
-
-  #believable(message: ControlMessage): ControlMessage {
-    const { replica } = this.#stage;
-    return replica === undefined ? message : withoutOtherHistory(message, replica, this.view.directory);
   }
 
   get #isMember(): boolean {

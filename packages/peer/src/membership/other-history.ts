@@ -21,12 +21,16 @@ function knowsOtherVoters({ id, conf }: CoreStatus): boolean {
  *
  * An old copy of a sole voter's disk commits changes of its own. Their versions are log indexes, so they can exceed the
  * cluster's. A member that believed them would lose its links, or erase its data in order to rejoin.
+ *
+ * @param replica undefined while this peer has no open log to compare with
  */
 export function withoutOtherHistory(
   message: ControlMessage,
-  { identity, node }: { readonly identity: Identity; readonly node: Pick<RaftNode, 'status'> },
+  replica: { readonly identity: Identity; readonly node: Pick<RaftNode, 'status'> } | undefined,
   directory: Pick<LinkDirectory, 'version'>,
 ): ControlMessage {
+  if (replica === undefined) return message;
+  const { identity, node } = replica;
   const { version = 0 } = message;
   const isNewer = message.uid === identity.uid && version > directory.version;
   if (!isNewer || (message.type !== 'who' && message.type !== 'iam')) return message;
