@@ -61,10 +61,12 @@ describe('the app suite', { timeout: 300_000 }, () => {
     const { program, folder } = start(['--cases', 'three-members', '--systems', 'redis,coterie']);
     const pid = program.child.pid!;
     const isSuspended = (child: string): boolean => fs.readFileSync(`/proc/${child}/stat`, 'utf8').includes(') T ');
-    const children = await until('the turns have begun', () => {
+    const childrenInTurns = (): string[] | undefined => {
       const all = fs.readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ');
       return all.some(isSuspended) ? all : undefined;
-    });
+    };
+    // Nine processes start and warm up first.
+    const children = await until('the turns have begun', childrenInTurns, 240_000);
     await program.stop('SIGINT');
     expect(program.stderr).toContain('interrupted by SIGINT');
     expect(children).toHaveLength(9);
