@@ -49,6 +49,8 @@ export interface ClaimContext {
   readonly view: AnyKv;
   readonly settlements: Settlements;
   readonly failedRetentionMs: number;
+  /** The leases that the worker has revoked itself, unlike those that it has lost. */
+  readonly revoked: WeakSet<Lease>;
 }
 
 /** Why a job failed. */
@@ -105,7 +107,7 @@ export class Claim {
     this.id = unescaped(this.#parts.id);
     this.losses = this.#parts.losses;
     ({ head: this.head, text: this.text } = decodeJob(waiting.value));
-    const unlisten = onceAborted(lease.signal, () => this.#lose());
+    const unlisten = onceAborted(lease.signal, () => this.#checkLease());
     this.ended = new Promise<void>((resolve) => (this.#end = resolve)).then(unlisten);
     if (lease.signal.aborted) this.#lose();
   }
@@ -115,8 +117,7 @@ export class Claim {
   }
 
   get held(): boolean {
-    this.#checkLease();
-    return this.#end !== undefined;
+    return this.#checkLease() && this.#end !== undefined;
   }
 
   get signal(): AbortSignal {
@@ -314,9 +315,17 @@ export class Claim {
     return encodeJob({ head, text: this.text });
   }
 
-  /** Reads the clock, so a loss shows on the first line after a blocked event loop. */
-  #checkLease(): void {
-    if (!this.#lease.held) this.#lose();
+  /**
+   * Reads the clock, so a loss shows on the first line after a blocked event loop. A settlement that was sent before
+   * the worker's own revocation is applied before it, so its answer decides whether the job was lost.
+   *
+   * @returns whether the lease is held
+   */
+  #checkLease(): boolean {
+    if (this.#lease.held) return true;
+    const awaitsAnswer = this.#settling && this.#context.revoked.has(this.#lease);
+    if (!awaitsAnswer) this.#lose();
+    return false;
   }
 
   #finish(ending?: Ending, record?: OutcomeWriter): void {

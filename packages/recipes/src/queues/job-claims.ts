@@ -139,7 +139,9 @@ export class JobClaims implements ClaimLayout<Claim> {
   /** Never rejects: a lease that is not revoked expires. */
   async revoke(): Promise<void> {
     const { logger, name } = this.#context.place;
-    await this.#lease?.close().catch((error: unknown) => {
+    if (this.#lease === undefined) return;
+    this.#context.revoked.add(this.#lease);
+    await this.#lease.close().catch((error: unknown) => {
       if (isForbidden(error))
         warn(logger, { queue: name, error: String(error) }, "the worker's lease is left to expire");
     });
@@ -156,6 +158,8 @@ export class JobClaims implements ClaimLayout<Claim> {
       { timeoutMs: Infinity },
     );
     this.#retries.progress();
+    // The worker has closed meanwhile, and the revocation returns these jobs.
+    if (this.#context.revoked.has(lease)) return [];
     const entries = succeeded ? results[0].prev! : [];
     if (entries.length < limit && !this.#signal.aborted) {
       if (succeeded) this.#arrivals.foundEmpty(revision);
