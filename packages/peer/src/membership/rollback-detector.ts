@@ -10,7 +10,7 @@ import { hasOtherLeader } from './other-history.js';
 
 /** The dependencies of a {@link RollbackDetector}. */
 export interface RollbackHost extends MemberContext {
-  readonly transport: Pick<MemberTransport, 'acks' | 'floor' | 'held' | 'sendControl'>;
+  readonly transport: Pick<MemberTransport, 'acks' | 'floor' | 'held' | 'unchecked' | 'sendControl'>;
   readonly problems: Pick<PeerProblems, 'list' | 'report' | 'faultOf'>;
   readonly node: Pick<RaftNode, 'status' | 'durable' | 'termAt'>;
   readonly samples: LogSamples;
@@ -34,8 +34,11 @@ const missedAfter = 5;
  *
  * A starting member ignores Raft messages until each other member has reported what it knows of this disk or is
  * unreachable, or until an election timeout has passed. It thus sends no vote or acknowledgement that could contradict
- * an earlier one. If its disk holds less than it acknowledged, it is treated as wiped, unless it
- * has started as the only voter.
+ * an earlier one. If its disk holds less than it acknowledged, it is treated as wiped, unless it has started as the
+ * only voter.
+ *
+ * A sole voter leads at once, even from an old copy of its disk. Its term could then depose the leader that its former
+ * learners have now. So it sends a learner no Raft message until that learner has reported, however long that takes.
  *
  * Members that have restarted since no longer know what was acknowledged to them. `VoteFloor` then protects every entry
  * that a reachable member knows to be committed. Entries that only absent members have are checked when those return.
@@ -59,6 +62,7 @@ export class RollbackDetector {
     this.#host = host;
     this.#begunMs = this.#ledMs = host.now();
     this.#nonce = 1 + host.random.nextInt(2 ** 31);
+    host.transport.unchecked = new Set(host.startedAlone ? host.directory.others.map(({ id }) => id) : []);
   }
 
   /** Whether the startup check is still waiting for answers. */
@@ -71,8 +75,10 @@ export class RollbackDetector {
     const { transport, directory } = this.#host;
     transport.acks.observeProgress(status);
     const again = this.#ticks++ % againTicks === 0;
-    if (transport.held || again)
-      for (const { id, quiet } of directory.others) if (!quiet && !this.#answered.has(id)) ask(id);
+    for (const { id, quiet } of directory.others) {
+      const isDue = again || transport.held || transport.unchecked.has(id);
+      if (isDue && !quiet && !this.#answered.has(id)) ask(id);
+    }
     this.#releaseIfDone();
     if (status.role === 'leader') this.#announce(status, again);
     if (status.leader !== 0) this.#ledMs = this.#host.now();
@@ -98,6 +104,7 @@ export class RollbackDetector {
 
   #hasAnswered(link: NodeId): void {
     this.#answered.add(link);
+    this.#host.transport.unchecked.delete(link);
     this.#releaseIfDone();
   }
 

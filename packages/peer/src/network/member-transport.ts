@@ -60,6 +60,8 @@ export class MemberTransport implements Transport {
   readonly floor = new VoteFloor();
   /** Incoming Raft messages are dropped while `RollbackDetector` checks this member's disk after a restart. */
   held = false;
+  /** Links that get no Raft messages, until `RollbackDetector` has compared logs with their members. */
+  unchecked = new Set<NodeId>();
   readonly traces = new TraceChannel((member, item) => {
     const link = this.#directory.linkOfMember(member);
     if (link !== undefined) this.#links.sendBytes(link, item);
@@ -176,7 +178,7 @@ export class MemberTransport implements Transport {
 
   send(to: NodeId, messages: readonly Message[]): void {
     const link = this.#directory.linkOfMember(to);
-    if (link === undefined) return;
+    if (link === undefined || this.unchecked.has(link)) return;
     const allowed = messages.every(this.#maySend) ? messages : messages.filter(this.#maySend);
     if (allowed.length > 0) this.#links.send(link, allowed);
   }

@@ -31,6 +31,8 @@ test.for(cases)('a diverged copy of a sole voter stops and keeps its writes: %j'
   await cluster.put('b', 'k', 'v');
 
   const { copy, network, joinerLinks } = cluster;
+  const termOfCluster = () => cluster.engine('b').replica!.node.status().term;
+  const term = termOfCluster();
   copy.latencyMs = drawn.latencyMs;
   if (drawn.cutMs > 0) network.partition([1], joinerLinks);
   if (drawn.mutedMs > 0) for (const link of joinerLinks) network.clog(1, link);
@@ -60,6 +62,8 @@ test.for(cases)('a diverged copy of a sole voter stops and keeps its writes: %j'
     await cluster.put(name, 'k', 'later');
     expect(await cluster.get(name, 'key-0')).toBeUndefined();
   }
+  // Without a leader, an intact member would believe the copy, and stop.
+  expect(termOfCluster(), 'the copy has deposed no leader').toBe(term);
 
   // Without learners, the newer address book has stopped it. That is stored, so the next open knows it too.
   if (drawn.hadLearners) return;
