@@ -83,17 +83,26 @@ let warnings: ReturnType<typeof collectWarnings> | undefined;
 afterAll(() => warnings?.[Symbol.dispose]());
 
 test.for(['thread', 'shared host', 'shared worker'] as const)(
-  'the timeout error of a %s names its cause, even if the event loop is blocked at the deadline',
+  'the timeout error of a %s names its cause, even if the event loop is blocked during the call',
   async (kind, { expect }) => {
     await using site = await Site.of(2);
     const kv = await site.open(kind, { logger: false });
     const ready = () => kv.ready({ timeoutMs: 500 });
     await expect.poll(() => answerTo(ready), { timeout: 30_000 }).toMatch(/start 'm\d+b'/);
-    const blocked = () => {
-      setTimeout(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 700), 400);
-      return ready();
-    };
-    expect(await answerTo(blocked)).toMatch(/start 'm\d+b'/);
+    const block = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
+    for (const call of [ready, () => kv.leases({ timeoutMs: 500 })]) {
+      const blockedAtDeadline = () => {
+        setTimeout(block, 400, 700);
+        return call();
+      };
+      const blockedAtStart = () => {
+        const answer = call();
+        block(100);
+        return answer;
+      };
+      for (const blocked of [blockedAtDeadline, blockedAtStart])
+        expect(await answerTo(blocked)).toMatch(/start 'm\d+b'/);
+    }
   },
 );
 

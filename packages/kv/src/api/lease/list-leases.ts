@@ -6,8 +6,8 @@ import type { Pacer } from '../runtime/pacing.js';
 import { onceAborted } from '../runtime/abort-listeners.js';
 import { CoterieError } from '@coterie/errors';
 
-/** An engine that enforces the timeout itself gives a better error, but is slightly late. */
-const graceMs = 50;
+/** An engine that enforces the timeout itself names the cause. It is late if a busy process delays its start. */
+const graceMs = 500;
 
 /** Lists all leases of a store, whose number is limited. An open stream has no timeout, so this enforces the call's. */
 export async function listLeases(
