@@ -60,7 +60,7 @@ export class MemberTransport implements Transport {
   readonly floor = new VoteFloor();
   /** Incoming Raft messages are dropped while `RollbackDetector` checks this member's disk after a restart. */
   held = false;
-  /** Links that get no Raft messages, until `RollbackDetector` has compared logs with their members. */
+  /** Links for which `send` drops messages, until `RollbackDetector` has compared logs with their members. */
   unchecked = new Set<NodeId>();
   readonly traces = new TraceChannel((member, item) => {
     const link = this.#directory.linkOfMember(member);

@@ -49,8 +49,8 @@ export interface ClaimContext {
   readonly view: AnyKv;
   readonly settlements: Settlements;
   readonly failedRetentionMs: number;
-  /** The leases that the worker has revoked itself, unlike those that it has lost. */
-  readonly revoked: WeakSet<Lease>;
+  /** Set when a closing worker stops waiting for answers, just before it revokes its lease. */
+  hasClosed: boolean;
 }
 
 /** Why a job failed. */
@@ -316,14 +316,14 @@ export class Claim {
   }
 
   /**
-   * Reads the clock, so a loss shows on the first line after a blocked event loop. A settlement that was sent before
-   * the worker's own revocation is applied before it, so its answer decides whether the job was lost.
+   * Reads the clock, so a loss shows on the first line after a blocked event loop. A closing worker's settlement is
+   * applied before the revocation that follows it, so its answer decides whether the job was lost.
    *
    * @returns whether the lease is held
    */
   #checkLease(): boolean {
     if (this.#lease.held) return true;
-    const awaitsAnswer = this.#settling && this.#context.revoked.has(this.#lease);
+    const awaitsAnswer = this.#settling && this.#context.hasClosed;
     if (!awaitsAnswer) this.#lose();
     return false;
   }

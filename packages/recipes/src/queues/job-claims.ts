@@ -139,9 +139,7 @@ export class JobClaims implements ClaimLayout<Claim> {
   /** Never rejects: a lease that is not revoked expires. */
   async revoke(): Promise<void> {
     const { logger, name } = this.#context.place;
-    if (this.#lease === undefined) return;
-    this.#context.revoked.add(this.#lease);
-    await this.#lease.close().catch((error: unknown) => {
+    await this.#lease?.close().catch((error: unknown) => {
       if (isForbidden(error))
         warn(logger, { queue: name, error: String(error) }, "the worker's lease is left to expire");
     });
@@ -158,8 +156,8 @@ export class JobClaims implements ClaimLayout<Claim> {
       { timeoutMs: Infinity },
     );
     this.#retries.progress();
-    // The worker has closed meanwhile, and the revocation returns these jobs.
-    if (this.#context.revoked.has(lease)) return [];
+    // The revocation of the lease returns these jobs.
+    if (this.#context.hasClosed) return [];
     const entries = succeeded ? results[0].prev! : [];
     if (entries.length < limit && !this.#signal.aborted) {
       if (succeeded) this.#arrivals.foundEmpty(revision);
