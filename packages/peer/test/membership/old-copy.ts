@@ -35,6 +35,11 @@ export class ClusterWithOldCopy extends SmallCluster {
     return this.open(name, { peers: {}, join, learner: true });
   }
 
+  /** Runs `a` on its own disk. */
+  openOriginal(): Promise<PeerEngine> {
+    return this.#openFounder(this.machines['a']!, this.network);
+  }
+
   openCopy(more: Partial<PeerParts> = {}): Promise<PeerEngine> {
     return this.#openFounder(this.copy, this.network, more);
   }
