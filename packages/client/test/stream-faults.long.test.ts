@@ -38,17 +38,22 @@ describe('a watch starts when it is called', () => {
     expect(seen).toEqual([...(initial ? ['before', 'synced'] : []), 'own', 'last']);
   });
 
-  it('during an outage, without the changes from long before', async () => {
+  it.each([0, 30])('during an outage, without the changes from long before (dials take %i ms)', async (delayMs) => {
     const a = await gatedMember();
     const client = await clientOf([a]);
     await client.get('k');
     await a.peer.put('k', 'long before');
     await sleep(3_000);
+    a.advertised.delayMs = 10 * delayMs;
+    a.front.delayMs = delayMs;
     a.advertised.cut();
     a.front.cut();
     await sleep(50);
     const seen = collect(client.watch('k'));
-    await eventually(() => expect(a.front.refused).toBeGreaterThan(0));
+    // Until it has had to dial all addresses again since the call, a client cannot tell this from a normal connect.
+    await eventually(() => expect(a.advertised.refused).toBeGreaterThan(0));
+    const { refused } = a.front;
+    await eventually(() => expect(a.front.refused).toBeGreaterThan(refused + 1));
     await a.peer.put('k', 'meanwhile');
     a.front.heal();
     await client.put('k', 'last');
