@@ -1,3 +1,4 @@
+import net from 'node:net';
 import { freePort } from '@coterie/examples/free-ports';
 import { afterAll, describe, test } from 'vitest';
 import { connect } from '../../src/index.js';
@@ -57,7 +58,9 @@ const mistakes: Record<string, Mistake> = {
       // The other member has no room for the handle. One that had moved there would rightly name only that outage.
       const other = await site.other(1, { listen: { ...site.options(1).listen, limits: { maxClients: 1 } } });
       const urls = [site.peers[site.names[1]!]!];
-      site.keep(await connect({ urls, cluster: { id: 'handles', secret }, logger: false }));
+      // The client that takes the room can reach nobody else, or it would follow the leader.
+      const streams = { dial: () => net.connect(Number(new URL(urls[0]!).port), '127.0.0.1') };
+      site.keep(await connect({ urls, streams, cluster: { id: 'handles', secret, insecure: true }, logger: false }));
       const kv = await open();
       await kv.put('k', 'v', { timeoutMs: 30_000 });
       // An idle client looks for no other member.
