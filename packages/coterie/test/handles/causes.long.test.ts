@@ -59,7 +59,7 @@ const mistakes: Record<string, Mistake> = {
       const other = await site.other(1, { listen: { ...site.options(1).listen, limits: { maxClients: 1 } } });
       const urls = [site.peers[site.names[1]!]!];
       // The client that takes the room can reach nobody else, or it would follow the leader.
-      const streams = { dial: () => net.connect(Number(new URL(urls[0]!).port), '127.0.0.1') };
+      const streams = { dial: async () => net.connect(Number(new URL(urls[0]!).port), '127.0.0.1') };
       site.keep(await connect({ urls, streams, cluster: { id: 'handles', secret, insecure: true }, logger: false }));
       const kv = await open();
       await kv.put('k', 'v', { timeoutMs: 30_000 });

@@ -3,6 +3,8 @@ import type { Process } from '../world.js';
 
 export const upTo = (count: number) => [...Array(count).keys()];
 
+export const jobs = (count: number) => upTo(count).map((data) => ({ data }));
+
 export const queueIn = <T = unknown>({ kv, clock }: Pick<Process, 'kv' | 'clock'>, opts?: Partial<QueueOptions>) =>
   createQueue<T>(kv, { name: 'q', clock, ...opts });
 
